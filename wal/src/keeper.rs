@@ -472,11 +472,13 @@ impl Keeper {
         }
     }
 
-    /// Whether the log waits for the segment that is being made, or may soon.
+    /// Whether the log waits for the segment that is being made, or may soon; or clients do, whose writes a full disk has refused;
+    /// or the reserve lacks it, whose space others could take meanwhile.
     fn is_needed(&self, stock: &Stock) -> bool {
         let is_next = stock.spares.is_empty()
             && self.room_bytes.load(Ordering::Relaxed) < self.segment_bytes / 2;
-        stock.is_awaited || stock.is_draining || is_next
+        let is_reserve = stock.spares.len() < self.reserve_count;
+        stock.is_awaited || stock.is_draining || stock.is_blocked || is_next || is_reserve
     }
 
     /// Renames a segment to be a spare: its header then names another number than its file, which makes
@@ -528,6 +530,23 @@ mod tests {
         }
         assert_eq!(keeper.space(), Space::ReserveOnly);
         assert!(keeper.take().is_some(), "what was on its way takes it");
+    }
+
+    #[test]
+    fn neither_the_reserve_nor_the_end_of_a_full_disk_waits_for_zeros() {
+        let mut options = WalOptions::new("simulated", *b"simulated log id");
+        options.segment_bytes = 16 << 10;
+        (options.spares_count, options.reserve_count) = (2, 1);
+        let disk = Arc::new(SimulatedDisk::new(Method::Fdatasync));
+        disk.limit_bytes(options.segment_bytes);
+        let keeper = Keeper::new(&options, disk.clone(), VecDeque::new(), 0);
+        let turn = || keeper.turn().expect("a full disk is no failure");
+        assert!(keeper.is_needed(&keeper.lock()), "the reserve is missing");
+        while turn() {}
+        assert!(keeper.is_needed(&keeper.lock()), "writes are refused");
+        disk.limit_bytes(9 * options.segment_bytes);
+        assert!(turn());
+        assert!(!keeper.is_needed(&keeper.lock()));
     }
 
     #[test]
