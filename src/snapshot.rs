@@ -25,7 +25,6 @@ pub mod saving;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulated;
 mod triggers;
-mod uncached;
 pub mod writing;
 
 use std::io::{self, Read, Write};

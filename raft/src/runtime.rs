@@ -6,6 +6,7 @@
 //! which is the batching that the pause is meant for.
 
 use std::future::Future;
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -153,6 +154,20 @@ impl AsyncRuntime for RaftRuntime {
     {
         self.tokio.block_on(future)
     }
+}
+
+/// Runs something that may wait for the disk beside the raft thread.
+pub(crate) async fn beside<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::is_running() {
+        // When another thread is done is nothing that could be repeated.
+        return work();
+    }
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)?
 }
 
 #[cfg(test)]

@@ -16,10 +16,10 @@ use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, RdbReader, Record};
+use holdfast_wal::uncached::ReadOnce;
 
 use super::beside::Beside;
 use super::place::{Fields, Place, Sum};
-use super::uncached::ReadOnce;
 use super::{InstallError, locating};
 use crate::identity::Owner;
 

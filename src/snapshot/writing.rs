@@ -17,13 +17,14 @@ use holdfast_engine::captured::{CapturedKey, CapturedKeys};
 use holdfast_engine::digest::Digest;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
+use holdfast_wal::uncached;
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::beside::Beside;
 use super::files::{self, Generation};
 use super::place::{Place, Sum};
-use super::{InstallError, reading, uncached};
+use super::{InstallError, reading};
 use crate::export::Losses;
 
 /// The file is synced after so many bytes: a sync of the log waits for what is on its way to the disk.

@@ -14,6 +14,7 @@
 //! | `scan` | reads files and reports, never repairs; `segments` the files as one stream |
 //! | `frame`, `record`, `segment`, `fields` | the bytes |
 //! | `archive` | keeps segments that the log has let go of, and reads them again |
+//! | `uncached` | keeps large files beside the log out of the page cache, which would delay its syncs |
 //! | `mutants` | faults of our own for tests, in builds that are made for that |
 //! | `stepped` | the log without threads, for simulations |
 //! | `storage` | what is needed from a disk, and the disks |
@@ -42,6 +43,7 @@ mod state;
 mod stepped;
 pub mod storage;
 mod types;
+pub mod uncached;
 mod wal;
 mod writer;
 

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
+use holdfast_wal::uncached;
 use openraft::alias::SnapshotOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
@@ -21,13 +22,16 @@ use crate::node::OpenRaft;
 use crate::peer::frame::{Frame, Link, malformed};
 use crate::peer::message::{self, kind};
 use crate::peer::{Here, SILENCE_MAX};
+use crate::runtime::beside;
 use crate::types::{TypeConfig, Vote};
 
 /// Bytes of a part.
 const PART_BYTES: usize = 256 << 10;
 /// The receiver syncs so much at a time, and before it writes more: so the log's own syncs never wait long behind it, and the
 /// file's length says how much of it a crash cannot have taken.
-const SYNC_BYTES: u64 = 16 << 20;
+const SYNC_BYTES: u64 = 1 << 20;
+/// How far behind itself a sender clears the page cache. The kernel gives back whole folios only, which have up to 2 MiB.
+const CACHED_BYTES_MAX: u64 = 4 << 20;
 /// A sender that sends no part for so long loses its turn.
 const PART_MAX: Duration = Duration::from_secs(60);
 /// How often a receiver that is busy says so.
@@ -61,20 +65,6 @@ impl Offer {
             hasher.finalize()
         )
     }
-}
-
-/// Runs something that may wait for the disk beside the raft thread.
-async fn beside<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_running() {
-        // When another thread is done is nothing that could be repeated.
-        return work();
-    }
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)?
 }
 
 /// Sends the snapshot that `meta` describes. Returns the receiver's vote.
@@ -146,6 +136,8 @@ fn read_part(mut file: File, at: u64) -> io::Result<(Vec<u8>, File)> {
     file.seek(SeekFrom::Start(at))?;
     let mut part = Vec::with_capacity(PART_BYTES);
     (&mut file).take(PART_BYTES as u64).read_to_end(&mut part)?;
+    // Pages that stay in the cache harm nothing but the latency of others.
+    let _ = uncached::forget(&file, at.saturating_sub(CACHED_BYTES_MAX), at);
     Ok((part, file))
 }
 
@@ -224,6 +216,7 @@ impl Incoming {
             self.length += count as u64;
             if self.length.is_multiple_of(SYNC_BYTES) {
                 self.file.sync_data()?;
+                let _ = uncached::forget(&self.file, self.length - SYNC_BYTES, self.length);
             }
             rest = later;
         }

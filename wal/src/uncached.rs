@@ -17,7 +17,7 @@ const STRETCH_BYTES: u64 = 1 << 20;
 ///
 /// # Errors
 /// The file system takes no such advice: the pages stay until others need their memory.
-pub(super) fn forget(file: &File, start: u64, end: u64) -> io::Result<()> {
+pub fn forget(file: &File, start: u64, end: u64) -> io::Result<()> {
     match NonZeroU64::new(end.saturating_sub(start)) {
         Some(length) => Ok(fadvise(file, start, Some(length), Advice::DontNeed)?),
         None => Ok(()),
@@ -26,7 +26,7 @@ pub(super) fn forget(file: &File, start: u64, end: u64) -> io::Result<()> {
 
 /// A file that is read once, from its beginning.
 #[derive(Debug)]
-pub(super) struct ReadOnce {
+pub struct ReadOnce {
     file: File,
     position: u64,
     forgotten: u64,
@@ -34,7 +34,7 @@ pub(super) struct ReadOnce {
 
 impl ReadOnce {
     /// Reads a file that was just opened.
-    pub(super) const fn new(file: File) -> Self {
+    pub const fn new(file: File) -> Self {
         Self {
             file,
             position: 0,
