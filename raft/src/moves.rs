@@ -142,7 +142,12 @@ impl Moves {
                 .filter(|known| known.dir_id == own.dir_id);
             let Some(known) = known else {
                 // Who is being taken in has no state yet, and hears nobody while it loads a snapshot.
-                let has_state = self.raft.data_metrics().borrow_watched().last_applied.is_some();
+                let has_state = self
+                    .raft
+                    .data_metrics()
+                    .borrow_watched()
+                    .last_applied
+                    .is_some();
                 if is_lost && has_state && !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
                         "this node was removed from the cluster; to have it taken in again, start it with --rejoin and use RAFT ADD"

@@ -137,6 +137,7 @@ pub(crate) async fn build(
         here: parts.here.clone(),
         untold: store.untold.clone(),
         front: parts.leadership.front.clone(),
+        retention: store.retention.clone(),
     };
     store.start_building();
     let raft = OpenRaft::build(options.node_id, config, network, store.clone(), machine).await;
@@ -375,6 +376,8 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     if let Err(error) = tell_snapshot(raft, log_id, purge_through).await {
         // openraft is gone: the watching task says why.
         tracing::debug!("the log is not purged: {error}");
+    } else if let Some(index) = purge_through {
+        parts.store.retention.give_up_through(index);
     }
 }
 

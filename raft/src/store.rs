@@ -16,6 +16,7 @@ use holdfast_wal::{EntryKind, GroupId, LogPosition, Synced, Wal};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, entry::RaftEntry as _};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::codec::{self, LogStateRecord};
 use crate::leadership::Leadership;
@@ -27,6 +28,7 @@ mod lagging;
 mod untold;
 
 use ahead::Ahead;
+pub(crate) use lagging::Retention;
 pub(crate) use untold::Untold;
 
 /// This crate's Raft group in the log. Shards get others.
@@ -35,13 +37,16 @@ pub(crate) const GROUP: GroupId = GroupId(0);
 /// The most payload bytes that one read of the log's files returns.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The log store, and a reader of it; clones share everything.
+/// The log store, and a reader of it; clones share everything but their place in it.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
     leadership: Arc<Leadership>,
     state: Arc<Mutex<State>>,
     pub(crate) untold: Untold,
+    pub(crate) retention: Retention,
+    /// The index behind what this reader last read from the log's files.
+    read_end: Option<u64>,
 }
 
 /// How many memberships are kept in the state record. Two are needed: the newest may be uncommitted, then the one before
@@ -57,6 +62,8 @@ struct State {
     last: Option<LogId>,
     ahead: Ahead,
     reading: Reading,
+    /// When the commit index last moved.
+    committed_at: Option<Instant>,
 }
 
 /// What a read of several entries is for.
@@ -89,12 +96,15 @@ impl LogStore {
             last,
             ahead: Ahead::default(),
             reading: Reading::Entries,
+            committed_at: None,
         };
         Ok(Self {
             wal,
             leadership,
             state: Arc::new(Mutex::new(state)),
             untold: Untold::default(),
+            retention: Retention::default(),
+            read_end: None,
         })
     }
 
@@ -366,6 +376,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             hint.put_u64_le(committed.leader_id.term);
             hint.put_u64_le(committed.index);
             self.wal.hint_committed(GROUP, hint.freeze());
+            self.lock().committed_at = Some(Instant::now());
         }
         Ok(())
     }

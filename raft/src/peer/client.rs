@@ -27,7 +27,7 @@ use crate::peer::frame::{Frame, Link, malformed};
 use crate::peer::front::Front;
 use crate::peer::message::{self, kind};
 use crate::peer::{Here, Purpose, snapshot};
-use crate::store::Untold;
+use crate::store::{Retention, Untold};
 use crate::types::TypeConfig;
 
 mod appends;
@@ -45,6 +45,7 @@ pub(crate) struct Network {
     /// Waits for answers.
     pub(crate) untold: Untold,
     pub(crate) front: Front,
+    pub(crate) retention: Retention,
 }
 
 /// A client of one peer, for one purpose.
@@ -52,6 +53,7 @@ pub(crate) struct Peer {
     here: Option<Here>,
     untold: Untold,
     front: Front,
+    retention: Retention,
     target: u64,
     node: Node,
     purpose: Purpose,
@@ -75,6 +77,7 @@ impl Peer {
             here: network.here.clone(),
             untold: network.untold.clone(),
             front: network.front.clone(),
+            retention: network.retention.clone(),
             target,
             node: node.clone(),
             purpose,

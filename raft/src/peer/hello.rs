@@ -312,6 +312,26 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn another_version_is_refused_by_name() {
+        let (one, other) = tokio::io::duplex(1 << 16);
+        let mut calling = Link::new(Box::new(one));
+        let hello = Hello {
+            version: 999,
+            purpose: Purpose::Append,
+            from: 1,
+            to: 2,
+            nonce: nonce().expect("randomness"),
+        };
+        say(&mut calling, kind::HELLO, &text_of(&hello))
+            .await
+            .expect("room");
+        assert!(answer(&mut Link::new(Box::new(other)), b"").await.is_err());
+        let refused = hear::<Challenge>(&mut calling, kind::CHALLENGE).await;
+        let words = refused.map(drop).expect_err("another version").to_string();
+        assert!(words.contains("node 1 version 999"), "{words}");
+    }
+
+    #[tokio::test]
     async fn strangers_are_refused_whatever_they_send() {
         for said in [
             &b"*1\r\n$4\r\nPING\r\n"[..],

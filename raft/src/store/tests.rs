@@ -363,38 +363,65 @@ fn another_entry_cannot_take_the_place_of_one_written_ahead() {
     });
 }
 
+async fn append_eighths(store: &mut LogStore, range: std::ops::Range<u64>) {
+    let payload = Bytes::from(vec![7; READ_BYTES_MAX / 8]);
+    let entries = range.map(|index| proposal(index, &payload));
+    let appended = store.append(entries, IOFlushed::noop()).await;
+    appended.expect("the log works");
+}
+
+/// Nine entries that have left memory.
+async fn on_disk_only(dir: &TempDir) -> LogStore {
+    let mut store = open(dir);
+    append_eighths(&mut store, 0..9).await;
+    // After a pause all are taken to have what is durable.
+    while !store.wal.has_left_memory(GROUP, 8) {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    store
+}
+
 #[test]
-fn a_follower_that_lags_waits_for_its_pace_unless_the_log_grows_faster() {
+fn a_follower_that_lags_is_paced_only_while_others_commit_and_it_gains() {
     let dir = tempfile::tempdir().expect("a directory");
-    let payload = Bytes::from_static(b"an entry");
-    let append = async |store: &mut LogStore, range: std::ops::Range<u64>| {
-        let entries = range.map(|index| proposal(index, &payload));
-        let appended = store.append(entries, IOFlushed::noop()).await;
-        appended.expect("the log works");
-    };
     run(async {
         tokio::time::pause();
-        let mut store = open(&dir);
-        append(&mut store, 0..9).await;
-        // After a pause all are taken to have what is durable.
-        while !store.wal.has_left_memory(GROUP, 8) {
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        let mut store = on_disk_only(&dir).await;
         let mut writing = store.clone();
-        for grows_fast in [false, true] {
-            let began = tokio::time::Instant::now();
+        for (commits, grows_fast, is_paced) in [
+            (false, false, false),
+            (true, false, true),
+            (true, true, false),
+        ] {
+            let committed = commits.then(|| LogId::new(1.into(), 8));
+            writing.save_committed(committed).await.expect("a hint");
+            let began = Instant::now();
+            let probe = store.limited_get_log_entries(0, 9).await;
+            assert_eq!(probe.expect("the log works").len(), 1);
+            assert_eq!(began.elapsed(), Duration::ZERO, "a probe never waits");
             let read = async {
-                let read = store.limited_get_log_entries(0, 9).await;
-                assert_eq!(read.expect("the log works").len(), 9);
+                let read = store.limited_get_log_entries(1, 9).await;
+                assert_eq!(read.expect("the log works").len(), 8);
                 began.elapsed()
             };
             let grow = async {
                 if grows_fast {
-                    append(&mut writing, 9..12).await;
+                    append_eighths(&mut writing, 9..12).await;
                 }
             };
             let (took, ()) = tokio::join!(read, grow);
-            assert_eq!(took < lagging::PACE, grows_fast, "{took:?}");
+            assert_eq!(took > lagging::PACE / 2, is_paced, "{took:?}");
         }
+    });
+}
+
+#[test]
+fn a_purge_that_overtakes_a_read_for_a_follower_is_no_failure() {
+    let dir = tempfile::tempdir().expect("a directory");
+    run(async {
+        let mut store = on_disk_only(&dir).await;
+        store.skip_to(LogId::new(1.into(), 4)).expect("purged");
+        let read = store.read_for_lagging(0, 9).await;
+        assert_eq!(read.expect("no failure").len(), 0);
     });
 }

@@ -99,7 +99,10 @@ pub(super) struct Appends<'s, S> {
 impl<S> Drop for Appends<'_, S> {
     fn drop(&mut self) {
         // Until there is another stream this follower confirms nothing, and is never late.
-        self.peer.front.leave(self.peer.target);
+        // A heartbeat's stream says nothing of that.
+        if self.last_sent.is_some() {
+            self.peer.front.leave(self.peer.target);
+        }
     }
 }
 
@@ -233,6 +236,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         // What is held is older, and says nothing that this one does not say.
         let held = self.held.take();
         if let Some(last) = request.entries.last() {
+            if !self.peer.retention.reaches(last.log_id.index) {
+                return Err(io::Error::other("it lags further than the log is kept"));
+            }
             self.last_sent = Some(last.log_id);
             self.send(&request)?;
             // One that is behind what is committed has to catch up.

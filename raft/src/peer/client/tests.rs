@@ -47,6 +47,7 @@ async fn received_in(
             here: None,
             untold: Untold::default(),
             front: front.clone(),
+            retention: Retention::default(),
         },
         2,
         &Node::default(),
