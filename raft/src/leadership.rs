@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_wal::mutants::{Mutant, has};
+use openraft::ServerState;
 use openraft::alias::InstantOf;
-use openraft::{Instant as _, ServerState};
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
-use crate::lease::Lease;
+use crate::lease::{Awake, Lease};
 use crate::peer::front::Front;
 use crate::queue::EventQueue;
 use crate::types::{Members, TypeConfig, Vote};
@@ -42,6 +41,7 @@ struct State {
     known: Option<(u64, Option<(u64, Node)>)>,
     /// Nothing more is told to the core: it was told the end, or asked for it.
     ended: bool,
+    awake: Awake,
 }
 
 /// Shared by the log store, the state machine and the task that watches openraft, which run on the raft thread, and by the
@@ -174,16 +174,13 @@ impl Leadership {
 
     /// A majority of voters has answered something that was sent at `acked`.
     pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
-        let state = self.lock();
+        let mut state = self.lock();
         let Some(term) = state.leading else { return };
         if state.leading == state.given_away || state.sole_voter {
             return;
         }
         let was_held = self.lease.is_valid_in(term);
-        // The clock is read before the age is, so that the sum can only be early.
-        let now = Instant::now();
-        self.lease
-            .hold_until(now + self.lease_length.saturating_sub(acked.elapsed()));
+        self.lease.renew(acked, self.lease_length, &mut state.awake);
         if !was_held && self.lease.is_valid_in(term) {
             self.queue.push(Event::LeaseHeld);
         }
@@ -194,6 +191,11 @@ impl Leadership {
     pub(crate) fn decides_alone(&self) -> bool {
         let state = self.lock();
         state.sole_voter && state.leading.is_some()
+    }
+
+    /// Whether this node has voted for another one, or follows one, whether that is on its disk yet or not.
+    pub(crate) fn has_yielded(&self) -> bool {
+        self.lock().campaigned.is_none()
     }
 
     /// Whether this node leads, and commits nothing without another one.
@@ -251,6 +253,8 @@ pub(crate) fn is_sole_voter(members: &Members, node_id: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use openraft::Instant as _;
+
     use super::*;
     use crate::types::LeaderId;
 

@@ -4,12 +4,20 @@
 //! The core checks it for each reply that rests on no batch of its own (RULES.md 3), so the check is one atomic load for a
 //! sole voter. The raft thread is the only writer.
 
+mod clock;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wal::mutants::{Mutant, has};
-use tokio::time::Instant;
+use openraft::Instant as _;
+use openraft::alias::InstantOf;
+
+pub(crate) use clock::Awake;
+use clock::Clock;
+
+use crate::types::TypeConfig;
 
 /// The value while no lease is held.
 const NONE: u64 = 0;
@@ -19,7 +27,7 @@ const UNLIMITED: u64 = u64::MAX;
 /// A cheap, lock-free view of this node's lease. Clones see the same lease.
 #[derive(Clone, Debug)]
 pub struct Lease {
-    origin: Instant,
+    clock: Clock,
     shared: Arc<Shared>,
 }
 
@@ -33,7 +41,7 @@ struct Shared {
 impl Lease {
     pub(crate) fn new() -> Self {
         Self {
-            origin: Instant::now(),
+            clock: Clock::start(),
             shared: Arc::default(),
         }
     }
@@ -46,7 +54,7 @@ impl Lease {
             NONE => false,
             UNLIMITED => true,
             _ if has(Mutant::ReadsWithoutLease) => true,
-            until => self.origin.elapsed() < Duration::from_nanos(until),
+            until => self.clock.now() < Duration::from_nanos(until),
         };
         holds && self.shared.term.load(Ordering::Acquire) == term
     }
@@ -62,7 +70,7 @@ impl Lease {
     pub fn remaining(&self) -> Option<Duration> {
         match self.shared.valid_until_ns.load(Ordering::Acquire) {
             UNLIMITED => None,
-            until => Some(Duration::from_nanos(until).saturating_sub(self.origin.elapsed())),
+            until => Some(Duration::from_nanos(until).saturating_sub(self.clock.now())),
         }
     }
 
@@ -73,10 +81,19 @@ impl Lease {
             .store(UNLIMITED, Ordering::Release);
     }
 
-    /// The lease holds until `until`.
-    pub(crate) fn hold_until(&self, until: Instant) {
-        let nanoseconds = until.saturating_duration_since(self.origin).as_nanos();
-        let until = u64::try_from(nanoseconds)
+    /// The lease holds for `length` from `acked` on, unless the host was suspended since.
+    pub(crate) fn renew(&self, acked: InstantOf<TypeConfig>, length: Duration, awake: &mut Awake) {
+        // The clock is read before the age is, so that the sum can only be early.
+        let now = self.clock.now();
+        let awake_for = awake.duration(now, self.clock.running());
+        let age = acked.elapsed();
+        if age < awake_for {
+            self.hold_until(now + length.saturating_sub(age));
+        }
+    }
+
+    fn hold_until(&self, until: Duration) {
+        let until = u64::try_from(until.as_nanos())
             .unwrap_or(UNLIMITED - 1)
             .min(UNLIMITED - 1);
         self.shared.valid_until_ns.store(until, Ordering::Release);
@@ -99,9 +116,9 @@ mod tests {
         assert!(!view.is_valid_in(0), "a new lease is not held");
         lease.begin(7);
         assert!(!view.is_valid_in(7), "a term that begins has no lease yet");
-        lease.hold_until(Instant::now() + Duration::from_secs(60));
+        lease.hold_until(Duration::from_secs(60));
         assert!(view.is_valid_in(7));
-        lease.hold_until(lease.origin);
+        lease.hold_until(lease.clock.now());
         assert!(!view.is_valid_in(7), "a lease in the past is not held");
         lease.hold_unlimited();
         assert!(view.is_valid_in(7));

@@ -459,6 +459,10 @@ async fn transfer(
     }
     let leader = metrics.borrow_watched().current_leader;
     if leader == Some(*raft.node_id()) {
+        if leadership.has_yielded() {
+            // openraft says nothing while a slow disk syncs that vote.
+            return Ok(());
+        }
         // This leadership was given away, and openraft never takes that back: a new one is needed.
         raft.trigger().elect(false).await.map_err(refused)?;
     }
