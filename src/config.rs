@@ -348,6 +348,8 @@ pub struct Config {
     pub transfer_rate_bytes_max: u64,
     /// `holdfast-lagging-log-bytes-max`.
     pub lagging_log_bytes_max: u64,
+    /// `holdfast-leader-sync-max`: a leader hands over when a sync takes longer; zero for never.
+    pub leader_sync_max: Duration,
     /// `holdfast-clock-ahead-max`: how far a node alone believes its clock to be ahead of the log.
     pub clock_ahead_max: Duration,
     /// What others are told of this node's place.
@@ -437,6 +439,7 @@ impl Config {
             peer_port: 0,
             transfer_rate_bytes_max: 0,
             lagging_log_bytes_max: 0,
+            leader_sync_max: Duration::ZERO,
             clock_ahead_max: Duration::ZERO,
             announced: Announced::default(),
         }

@@ -140,7 +140,7 @@ pub struct Core {
     pub shutdown: Option<Shutdown>,
     /// Leadership is being handed over: commands wait.
     pub hand_over: Option<HandOver>,
-    /// When this node last tried to hand leadership over because its disk is full.
+    /// When this node last tried to hand leadership over because of its disk.
     pub(crate) gave_way_at: Option<Instant>,
     /// Takes what is to become of leadership.
     pub(crate) hand_over_wishes: UnboundedSender<Wish>,

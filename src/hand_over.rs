@@ -4,12 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_raft::{Change, ChangeError};
+use holdfast_raft::{Change, ChangeError, PeerStatus, Status};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::core::{Core, Shared};
+use crate::forward::GRACE;
 use crate::replication::Phase;
 use crate::session::SessionId;
 
@@ -18,8 +19,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(2);
 /// How long this node waits to see that it no longer leads.
 const STOP_MAX: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
-/// How long after it tried to hand over for want of space a leader tries again.
-const FULL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long after it tried to hand over because of its disk a leader tries again.
+const UNFIT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is asked for.
 #[derive(Clone, Copy, Debug, Default)]
@@ -83,14 +84,7 @@ impl Core {
     /// The other voter that is furthest, and answers.
     pub(crate) fn best_successor(&self) -> Option<u64> {
         let status = self.replication.raft().status();
-        let is_voter = |id: &u64| status.voters.contains(id);
-        let heard = status.peers.iter().filter(|peer| {
-            is_voter(&peer.id)
-                && peer
-                    .silence
-                    .is_some_and(|silence| silence < crate::forward::GRACE)
-        });
-        heard
+        answering_voters(&status)
             .max_by_key(|peer| (peer.matched_index, std::cmp::Reverse(peer.id)))
             .map(|peer| peer.id)
     }
@@ -103,20 +97,42 @@ impl Core {
             && !self.sessions.iter().any(|session| session.out.is_holding())
     }
 
-    /// A leader whose disk is full refuses what clients write: another node may have room (RULES.md 17).
-    pub(crate) fn give_way_if_full(&mut self) {
+    /// Lets another node lead if this one's disk is full (RULES.md 17) or hangs.
+    pub(crate) fn give_way_if_unfit(&mut self) {
         let was_tried = self
             .gave_way_at
-            .is_some_and(|at| at.elapsed() < FULL_INTERVAL);
-        if !self.replication.lacks_room() || was_tried || self.hand_over.is_some() {
+            .is_some_and(|at| at.elapsed() < UNFIT_INTERVAL);
+        if self.replication.phase() != Phase::Leading || was_tried || self.hand_over.is_some() {
             return;
         }
-        if self.best_successor().is_some() {
-            warn!("the disk is full: another node is to lead");
+        if let Some(trouble) = self.disk_trouble() {
+            warn!("{trouble}: another node is to lead");
             self.gave_way_at = Some(Instant::now());
             self.ask_hand_over(Wish::default());
         }
     }
+
+    /// What is wrong with the disk, if another leader would help.
+    fn disk_trouble(&self) -> Option<&'static str> {
+        let status = self.replication.raft().status();
+        let others_count = answering_voters(&status).count();
+        if self.replication.lacks_room() && others_count > 0 {
+            return Some("the disk is full");
+        }
+        let limit = self.config.leader_sync_max;
+        let hangs = !limit.is_zero() && status.wal.sync_running > limit;
+        // Nodes answer once they have synced. Where no majority does, any leader would wait for this disk.
+        let others_suffice = others_count > status.voters.len() / 2;
+        (hangs && others_suffice).then_some("a sync takes longer than holdfast-leader-sync-max")
+    }
+}
+
+/// The other voters that have answered of late.
+fn answering_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    status.peers.iter().filter(|peer| {
+        let is_heard = peer.silence.is_some_and(|silence| silence < GRACE);
+        is_heard && status.voters.contains(&peer.id)
+    })
 }
 
 /// Carries hand-overs out, one after the other.

@@ -512,7 +512,7 @@ impl Core {
         if self.replication.phase() == Phase::Following {
             self.wake_waiting();
         }
-        self.give_way_if_full();
+        self.give_way_if_unfit();
         // A key that is overdue may get a later deadline from what is still to be imported.
         let is_importing = self.importing || self.transfers.is_importing();
         let is_open = self.replication.may_serve() && !is_importing && self.hand_over.is_none();

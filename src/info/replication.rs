@@ -131,6 +131,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("wal_written_bytes", wal.written_bytes);
     text.line("wal_syncs", wal.syncs_count);
     text.line("wal_records", wal.records_count);
+    text.line("wal_sync_running_usec", wal.sync_running.as_micros());
     text.line("wal_sync_last_usec", wal.sync_last.as_micros());
     text.line("wal_sync_average_usec", wal.sync_average.as_micros());
     text.line("wal_sync_max_usec", wal.sync_max.as_micros());

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -56,6 +56,7 @@ pub(crate) struct Counters {
     pub(crate) syncs_count: u64,
     pub(crate) records_count: u64,
     pub(crate) sync_last: Duration,
+    pub(crate) sync_began: Option<Instant>,
     pub(crate) sync_max: Duration,
     pub(crate) sync_average: Duration,
     pub(crate) durable_through: Lsn,

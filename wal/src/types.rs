@@ -120,7 +120,9 @@ pub struct WalStats {
     pub records_count: u64,
     /// Time from the start of the last write to its being durable.
     pub sync_last: Duration,
-    /// The longest such time.
+    /// For how long the write that is under way has not been durable; zero if there is none.
+    pub sync_running: Duration,
+    /// The longest time that a write took.
     pub sync_max: Duration,
     /// Their moving average, the newest counting one eighth.
     pub sync_average: Duration,

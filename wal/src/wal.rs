@@ -396,6 +396,10 @@ impl Wal {
             syncs_count: counters.syncs_count,
             records_count: counters.records_count,
             sync_last: counters.sync_last,
+            sync_running: counters
+                .sync_began
+                .map(|at| at.elapsed())
+                .unwrap_or_default(),
             sync_max: counters.sync_max,
             sync_average: counters.sync_average,
             segments_count: segments.list.len(),

@@ -150,6 +150,7 @@ impl Writer {
             self.fetch()?;
         }
         let started = Instant::now();
+        self.shared.lock().counters.sync_began = Some(started);
         // Kept until the failure is told: whoever waits for what it owes learns of its end.
         let debt = self.encode();
         let written = match self.write() {
@@ -453,6 +454,7 @@ impl Writer {
             counters.syncs_count += 1;
             counters.records_count += u64::from(debt.records_count);
             counters.sync_last = took;
+            counters.sync_began = None;
             counters.sync_max = counters.sync_max.max(took);
             counters.sync_average = (counters.sync_average * 7 + took) / 8;
             counters.durable_through = self.durable_through;

@@ -1,6 +1,8 @@
 //! Options of Redis's replication and cluster: what each means for a server that replicates
 //! through Raft.
 
+use std::time::Duration;
+
 use super::super::words as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 
@@ -42,6 +44,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         "bytes a second that a snapshot is sent to another node with at most; 0 for no limit",
         |config, value| {
             config.transfer_rate_bytes_max = value.unsigned(u64::MAX);
+            Ok(())
+        },
+    ),
+    integer("holdfast-leader-sync-max", 0, INT_MAX, "1000").sets(
+        "milliseconds that a sync of a leader's log may take before it lets another node lead; 0 for no limit",
+        |config, value| {
+            config.leader_sync_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
