@@ -55,10 +55,9 @@ impl<'a> Ahead<'a> {
                 Some(b'*') => {}
                 Some(_) => return (ahead, Rest::Inline),
             }
-            match parser.parse(input, limits) {
+            match ahead.parse_one(parser, input, limits) {
                 Ok(Progress::Command { consumed_bytes } | Progress::Empty { consumed_bytes }) => {
                     at += consumed_bytes;
-                    ahead.arguments.extend(parser.arguments_in_input(input));
                     ahead.commands.push(Bounds {
                         arguments_end: ahead.arguments.len(),
                         input_end: at,
@@ -72,6 +71,27 @@ impl<'a> Ahead<'a> {
             }
         }
         (ahead, Rest::More)
+    }
+
+    /// Parses the array at the front of `input`, and keeps its arguments if it is whole.
+    #[inline]
+    fn parse_one(
+        &mut self,
+        parser: &mut CommandParser,
+        input: &'a [u8],
+        limits: &Limits,
+    ) -> Result<Progress, ProtocolError> {
+        let kept_count = self.arguments.len();
+        let small = parser.parse_small(input, limits, |argument| self.arguments.push(argument));
+        if let Some(consumed_bytes) = small {
+            return Ok(Progress::Command { consumed_bytes });
+        }
+        self.arguments.truncate(kept_count);
+        let progress = parser.parse(input, limits)?;
+        if matches!(progress, Progress::Command { .. }) {
+            self.arguments.extend(parser.arguments_in_input(input));
+        }
+        Ok(progress)
     }
 
     /// Whether no command is complete.

@@ -7,7 +7,7 @@
 use bytes::BytesMut;
 use thiserror::Error;
 
-use crate::decimal::{HeaderText, parse_i64, short_header};
+use crate::decimal::{parse_i64, put_header, short_header};
 
 /// Bytes that `encode_command` has not written, or not all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -26,18 +26,12 @@ const HEADER_BYTES_MAX: usize = 22;
 #[inline]
 pub fn encode_command<A: AsRef<[u8]>>(arguments: &[A], out: &mut BytesMut) {
     debug_assert!(!arguments.is_empty(), "a command has a name");
-    let mut header = HeaderText::new();
-    out.extend_from_slice(header.format_len(b'*', arguments.len()));
+    put_header(out, b'*', arguments.len());
     for argument in arguments {
         let argument = argument.as_ref();
-        let header = header.format_len(b'$', argument.len());
-        out.reserve(
-            argument
-                .len()
-                .saturating_add(HEADER_BYTES_MAX)
-                .saturating_add(2),
-        );
-        out.extend_from_slice(header);
+        // With the line end, which would otherwise double a buffer that a large argument has filled.
+        out.reserve(argument.len().saturating_add(HEADER_BYTES_MAX + 2));
+        put_header(out, b'$', argument.len());
         out.extend_from_slice(argument);
         out.extend_from_slice(b"\r\n");
     }

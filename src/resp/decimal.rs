@@ -3,6 +3,8 @@
 //! Replies, effects and the parser call it for every command, so it avoids `core::fmt` and the
 //! heap. Always holds: `parse_i64` accepts exactly the texts that `DecimalText` gives.
 
+use bytes::BytesMut;
+
 /// The longest decimal text of an `i64`: a sign and nineteen digits.
 const DECIMAL_BYTES_MAX: usize = 20;
 
@@ -89,6 +91,23 @@ impl HeaderText {
     pub(crate) fn format_len(&mut self, marker: u8, len: usize) -> &[u8] {
         // Nothing in memory is larger than `isize::MAX` bytes, so the cap is never met.
         self.format(marker, i64::try_from(len).unwrap_or(i64::MAX))
+    }
+}
+
+/// Appends the line for `marker` and a size or count. Nearly all have three digits or fewer: copies of a known length are single
+/// stores, others a call.
+#[inline]
+pub(crate) fn put_header(out: &mut BytesMut, marker: u8, len: usize) {
+    let number = u64::try_from(len).unwrap_or(u64::MAX);
+    let [tens, ones] = pair_of(number % 100);
+    match number {
+        0..10 => out.extend_from_slice(&[marker, ones, b'\r', b'\n']),
+        10..100 => out.extend_from_slice(&[marker, tens, ones, b'\r', b'\n']),
+        100..1000 => {
+            let [_, hundreds] = pair_of(number / 100);
+            out.extend_from_slice(&[marker, hundreds, tens, ones, b'\r', b'\n']);
+        }
+        _ => out.extend_from_slice(HeaderText::new().format_len(marker, len)),
     }
 }
 

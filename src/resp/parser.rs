@@ -188,6 +188,32 @@ impl CommandParser {
         }
     }
 
+    /// The short way for a command that has arrived whole and has only arguments below 1,000 bytes, as nearly all have: gives
+    /// each of them to `take`, and returns how many bytes the command has.
+    ///
+    /// `None` means to ask [`CommandParser::parse`], and to forget what `take` was given.
+    #[inline]
+    pub fn parse_small<'a>(
+        &self,
+        input: &'a [u8],
+        limits: &Limits,
+        mut take: impl FnMut(&'a [u8]),
+    ) -> Option<usize> {
+        if !matches!(self.state, State::Start | State::Complete) {
+            return None;
+        }
+        let (count, header_bytes) = short_header(input, b'*')?;
+        let mut rest = input.get(header_bytes..)?;
+        for _ in 0..check_count(count.into(), limits).ok()? {
+            let (bytes, header_bytes) = short_header(rest, b'$')?;
+            let bytes = check_length(bytes.into(), limits).ok()?;
+            let (argument, behind) = rest.get(header_bytes..)?.split_at_checked(bytes)?;
+            rest = behind.get(2..)?;
+            take(argument);
+        }
+        input.len().checked_sub(rest.len())
+    }
+
     /// The arguments of the command that `parse` has just found, its name first. `input` is what
     /// was parsed, or at least the bytes of the command.
     #[inline]

@@ -60,7 +60,7 @@ fn feed(stream: &[u8], piece_bytes: usize, limits: &Limits) -> Outcome {
     for piece in stream.chunks(piece_bytes) {
         buffer.extend_from_slice(piece);
         loop {
-            match parser.parse(&buffer, limits) {
+            match parse_both_ways(&mut parser, &buffer, limits) {
                 Ok(Progress::Incomplete { missing_bytes_hint }) => {
                     assert_ne!(missing_bytes_hint, 0);
                     break;
@@ -77,4 +77,24 @@ fn feed(stream: &[u8], piece_bytes: usize, limits: &Limits) -> Outcome {
         }
     }
     (commands, buffer.len(), None)
+}
+
+/// Where the short way finds a command, the long one finds the same.
+fn parse_both_ways(
+    parser: &mut CommandParser,
+    input: &[u8],
+    limits: &Limits,
+) -> Result<Progress, ProtocolError> {
+    let mut arguments = Vec::new();
+    let small = parser.parse_small(input, limits, |argument| arguments.push(argument));
+    let parsed = parser.parse(input, limits);
+    if let Some(consumed_bytes) = small {
+        let expected = match arguments.len() {
+            0 => Progress::Empty { consumed_bytes },
+            _ => Progress::Command { consumed_bytes },
+        };
+        assert_eq!(parsed, Ok(expected));
+        assert!(parser.arguments(input).eq(arguments));
+    }
+    parsed
 }
