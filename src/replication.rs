@@ -23,7 +23,7 @@ use holdfast_engine::batch::{BatchError, BatchHeader, BatchId, Epoch};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
-use holdfast_engine::lineage::{Lineage, Verdict};
+use holdfast_engine::lineage::{Body, Lineage, Verdict};
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_raft::{
     Entry, EntryKind, Event, Lease, Node, ProposeError, Raft, RaftError, Rejection,
@@ -728,7 +728,7 @@ impl Replication {
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<(), ReplicationError> {
-        let replayed = replay(keyspace, table, &batch.body, batch.time_ms);
+        let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
         replayed
             .map(drop)
             .map_err(|source| ReplicationError::Diverged {
@@ -743,7 +743,7 @@ impl Replication {
 struct Committed {
     id: BatchId,
     time_ms: i64,
-    body: Bytes,
+    body: Body,
     term: u64,
     index: u64,
 }

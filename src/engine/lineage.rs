@@ -3,7 +3,8 @@
 //! Called by the server's `replication` and by the offline tool. openraft can reject batch k and accept k+1 in one term. A batch is valid if it was executed on
 //! the last valid one, and void otherwise: no effect, on any node.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use smallvec::{SmallVec, smallvec};
 
 use crate::batch::{BatchError, BatchHeader, BatchId};
 
@@ -17,7 +18,21 @@ pub struct Lineage {
 #[derive(Debug)]
 struct Partial {
     header: BatchHeader,
-    body: BytesMut,
+    body: Body,
+}
+
+/// The effects of a batch, in the parts in which they came: a leader, which has executed them, never joins them.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Body(SmallVec<[Bytes; 1]>);
+
+impl Body {
+    /// In one piece; that is a copy if there are several parts.
+    pub fn joined(&self) -> Bytes {
+        match self.0.as_slice() {
+            [only] => only.clone(),
+            parts => parts.concat().into(),
+        }
+    }
 }
 
 /// What an entry of the log means.
@@ -30,7 +45,7 @@ pub enum Verdict {
         /// The leader's time at which it was executed.
         time_ms: i64,
         /// Its effects.
-        body: Bytes,
+        body: Body,
     },
     /// A part of a batch that may become valid with its last part.
     Incomplete,
@@ -71,7 +86,7 @@ impl Lineage {
         }
         if header.parts == 1 {
             self.partial = None;
-            return Ok(self.accept(header, body));
+            return Ok(self.accept(header, Body(smallvec![body])));
         }
         Ok(self.add_part(header, body))
     }
@@ -80,7 +95,7 @@ impl Lineage {
         if header.part == 0 {
             self.partial = Some(Partial {
                 header,
-                body: BytesMut::from(&body[..]),
+                body: Body(smallvec![body]),
             });
             return Verdict::Incomplete;
         }
@@ -91,16 +106,16 @@ impl Lineage {
         else {
             return Verdict::Void(header.id);
         };
-        partial.body.extend_from_slice(&body);
+        partial.body.0.push(body);
         partial.header = header;
         if header.part + 1 == header.parts {
-            return self.accept(header, partial.body.freeze());
+            return self.accept(header, partial.body);
         }
         self.partial = Some(partial);
         Verdict::Incomplete
     }
 
-    fn accept(&mut self, header: BatchHeader, body: Bytes) -> Verdict {
+    fn accept(&mut self, header: BatchHeader, body: Body) -> Verdict {
         self.last = header.id;
         Verdict::Valid {
             id: header.id,
@@ -117,6 +132,8 @@ fn continues(before: BatchHeader, next: BatchHeader) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use bytes::BytesMut;
+
     use super::*;
     use crate::batch::{Epoch, PART_BYTES_MAX};
 

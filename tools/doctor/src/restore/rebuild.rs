@@ -372,7 +372,7 @@ fn step(
                 if matches!(until, Until::TimeMs(last) if time_ms > last) {
                     return Some(Stop::Later);
                 }
-                match state.build.execute_batch(&body, time_ms) {
+                match state.build.execute_batch(&body.joined(), time_ms) {
                     Err(DoctorError::Diverged(error)) => return Some(diverged(error.to_string())),
                     Err(error) => return Some(Stop::Failed(error)),
                     Ok(count) => restored.effects += count as u64,
