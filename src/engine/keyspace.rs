@@ -9,6 +9,7 @@
 //! - `changed` the names of all changed keys, where somebody follows them
 //! - `access` the clocks of LRU and LFU · `expiry`, `evict` what removes keys without a command
 //! - `replacement` data from a snapshot before it is installed · `capture` a snapshot being taken
+//! - `warming` fetches the memory of several keys at once
 
 mod access;
 mod capture;
@@ -23,6 +24,7 @@ mod interest;
 mod observed;
 mod replacement;
 mod series_index;
+mod warming;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -37,10 +39,10 @@ pub use entry::{Compact, CompactKind, CompactMut, Entry};
 pub use interest::{Interest, Touch};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
+pub use warming::KEYS_WARMED_AT_ONCE;
 
 use capture::Capture;
 use database::Database;
-use smallvec::SmallVec;
 
 use crate::hashing::HashSeed;
 use crate::notify::{Notice, NotifyClasses};
@@ -48,12 +50,6 @@ use crate::scripts::ScriptStore;
 use crate::users::UserStore;
 use crate::value::{Value, ValueRef};
 use crate::values::encodings::Encodings;
-
-/// Below so many keys a database's tables and entries are in the caches anyway.
-const KEYS_WARMED_MIN: usize = 4096;
-
-/// Most keys that [`Keyspace::warm`] looks at.
-pub const KEYS_WARMED_AT_ONCE: usize = 16;
 
 /// Values with more parts than this are freed by the server's background thread.
 const WEIGHT_FREED_IN_PLACE_MAX: usize = 64;
@@ -311,40 +307,6 @@ impl Keyspace {
                 .is_some_and(|at_ms| at_ms <= self.now_ms),
             _ => false,
         }
-    }
-
-    /// Brings what commands on these keys will look at into the processor's caches: first the
-    /// tables of all, then the entries of all, then the bytes of strings that stand apart from their
-    /// entries. One key after the other, each command would wait for three or four memory accesses
-    /// in a row; here those of all keys are under way at once.
-    pub fn warm<'k>(&self, index: DatabaseIndex, keys: impl Iterator<Item = &'k [u8]>) {
-        let database = self.database(index);
-        if database.len() < KEYS_WARMED_MIN {
-            return;
-        }
-        let mut seen = 0;
-        let places: SmallVec<[KeyHash; KEYS_WARMED_AT_ONCE]> = keys
-            .take(KEYS_WARMED_AT_ONCE)
-            .map(|key| {
-                let place = database::place_of(self.seed, key);
-                seen |= database.slot_len(place.slot);
-                place
-            })
-            .collect();
-        let entries: SmallVec<[&Entry; KEYS_WARMED_AT_ONCE]> = places
-            .iter()
-            .filter_map(|&place| {
-                seen |= self.dirty.warm(index, place.hash) as usize;
-                database.candidate(place)
-            })
-            .collect();
-        for entry in &entries {
-            seen |= entry.access() as usize;
-        }
-        for entry in entries {
-            seen |= usize::from(entry.first_byte());
-        }
-        std::hint::black_box(seen);
     }
 
     /// A key as it is stored, expired or not, without noting anything: for the server's own work.

@@ -22,6 +22,25 @@ use std::ptr::NonNull;
 /// Most bytes that one [`Packed`] holds beside its header. Callers refuse longer input before.
 pub const PACKED_BYTES_MAX: usize = u32::MAX as usize;
 
+const CACHE_LINE_BYTES: usize = 64;
+
+/// Asks the processor to fetch the cache line at an address, and goes on without waiting for it.
+#[inline]
+pub(crate) fn prefetch<T>(address: *const T) {
+    // SAFETY: a hint that reads and changes nothing, and faults at no address. Every x86-64 has SSE.
+    #[cfg(all(target_arch = "x86_64", not(miri)))]
+    unsafe {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        _mm_prefetch::<_MM_HINT_T0>(address.cast());
+    }
+    // SAFETY: the same hint.
+    #[cfg(all(target_arch = "aarch64", not(miri)))]
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
+    }
+    let _ = address;
+}
+
 /// A header and bytes in one allocation. One pointer wide, also as an `Option`.
 pub struct Packed<H> {
     start: NonNull<u8>,
@@ -67,6 +86,12 @@ impl<H> Packed<H> {
             packed.write_parts(0, parts);
         }
         ManuallyDrop::into_inner(packed)
+    }
+
+    /// Begins to fetch its first bytes.
+    #[inline]
+    pub(crate) fn warm(&self) {
+        prefetch(self.start.as_ptr());
     }
 
     /// The header.
@@ -287,6 +312,14 @@ impl<A, B> PackedEither<A, B> {
         Self {
             tagged: start.map_addr(|address| address | Self::TAG),
             owns: PhantomData,
+        }
+    }
+
+    /// Begins to fetch so many cache lines from its start on, without a look at it.
+    #[inline]
+    pub(crate) fn warm(&self, lines_count: usize) {
+        for line in 0..lines_count {
+            prefetch(self.tagged.as_ptr().wrapping_add(line * CACHE_LINE_BYTES));
         }
     }
 

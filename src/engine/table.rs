@@ -133,11 +133,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     /// The item with this hash that `eq` accepts.
     #[inline]
     pub fn get(&self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&T> {
-        let items = match &self.shape {
-            Shape::One(items) => items,
-            Shape::Many(segments) => segments.of(hash),
-        };
-        items.find(inner_hash(hash), eq)
+        self.segment_of(hash).find(inner_hash(hash), eq)
     }
 
     /// As [`Table::get`], to be changed; its hash must stay what it is.
@@ -150,17 +146,29 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         items.find_mut(inner_hash(hash), eq)
     }
 
-    /// If the next insert with this hash moves items, looks at all of them first: so that their memory is fetched together and
-    /// not one after the other. `look` reads a part of an item that its hash is made from.
+    /// Fetches the place at which a search for this hash begins, without a branch on what is found there.
     #[inline]
-    pub fn warm_if_full(&self, hash: u64, look: impl Fn(&T) -> usize) {
-        let items = match &self.shape {
+    pub(crate) fn warm(&self, hash: u64) {
+        let items = self.segment_of(hash);
+        let first = inner_hash(hash) as usize & (items.num_buckets() - 1);
+        std::hint::black_box(items.get_bucket(first).is_some());
+    }
+
+    /// If the next insert with this hash moves items, lets `warm` fetch of each what its hash is made from: together, and not
+    /// one after the other.
+    #[inline]
+    pub fn warm_if_full(&self, hash: u64, warm: impl Fn(&T)) {
+        let items = self.segment_of(hash);
+        if items.len() == items.capacity() {
+            items.iter().for_each(warm);
+        }
+    }
+
+    #[inline]
+    fn segment_of(&self, hash: u64) -> &HashTable<T> {
+        match &self.shape {
             Shape::One(items) => items,
             Shape::Many(segments) => segments.of(hash),
-        };
-        if items.len() == items.capacity() {
-            let seen = items.iter().fold(0, |seen, item| seen | look(item));
-            std::hint::black_box(seen);
         }
     }
 

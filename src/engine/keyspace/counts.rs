@@ -1,21 +1,23 @@
-//! How many keys each hash slot holds, summed so that the n-th key's slot is found in fourteen
-//! steps: a Fenwick tree over the 16,384 slots. RANDOMKEY, eviction and SCAN walk by it.
+//! How many keys each hash slot holds, and each group of slots, so that the n-th key's slot is found in a few dozen steps, and a
+//! new key is counted in three without a branch. RANDOMKEY, eviction and SCAN walk by it.
 
 /// Number of hash slots.
 pub const SLOTS: usize = 16_384;
 
+/// A count of each level covers the slots that differ in so many low bits; coarsest first.
+const LEVEL_BITS: [u32; 3] = [9, 4, 0];
+
 /// Counts by slot with fast prefix sums.
 #[derive(Debug)]
 pub(super) struct SlotCounts {
-    /// `sums[i]` covers the counts of a power-of-two range that ends at slot `i - 1`.
-    sums: Box<[u32]>,
+    levels: [Box<[u32]>; LEVEL_BITS.len()],
     total: usize,
 }
 
 impl Default for SlotCounts {
     fn default() -> Self {
         Self {
-            sums: vec![0; SLOTS + 1].into_boxed_slice(),
+            levels: LEVEL_BITS.map(|bits| vec![0; SLOTS >> bits].into_boxed_slice()),
             total: 0,
         }
     }
@@ -41,42 +43,35 @@ impl SlotCounts {
     }
 
     fn change(&mut self, slot: u16, by: u32) {
-        let mut at = usize::from(slot) + 1;
-        while let Some(sum) = self.sums.get_mut(at) {
-            *sum = sum.wrapping_add(by);
-            at += at & at.wrapping_neg();
+        for (counts, bits) in self.levels.iter_mut().zip(LEVEL_BITS) {
+            let count = &mut counts[usize::from(slot) >> bits];
+            *count = count.wrapping_add(by);
         }
     }
 
     /// The slot that holds the key number `nth`, counted through the slots from 0.
     pub(super) fn slot_of_nth(&self, nth: usize) -> Option<u16> {
-        if nth >= self.total {
-            return None;
-        }
-        let mut left = u32::try_from(nth).ok()?;
-        let mut at = 0;
-        let mut step = SLOTS;
-        while step > 0 {
-            if let Some(&sum) = self.sums.get(at + step)
-                && sum <= left
-            {
-                left -= sum;
-                at += step;
+        let mut left = nth;
+        let mut slot = 0;
+        for (counts, bits) in self.levels.iter().zip(LEVEL_BITS) {
+            while let Some(behind) = left.checked_sub(*counts.get(slot >> bits)? as usize) {
+                left = behind;
+                slot += 1 << bits;
             }
-            step /= 2;
         }
-        u16::try_from(at).ok()
+        u16::try_from(slot).ok()
     }
 
     /// How many keys the slots before this one hold.
     pub(super) fn before(&self, slot: u16) -> usize {
-        let mut at = usize::from(slot);
-        let mut count = 0_usize;
-        while at > 0 {
-            count += self.sums.get(at).map_or(0, |&sum| sum as usize);
-            at &= at - 1;
+        let end = usize::from(slot).min(SLOTS);
+        let (mut counted_end, mut sum) = (0, 0);
+        for (counts, bits) in self.levels.iter().zip(LEVEL_BITS) {
+            let whole = &counts[counted_end >> bits..end >> bits];
+            sum += whole.iter().map(|&count| count as usize).sum::<usize>();
+            counted_end = end >> bits << bits;
         }
-        count
+        sum
     }
 
     /// The first slot from `slot` on that holds a key.

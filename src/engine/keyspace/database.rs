@@ -91,13 +91,10 @@ impl Database {
             .get(key.place.hash, |entry| entry.key() == key.bytes)
     }
 
-    /// The entry that is most likely the one at a place, by its hash alone and without a look at it:
-    /// touches the table's memory, not the entry's.
+    /// The keys of one hash slot.
     #[inline]
-    pub(super) fn candidate(&self, place: KeyHash) -> Option<&Entry> {
-        self.slots
-            .get(usize::from(place.slot))?
-            .get(place.hash, |_| true)
+    pub(super) fn table(&self, slot: u16) -> Option<&Table<Entry>> {
+        self.slots.get(usize::from(slot))
     }
 
     pub(super) fn find_mut(&mut self, key: Key<'_>) -> Option<&mut Entry> {
@@ -136,7 +133,7 @@ impl Database {
         let seed = self.seed;
         let slot = &mut self.slots[usize::from(place.slot)];
         // Growing reads every key of the slot: fetched one by one, each would be waited for (benches/RESULTS.md).
-        slot.warm_if_full(place.hash, |entry| entry.access() as usize);
+        slot.warm_if_full(place.hash, Entry::warm_key);
         slot.insert_unique(place.hash, entry, |entry| seed.hash(entry.key()))
     }
 

@@ -144,9 +144,10 @@ impl DirtyTable {
         own.max(self.all)
     }
 
-    /// Reads a key's cell, so that the processor has it at hand.
-    pub(super) fn warm(&self, database: DatabaseIndex, hash: u64) -> u32 {
-        self.cells.get(index(database, hash)).copied().unwrap_or(0)
+    /// Begins to fetch a key's cell.
+    #[inline]
+    pub(super) fn warm(&self, database: DatabaseIndex, hash: u64) {
+        crate::packed::prefetch(self.cells.as_ptr().wrapping_add(index(database, hash)));
     }
 
     /// The batch that a look at the whole keyspace depends on.

@@ -416,6 +416,18 @@ impl Entry {
         }
     }
 
+    /// Begins to fetch the key.
+    #[inline]
+    pub(super) fn warm_key(&self) {
+        self.0.warm(1);
+    }
+
+    /// Begins to fetch the key and a value of a hundred bytes or so.
+    #[inline]
+    pub(super) fn warm(&self) {
+        self.0.warm(3);
+    }
+
     /// The first byte of a string, wherever it is: whoever asks for it brings the others near.
     pub(super) fn first_byte(&self) -> u8 {
         match self.string() {

@@ -46,8 +46,11 @@ impl Interest {
     }
 
     /// Notes a change of a key.
+    #[inline]
     pub(super) fn touch(&mut self, database: DatabaseIndex, key: &[u8]) {
-        self.note(database, key, Touch::Changed);
+        if !self.registered.is_empty() {
+            self.note(database, key, Touch::Changed);
+        }
     }
 
     /// Notes that those who wait for a key are to look at it.
@@ -56,9 +59,6 @@ impl Interest {
     }
 
     fn note(&mut self, database: DatabaseIndex, key: &[u8], touch: Touch) {
-        if self.registered.is_empty() {
-            return;
-        }
         let place = (database, Box::from(key));
         if self.registered.contains_key(&place) {
             self.touched.push((place, touch));

@@ -56,6 +56,7 @@ impl Members {
         let member = Packed::new((), &[text]);
         self.bytes += member.allocated_bytes();
         let seed = self.seed;
+        self.table.warm_if_full(hash, Packed::warm);
         self.table
             .insert_unique(hash, member, |member| seed.hash(member.bytes()));
         true

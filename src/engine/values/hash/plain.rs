@@ -68,6 +68,7 @@ impl Fields {
         let field = new_field(name, value);
         self.bytes += field.allocated_bytes();
         let seed = self.seed;
+        self.table.warm_if_full(hash, Packed::warm);
         self.table
             .insert_unique(hash, field, |field| seed.hash(split(field).0));
         SetField::Added

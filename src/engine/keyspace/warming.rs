@@ -1,0 +1,55 @@
+//! Brings what the next commands will look at into the processor's caches. Callers: pipelines and replay.
+//!
+//! One key after the other, each command would wait for four or five memory accesses in a row. Here each of these steps is a loop
+//! of its own over all keys, so short and free of branches that their accesses are under way at once.
+
+use std::hint::black_box;
+
+use smallvec::SmallVec;
+
+use super::{DatabaseIndex, Entry, KeyHash, Keyspace};
+use crate::packed::prefetch;
+
+/// Below so many keys a database's tables and entries are in the caches anyway.
+const KEYS_WARMED_MIN: usize = 4096;
+
+/// Most keys that [`Keyspace::warm`] looks at.
+pub const KEYS_WARMED_AT_ONCE: usize = 16;
+
+impl Keyspace {
+    /// Fetches the memory of these keys. Changes and notes nothing.
+    pub fn warm<'k>(&self, index: DatabaseIndex, keys: impl Iterator<Item = &'k [u8]>) {
+        let database = self.database(index);
+        if database.len() < KEYS_WARMED_MIN {
+            return;
+        }
+        let mut places: SmallVec<[_; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
+        for key in keys.take(KEYS_WARMED_AT_ONCE) {
+            let KeyHash { slot, hash } = self.key(key).place;
+            self.dirty.warm(index, hash);
+            if let Some(table) = database.table(slot) {
+                prefetch(table);
+                places.push((table, hash));
+            }
+        }
+        for &(table, hash) in &places {
+            table.warm(hash);
+        }
+        let mut entries: SmallVec<[&Entry; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
+        for &(table, hash) in &places {
+            // Most likely the key's, by its hash alone.
+            if let Some(entry) = table.get(hash, |_| true) {
+                prefetch(entry);
+                entries.push(entry);
+            }
+        }
+        for entry in &entries {
+            entry.warm();
+        }
+        black_box(
+            entries
+                .iter()
+                .fold(0, |seen, entry| seen | entry.first_byte()),
+        );
+    }
+}
