@@ -10,7 +10,7 @@ import redis
 
 from servers import temporary_directory
 
-_FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", 7821)) + 40
+FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", 7821)) + 40
 
 
 class Cluster:
@@ -23,8 +23,8 @@ class Cluster:
         self.binary = binary
         self.options = tuple(options)
         self.directory = temporary_directory("cluster")
-        self.ports = {node: _FIRST_PORT + node for node in range(1, count + 1)}
-        self.peers = {node: _FIRST_PORT + 10 + node for node in self.ports}
+        self.ports = {node: FIRST_PORT + node for node in range(1, count + 1)}
+        self.peers = {node: FIRST_PORT + 10 + node for node in self.ports}
         self.processes = {}
         self.is_kept = False
 
@@ -52,8 +52,20 @@ class Cluster:
         with open(self.log(node), "ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL)
 
+    def start_another(self):
+        """Starts a node that is no member yet; returns its id."""
+        node = max(self.ports) + 1
+        self.ports[node], self.peers[node] = self.ports[node - 1] + 1, self.peers[node - 1] + 1
+        self.start(node)
+        return node
+
     def take_in(self, node, leader):
         """Has a node that was started with an empty directory vote again; `leader` is a client of the one that leads."""
+        self.add(node, leader)
+        leader.execute_command("RAFT", "PROMOTE", node)
+
+    def add(self, node, leader):
+        """Makes it a learner, as soon as it answers."""
         address = f"127.0.0.1:{self.ports[node]}:{self.peers[node]}"
 
         def is_added():
@@ -63,7 +75,6 @@ class Cluster:
                 return False
 
         eventually(is_added)
-        leader.execute_command("RAFT", "PROMOTE", node)
 
     def log(self, node):
         """Where a node's log is."""
