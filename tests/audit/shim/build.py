@@ -1,8 +1,10 @@
 """Compiles the preload library and gives the environment that loads it. Caller: `rounds.py`."""
 
+import functools
 import pathlib
 import shutil
 import subprocess
+import tempfile
 
 from .control import Control
 from .cut import KINDS, SYNC_ALL_RECORD
@@ -29,13 +31,9 @@ class Shim:
         self.control = Control(self.directory.with_name(self.directory.name + ".control"))
         self.syncs = syncs
         self.kinds = kinds
-        compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
-        if compiler is None:
-            raise ShimMissing("no C compiler (cc) is installed")
-        command = [compiler, "-O2", "-shared", "-fPIC", "-o", str(self.library), str(_SOURCE), "-ldl", "-lpthread"]
-        done = subprocess.run(command, capture_output=True, text=True)
-        if done.returncode:
-            raise ShimMissing(done.stderr)
+        # A process may still have an earlier one mapped.
+        self.library.unlink(missing_ok=True)
+        self.library.write_bytes(_compiled())
         self.reset()
 
     def environment(self):
@@ -70,3 +68,18 @@ class Shim:
         self.library.unlink(missing_ok=True)
         self.control.remove()
         shutil.rmtree(self.limbo, ignore_errors=True)
+
+
+@functools.cache
+def _compiled():
+    """The library's bytes. Made once, as compiling takes longer than many a scenario."""
+    compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
+    if compiler is None:
+        raise ShimMissing("no C compiler (cc) is installed")
+    with tempfile.TemporaryDirectory() as directory:
+        library = pathlib.Path(directory) / "powercut.so"
+        command = [compiler, "-O2", "-shared", "-fPIC", "-o", str(library), str(_SOURCE), "-ldl", "-lpthread"]
+        done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode:
+            raise ShimMissing(done.stderr)
+        return library.read_bytes()
