@@ -8,6 +8,11 @@ import time
 import redis
 
 from nodes import eventually
+from servers.long_log import lengthen_log
+
+# So many rounds are a measurement. Fewer are what CI runs, on machines whose times mean nothing.
+_MEASURED_ROUNDS_MIN = 20
+_REPLY_SECONDS_MAX = 0.1
 
 
 class Traffic:
@@ -44,18 +49,19 @@ class Traffic:
                     got = client.pipeline().incr(counter).get(counter).execute()[0]
                 else:
                     got = client.incr(counter)
+                written = time.monotonic()
                 expected += 1
                 assert got == expected, f"{counter} is {got}, not {expected}"
                 assert client.get(counter) == str(expected)
             except (redis.RedisError, AssertionError) as error:
                 self.errors.append(f"node {node}: {type(error).__name__} {error}")
                 return
-            self.slowest = max(self.slowest, time.monotonic() - began)
+            self.slowest = max(self.slowest, written - began, time.monotonic() - written)
             self.done += 1
 
 
 def round_of(cluster, number):
-    """One hand-over; returns how long the slowest pair of commands took."""
+    """One hand-over; returns how long the slowest reply took."""
     leader = cluster.leader()
     target = next(node for node in cluster.processes if node != leader)
     with Traffic(cluster) as traffic, cluster.client(leader, socket_timeout=30) as asking:
@@ -65,14 +71,14 @@ def round_of(cluster, number):
         if number % 2:
             asking.execute_command("RAFT", "TRANSFER", target)
         else:
-            assert asking.execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[target]) == b"OK" or True
+            assert asking.execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[target]) == "OK"
             eventually(lambda: asking.role()[0] == "slave")
         time.sleep(0.5)
         done = traffic.done
         eventually(lambda: traffic.errors or traffic.done > done + 10)
     assert not traffic.errors, traffic.errors
     assert cluster.leader() == target
-    print(f"  slowest pair of commands: {traffic.slowest * 1000:.0f} ms, {before * 1000:.0f} ms before", flush=True)
+    print(f"  slowest reply: {traffic.slowest * 1000:.0f} ms, {before * 1000:.0f} ms before", flush=True)
     return traffic.slowest
 
 
@@ -228,9 +234,16 @@ def failover_refuses_what_redis_refuses(cluster):
 
 
 def run(cluster, rounds):
-    """The rounds; returns the slowest commands."""
+    """The rounds; a measurement runs on a long log, and its slowest reply is judged."""
+    is_measured = rounds >= _MEASURED_ROUNDS_MIN
+    if is_measured:
+        cluster.all_follow()
+        for node in cluster.processes:
+            cluster.client(node).config_set("save", "")
+        lengthen_log("127.0.0.1", cluster.ports[cluster.leader()])
     slowest = sorted(round_of(cluster, number) for number in range(rounds))
     print(f"  {rounds} hand-overs: median {statistics.median(slowest) * 1000:.0f} ms, worst {slowest[-1] * 1000:.0f} ms")
+    assert not is_measured or slowest[-1] <= _REPLY_SECONDS_MAX, f"a reply took over {_REPLY_SECONDS_MAX * 1000:.0f} ms"
 
 
 CHECKS = [

@@ -33,8 +33,8 @@ class WireError(RuntimeError):
 class Wire:
     """One connection. `run` sends encoded commands and waits for as many one-line or integer replies."""
 
-    def __init__(self, port, timeout=120):
-        self.link = socket.create_connection(("127.0.0.1", port), timeout=timeout)
+    def __init__(self, port, timeout=120, host="127.0.0.1"):
+        self.link = socket.create_connection((host, port), timeout=timeout)
         self.link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.rest = b""
 
