@@ -3,6 +3,7 @@
 Caller: `__main__.py`. A client never repeats an operation. Refused, it tries another node with another
 operation; left without an answer, it goes on under a new name, as the old one's call is still open.
 Every value that is written is unique in its object, so that a read names the write that it saw.
+Every other client has its reads answered by the node at hand (READONLY LINEARIZABLE), and is judged as the rest.
 """
 
 import random
@@ -129,7 +130,9 @@ class Client(threading.Thread):
         if self._link is None:
             try:
                 self._link = Link(self._hosts[self._node], PORT, CALL_SECONDS_MAX)
-            except LinkBroken:
+                if self._number % 2:
+                    self._link.call("READONLY", "LINEARIZABLE")
+            except (LinkBroken, Refused):
                 self._try_another(pause=0.02)
         return self._link
 

@@ -19,7 +19,7 @@ PORT = 7001
 # So small that a run of a minute sees segments come and go, snapshots, and followers that need one.
 _SMALL = (
     *("--wal-segment-bytes", "1mb", "--holdfast-snapshot-log-bytes", "768kb"),
-    *("--holdfast-lagging-log-bytes-max", "3mb", "--save", ""),
+    *("--holdfast-lagging-log-bytes-max", "3mb"),
 )
 # A disk on which some of the writes are always under way: else a power loss finds nothing to take.
 _SYNC_US = 2000
@@ -53,7 +53,7 @@ class Node:
         options = [
             *("--port", str(PORT), "--bind", self.host, "--dir", str(self.directory), "--protected-mode", "no"),
             *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults"),
-            *("--wal-method", "fdatasync", *_SMALL, *extra),
+            *("--wal-method", "fdatasync", "--save", "", *self.cluster.sizes, *extra),
         ]
         settings = {**self.shim.environment(), **self.cluster.mutant}
         if "POWERCUT_DELAY_US" in settings:
@@ -99,6 +99,24 @@ class Node:
         ended = self.process is not None and self.process.poll() is not None
         return ended and self.process.returncode != -signal.SIGKILL and not self.may_die
 
+    def call(self, *words):
+        """One command on a connection of its own."""
+        with Link(self.host, PORT, 2.0) as link:
+            return link.call(*words)
+
+    def raft(self):
+        """The fields of INFO raft; none if it does not answer."""
+        try:
+            return dict(re.findall(r"(\w+):(\S*)", self.call("INFO", "raft").decode()))
+        except (LinkBroken, Refused):
+            return {}
+
+    def last_words(self):
+        """Of a process that has died: why, in the first line, and then the end of its log."""
+        tail = self.log_tail()
+        last = tail.rstrip().rpartition("\n")[2]
+        return f"node {self.number} ended by itself with status {self.process.returncode}: {last}\n{tail}"
+
     def log_tail(self, bytes_max=2500):
         """The last part of what it printed."""
         return self.log_path.read_bytes()[-bytes_max:].decode(errors="replace")
@@ -116,7 +134,8 @@ class Node:
 class Cluster:
     """The nodes and their network."""
 
-    def __init__(self, binary, count=3, syncs="delayed", mutant=None):
+    def __init__(self, binary, count=3, syncs="delayed", mutant=None, sizes=_SMALL):
+        self.sizes = sizes
         self.mutant = {"HOLDFAST_MUTANT": mutant} if mutant else {}
         self.network = Network(count)
         self.scratch = pathlib.Path(temporary_directory("faults"))
@@ -154,7 +173,9 @@ class Cluster:
         for node in self.nodes:
             node.kill()
         self.network.close()
-        if not keep:
+        if keep:
+            print(f"  evidence: {self.scratch}")
+        else:
             for node in self.nodes:
                 node.shim.remove()
             shutil.rmtree(self.scratch, ignore_errors=True)

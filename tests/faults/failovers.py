@@ -9,6 +9,7 @@ import time
 
 from cluster import PORT
 from link import Link, LinkBroken, Refused
+from servers.long_log import lengthen_log
 
 MEDIAN_SECONDS_MAX = 1.5
 _SECONDS_MAX = 15.0
@@ -17,6 +18,7 @@ _PATIENCE = 0.2
 
 def measure(cluster, rounds):
     """Runs the rounds of each fault and prints them; returns whether the medians are as promised."""
+    lengthen_log(cluster.leader(_SECONDS_MAX).host, PORT)
     passed = True
     for name, fault in FAULTS.items():
         took = sorted(round_of(cluster, fault) for _ in range(rounds))

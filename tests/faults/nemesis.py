@@ -11,7 +11,10 @@ import time
 from collections import Counter
 from dataclasses import dataclass, field
 
+from failures import Stuck, Wrong
+
 _WRITING_AGAIN_SECONDS_MAX = 20.0
+_WORTH_SAYING_SECONDS = 2.0
 _STOP_SECONDS_MAX = 15.0
 _TWO_AT_ONCE = 0.35
 _HOUR_NS = 3_600_000_000_000
@@ -380,9 +383,7 @@ class Nemesis:
     def _look_for_deaths(self):
         for node in self.cluster.nodes:
             if node.has_died():
-                self.tally.findings.append(
-                    f"node {node.number} ended by itself with status {node.process.returncode}:\n{node.log_tail()}"
-                )
+                self.tally.findings.append(Wrong(node.last_words()))
 
     def _start_again(self):
         for node in self.cluster.nodes:
@@ -393,6 +394,8 @@ class Nemesis:
         self._look_for_deaths()
         if seconds is None:
             logs = "\n".join(f"-- node {node.number}\n{node.log_tail(1500)}" for node in self.cluster.nodes)
-            self.tally.findings.append(f"no write was acknowledged within {_WRITING_AGAIN_SECONDS_MAX} s after healing\n{logs}")
+            self.tally.findings.append(Stuck(f"no write was acknowledged within {_WRITING_AGAIN_SECONDS_MAX} s after healing\n{logs}"))
         else:
             self.tally.seconds_to_write.append(seconds)
+            if seconds > _WORTH_SAYING_SECONDS:
+                self._say(f"writing again only after {seconds:.1f} s")

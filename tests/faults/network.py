@@ -36,6 +36,7 @@ class Network:
         self._drops = {}
         self._dropped = 0
         self._slowed = set()
+        self._slowed_towards = set()
         try:
             self._make()
         except subprocess.CalledProcessError as error:
@@ -84,6 +85,11 @@ class Network:
         shape = ("tbf", "rate", rate, "burst", "4kb", "latency", longest)
         run(*self.inside(node, "tc", "qdisc", "replace", "dev", "eth0", "root", *shape))
 
+    def slow_towards(self, node, rate):
+        """Lets a node receive slowly, through a queue that is short enough for heartbeats, until `heal`."""
+        self._slowed_towards.add(node)
+        run("tc", "qdisc", "replace", "dev", f"{self._name}v{node}", "root", "tbf", "rate", rate, "burst", "32kb", "latency", "50ms")
+
     def heal(self):
         """Ends everything; returns how many packets were dropped since the last time."""
         targets = {target for _, target in self._drops}
@@ -92,6 +98,8 @@ class Network:
         for node in self._slowed:
             run(*self.inside(node, "tc", "qdisc", "del", "dev", "eth0", "root"))
         self._slowed.clear()
+        while self._slowed_towards:
+            run("tc", "qdisc", "del", "dev", f"{self._name}v{self._slowed_towards.pop()}", "root")
         dropped, self._dropped = self._dropped, 0
         return dropped
 

@@ -8,13 +8,13 @@ import time
 from cluster import PORT
 from link import Link, LinkBroken, Refused
 
-_SECONDS_MAX = 15.0
+SECONDS_MAX = 15.0
 _YEAR_NS = 365 * 86_400 * 1_000_000_000
 
 
 def a_cut_off_leader_answers_no_read_once_another_may_lead(cluster):
     """Clients still reach the old leader. What it answers must be true until it stops answering."""
-    old = cluster.leader(_SECONDS_MAX)
+    old = cluster.leader(SECONDS_MAX)
     write_anywhere(cluster.nodes, "SET", "scenario", "old")
     reader = Link(old.host, PORT, 1.0)
     cluster.network.drop(cluster.network.isolating(old.number))
@@ -31,7 +31,7 @@ def a_cut_off_leader_answers_no_read_once_another_may_lead(cluster):
 
 def a_cut_off_leader_with_undecided_work_is_sent_a_snapshot(cluster):
     """It once ended over that: the new leader's log no longer reaches back to where it was cut off."""
-    old = cluster.leader(_SECONDS_MAX)
+    old = cluster.leader(SECONDS_MAX)
     lost = Link(old.host, PORT, 1.0)
     cluster.network.drop(cluster.network.isolating(old.number))
     lost.send(("SET", "undecided", "1"))
@@ -41,13 +41,13 @@ def a_cut_off_leader_with_undecided_work_is_sent_a_snapshot(cluster):
     for number in range(400):
         write_anywhere(others, "SET", f"filler:{number % 20}", value)
     cluster.network.heal()
-    deadline = time.monotonic() + _SECONDS_MAX
+    deadline = time.monotonic() + SECONDS_MAX
     while old.count_lines("receiving a snapshot") == before:
         assert old.is_alive(), f"node {old.number} ended:\n{old.log_tail()}"
         assert time.monotonic() < deadline, f"node {old.number} was sent no snapshot"
         time.sleep(0.05)
     # Without the leader, the last two need each other: that node counts again, with all that the snapshot held.
-    new = cluster.leader(_SECONDS_MAX)
+    new = cluster.leader(SECONDS_MAX)
     assert new is not None, "nobody leads after healing"
     new.kill()
     write_anywhere(cluster.nodes, "SET", "scenario", "healed")
@@ -57,11 +57,11 @@ def a_cut_off_leader_with_undecided_work_is_sent_a_snapshot(cluster):
 
 def a_leader_without_room_lets_another_lead(cluster):
     """And takes part again once there is some."""
-    old = cluster.leader(_SECONDS_MAX)
+    old = cluster.leader(SECONDS_MAX)
     others = [node for node in cluster.nodes if node is not old]
     old.control.order(is_full=1)
     value, number = "x" * 100_000, 0
-    deadline = time.monotonic() + _SECONDS_MAX
+    deadline = time.monotonic() + SECONDS_MAX
     while cluster.leader() not in others:
         write_anywhere(cluster.nodes, "SET", f"filler:{number % 20}", value)
         number += 1
@@ -76,13 +76,13 @@ def a_leader_without_room_lets_another_lead(cluster):
 
 def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     """It started with that clock, and no other node's agrees."""
-    old = cluster.leader(_SECONDS_MAX)
+    old = cluster.leader(SECONDS_MAX)
     write_anywhere(cluster.nodes, "SET", "session", "wanted", "EX", "3600")
     wrong = next(node for node in cluster.nodes if node is not old)
     wrong.kill()
     wrong.control.order(clock_offset_ns=_YEAR_NS)
     wrong.start()
-    deadline = time.monotonic() + _SECONDS_MAX
+    deadline = time.monotonic() + SECONDS_MAX
     while cluster.leader() is not wrong:
         assert time.monotonic() < deadline, f"node {wrong.number} does not lead"
         ask_leader(cluster, "RAFT", "TRANSFER", str(wrong.number))
@@ -93,6 +93,14 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     wrong.control.order(clock_offset_ns=0)
     wrong.kill()
     wrong.start()
+
+
+def wait_until(condition, otherwise):
+    """Waits until something holds."""
+    deadline = time.monotonic() + SECONDS_MAX
+    while not condition():
+        assert time.monotonic() < deadline, otherwise
+        time.sleep(0.02)
 
 
 def ask_leader(cluster, *words):
@@ -107,7 +115,7 @@ def ask_leader(cluster, *words):
 
 def write_anywhere(nodes, *words):
     """Sends a write that may be done twice to these nodes in turn, until one acknowledges it."""
-    deadline = time.monotonic() + _SECONDS_MAX
+    deadline = time.monotonic() + SECONDS_MAX
     while time.monotonic() < deadline:
         for node in nodes:
             try:
@@ -116,7 +124,7 @@ def write_anywhere(nodes, *words):
                     return
             except (Refused, LinkBroken):
                 time.sleep(0.01)
-    raise AssertionError(f"nobody took {words[:2]} within {_SECONDS_MAX} s")
+    raise AssertionError(f"nobody took {words[:2]} within {SECONDS_MAX} s")
 
 
 SCENARIOS = (
