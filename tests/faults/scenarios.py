@@ -6,6 +6,7 @@ Caller: `__main__.py`. A scenario gets a cluster that has formed, and raises `As
 import time
 
 from cluster import PORT
+from failures import require
 from link import Link, LinkBroken, Refused
 
 SECONDS_MAX = 15.0
@@ -95,6 +96,28 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     wrong.start()
 
 
+def a_watched_key_that_is_read_at_a_follower_loses_no_update(cluster):
+    """Another's write is executed before WATCH and committed after the read: the read shows it, or EXEC fails."""
+    leader = cluster.leader(SECONDS_MAX)
+    follower = next(node for node in cluster.nodes if node is not leader)
+    write_anywhere(cluster.nodes, "SET", "balance", 0)
+    with Link(leader.host, PORT, SECONDS_MAX) as other, Link(follower.host, PORT, SECONDS_MAX) as watching:
+        watching.call("READONLY", "LINEARIZABLE")
+        watching.call("GET", "balance")
+        for node in cluster.nodes:
+            node.control.order(sync_pause_us=100_000)
+        other.send(("INCR", "balance"))
+        time.sleep(0.02)
+        watching.call("WATCH", "balance")
+        seen = int(watching.call("GET", "balance"))
+        watching.call("MULTI")
+        watching.call("SET", "balance", seen + 1)
+        increments = 1 if watching.call("EXEC") is None else 2
+        other.reply()
+        found = int(other.call("GET", "balance"))
+    require(found == increments, f"{increments} increments were acknowledged, and the key holds {found}")
+
+
 def wait_until(condition, otherwise):
     """Waits until something holds."""
     deadline = time.monotonic() + SECONDS_MAX
@@ -132,4 +155,5 @@ SCENARIOS = (
     a_cut_off_leader_with_undecided_work_is_sent_a_snapshot,
     a_leader_without_room_lets_another_lead,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
+    a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )
