@@ -2,17 +2,17 @@
 //! end, and ends in order.
 
 mod damaged;
+mod ending;
 mod first_log;
 mod listening;
+mod periodic;
 
 use std::cell::RefCell;
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::comparison;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_raft::{
     ArchiveOptions, Event as RaftEvent, Events, Loss, Options, PeerOptions, Raft, RaftError,
@@ -28,13 +28,10 @@ use crate::config::Config;
 use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
 use crate::identity::{self, Identity, IdentityError};
-use crate::latency::Event;
 use crate::reaper::Reaper;
-use crate::replication::{Phase, Replication, ReplicationError};
+use crate::replication::{Replication, ReplicationError};
 use crate::scripting::suspended;
-use crate::session::{Closing, Session};
 use crate::snapshot::files::{self, Generation};
-use crate::snapshot::saving::Purpose;
 use crate::snapshot::{InstallError, saving};
 use crate::tls::TlsError;
 use crate::turns::Lull;
@@ -44,18 +41,6 @@ use listening::{accept, accept_at, listen_unix};
 
 /// How many ready tasks run before sockets and other threads are looked at again.
 const TASKS_PER_POLL: u32 = 61;
-/// Expired keys that one tick of the core removes.
-const EXPIRED_PER_TICK_MAX: usize = 256;
-/// How often nodes compare a part of their keys.
-const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often idle sessions are looked for.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// An idle session keeps its input buffer for so long.
-const KEEPS_INPUT: Duration = Duration::from_secs(2);
-/// Clients that speak TLS have agreed on a connection within this time, or lose it.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// How long the end of the process waits for replies to leave.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why the server could not start.
 #[derive(Debug, Error)]
@@ -365,7 +350,7 @@ async fn serve(
     }
     let learner = tokio::task::spawn_local(learn(Rc::clone(shared), events, generation.clone()));
     tokio::task::spawn_local(turns::close_all(Rc::clone(shared)));
-    tokio::task::spawn_local(look_after(Rc::clone(shared)));
+    tokio::task::spawn_local(periodic::look_after(Rc::clone(shared)));
     if let Some(path) = config.once.import.clone() {
         shared.borrow_mut().importing = true;
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));
@@ -382,7 +367,7 @@ async fn serve(
         tokio::task::spawn_local(accept(Rc::clone(shared), listener));
     }
     tokio::task::spawn_local(accept_at(Rc::clone(shared), [plain, secured]));
-    let shutdown = until_shutdown(shared).await;
+    let shutdown = ending::until_shutdown(shared).await;
     if let Some(source) = loading::take_failure(shared) {
         let path = generation.map(|generation| generation.path);
         return Err(ServerError::Snapshot {
@@ -390,9 +375,7 @@ async fn serve(
             source,
         });
     }
-    hand_over::before_end(shared).await;
-    save_at_end(shared).await;
-    drain(shared).await;
+    ending::end_in_order(shared).await;
     learner.abort();
     Ok(shutdown)
 }
@@ -460,229 +443,5 @@ async fn await_events(shared: &Shared, events: &Events) {
             Some(Lull::Nap) => events.nap(turns::NAP_TIME),
             None => {}
         }
-    }
-}
-
-/// Expiry, idle clients, rates: what must happen without a command.
-async fn look_after(shared: Shared) {
-    loop {
-        let hz = shared.borrow().config.hz.clamp(1, 500);
-        tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
-        let mut core = shared.borrow_mut();
-        if let Err(error) = core.watch_lease() {
-            error!(%error, "this node cannot go on");
-            core.request_shutdown(1, "replication failed");
-            return;
-        }
-        if !core.debug.cron_is_paused {
-            core.look_after();
-        }
-    }
-}
-
-impl Core {
-    fn watch_lease(&mut self) -> Result<(), ReplicationError> {
-        if self.hand_over.is_some_and(|one| one.is_under_way) {
-            // The lease was given away, and commands wait where they are until another node leads, or this one again.
-            return Ok(());
-        }
-        match self.replication.watch_lease(&self.keyspace) {
-            Some(change) => self.act_on(Some(change)),
-            None => Ok(()),
-        }
-    }
-
-    fn look_after(&mut self) {
-        self.clock.reconsider();
-        self.tick();
-        self.stats.sample_rates();
-        self.replication.propose_again();
-        self.release();
-        self.report_loading();
-        self.make_room_for_snapshots();
-        self.save_if_due();
-        if self.debug.cron_is_paused || self.scripts.is_busy() {
-            return;
-        }
-        self.note_longest_fsync();
-        self.look_after_replicas();
-        self.look_after_idle_sessions();
-        self.limit_tracking();
-        self.end_pause_in_time();
-        if self.replication.phase() == Phase::Following {
-            self.wake_waiting();
-        }
-        self.give_way_if_full();
-        // A key that is overdue may get a later deadline from what is still to be imported.
-        let is_importing = self.importing || self.transfers.is_importing();
-        let is_open = self.replication.may_serve() && !is_importing && self.hand_over.is_none();
-        if is_open && !self.replication.is_full() && !self.pause.is_active() {
-            self.expire_due();
-            self.compare_nodes();
-        }
-    }
-
-    /// Once in a while, if there are others and something has changed: lets all nodes compare a part of their keys.
-    fn compare_nodes(&mut self) {
-        let is_due = self.compared.at.elapsed() >= COMPARE_INTERVAL;
-        let executed = self.replication.executed(&self.keyspace);
-        let is_alone = self.config.cluster.is_empty();
-        if is_alone
-            || !is_due
-            || executed == self.compared.batch
-            || !self.replication.effects.is_empty()
-        {
-            return;
-        }
-        self.compared.at = Instant::now();
-        self.compared.batch = self.keyspace.dirty.filling();
-        let effects = &mut self.replication.effects;
-        comparison::log_step(&self.keyspace, &mut self.compared.cursor, effects);
-        effects.skip_unit(); // no Redis replica knows this command
-        self.settle_effects();
-    }
-
-    fn expire_due(&mut self) {
-        self.replicas.unit_only_reads = true;
-        if self.active_expiry {
-            let effects = &mut self.replication.effects;
-            let started = Instant::now();
-            self.keyspace.expire_due(effects, EXPIRED_PER_TICK_MAX);
-            let took = started.elapsed();
-            self.stats.expiry_took += took;
-            self.note_latency(Event::ExpireCycle, took);
-        }
-        self.settle_effects();
-        if self.keyspace.interest.any_touched() {
-            self.after_touch();
-        }
-        self.flush_others();
-    }
-
-    /// Notes that something took as long as this, for LATENCY.
-    pub(crate) fn note_latency(&mut self, event: Event, took: Duration) {
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        self.latency
-            .note(event, micros, self.config.latency_threshold_ms);
-    }
-
-    fn note_longest_fsync(&mut self) {
-        // The status is a picture that is drawn on demand: not for a monitor that is off.
-        if self.config.latency_threshold_ms > 0 {
-            let longest = self.replication.raft().status().wal.sync_max;
-            let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);
-            self.latency
-                .note_longest_fsync(micros, self.config.latency_threshold_ms);
-        }
-    }
-
-    /// Once a second: closes those whose time is over, and takes the input buffers of the others.
-    fn look_after_idle_sessions(&mut self) {
-        let now = Instant::now();
-        if now.duration_since(self.idle_checked) < IDLE_CHECK_INTERVAL {
-            return;
-        }
-        self.idle_checked = now;
-        let timeout = Duration::from_secs(self.config.timeout_seconds);
-        for session in self.sessions.iter_mut() {
-            let idle = now.duration_since(session.active);
-            let may_idle = session.blocked.is_some()
-                || !session.subscriptions.is_empty()
-                || session.is_monitor;
-            let is_idle = !may_idle && !timeout.is_zero() && idle > timeout;
-            let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
-            if is_idle || is_stranger {
-                session.closing = Closing::Now;
-                session.wake();
-            } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0
-            {
-                session.gives_input_back = true;
-                session.wake();
-            }
-        }
-    }
-}
-
-// ---- the end -----------------------------------------------------------------------------------
-
-async fn until_shutdown(shared: &Shared) -> Shutdown {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (Ok(mut terminate), Ok(mut interrupt), Ok(mut hang_up)) = (
-        signal(SignalKind::terminate()),
-        signal(SignalKind::interrupt()),
-        signal(SignalKind::hangup()),
-    ) else {
-        warn!("signals cannot be caught; use SHUTDOWN to end the process in order");
-        return asked_by_command(shared).await;
-    };
-    loop {
-        tokio::select! {
-            _ = terminate.recv() => shared.borrow_mut().request_shutdown(0, "SIGTERM"),
-            _ = interrupt.recv() => shared.borrow_mut().request_shutdown(0, "SIGINT"),
-            // A terminal that is closed ends no server.
-            _ = hang_up.recv() => continue,
-            _ = asked_by_command(shared) => {}
-        }
-        break;
-    }
-    asked_by_command(shared).await
-}
-
-async fn asked_by_command(shared: &Shared) -> Shutdown {
-    loop {
-        if let Some(shutdown) = shared.borrow().shutdown.clone() {
-            return shutdown;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
-
-/// Takes the snapshot that SHUTDOWN asked for. If it fails nothing is lost: the log holds all.
-async fn save_at_end(shared: &Shared) {
-    {
-        let mut core = shared.borrow_mut();
-        if !core.saves_at_end || !core.replication.may_serve() {
-            return;
-        }
-        core.request_save(Purpose::Save);
-    }
-    loop {
-        {
-            let core = shared.borrow();
-            let is_leading = core.replication.phase() == Phase::Leading;
-            if !core.snapshots.is_busy() || !is_leading {
-                return;
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-fn has_replies_to_come(session: &Session) -> bool {
-    let upstream = session.upstream.as_ref();
-    !session.out.is_empty() || upstream.is_some_and(|upstream| upstream.owes_soon())
-}
-
-/// Lets what was executed be committed and its replies leave.
-async fn drain(shared: &Shared) {
-    let deadline = Instant::now() + DRAIN_TIMEOUT;
-    info!("shutting down: waiting for the last writes to be committed");
-    loop {
-        {
-            let mut core = shared.borrow_mut();
-            if core.scripts.is_busy() {
-                // What the script did so far is in no batch: the log will hold nothing of it.
-                core.replication.effects.take();
-            }
-            core.close_turn();
-            // Who does not lead has told its clients that the outcome is open, and may never learn it itself.
-            let is_leading = core.replication.phase() == Phase::Leading;
-            let is_busy = is_leading && core.replication.uncommitted_bytes() > 0
-                || !core.scripts.is_busy() && core.sessions.iter().any(has_replies_to_come);
-            if !is_busy || Instant::now() >= deadline {
-                return;
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }

@@ -1,0 +1,104 @@
+//! The end of the process: `server` waits here until it is asked for, and until clients have what they are owed.
+
+use std::time::{Duration, Instant};
+
+use tracing::{info, warn};
+
+use crate::core::{Shared, Shutdown};
+use crate::hand_over;
+use crate::replication::Phase;
+use crate::session::Session;
+use crate::snapshot::saving::Purpose;
+
+/// How long the end of the process waits for replies to leave.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits for a signal, for SHUTDOWN, or for a failure.
+pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
+    use tokio::signal::unix::{SignalKind, signal};
+    let (Ok(mut terminate), Ok(mut interrupt), Ok(mut hang_up)) = (
+        signal(SignalKind::terminate()),
+        signal(SignalKind::interrupt()),
+        signal(SignalKind::hangup()),
+    ) else {
+        warn!("signals cannot be caught; use SHUTDOWN to end the process in order");
+        return asked_by_command(shared).await;
+    };
+    loop {
+        tokio::select! {
+            _ = terminate.recv() => shared.borrow_mut().request_shutdown(0, "SIGTERM"),
+            _ = interrupt.recv() => shared.borrow_mut().request_shutdown(0, "SIGINT"),
+            // A terminal that is closed ends no server.
+            _ = hang_up.recv() => continue,
+            _ = asked_by_command(shared) => {}
+        }
+        break;
+    }
+    asked_by_command(shared).await
+}
+
+async fn asked_by_command(shared: &Shared) -> Shutdown {
+    loop {
+        if let Some(shutdown) = shared.borrow().shutdown.clone() {
+            return shutdown;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Returns when the process may end.
+pub(super) async fn end_in_order(shared: &Shared) {
+    hand_over::before_end(shared).await;
+    save_at_end(shared).await;
+    drain(shared).await;
+}
+
+/// Takes the snapshot that SHUTDOWN asked for. If it fails nothing is lost: the log holds all.
+async fn save_at_end(shared: &Shared) {
+    {
+        let mut core = shared.borrow_mut();
+        if !core.saves_at_end || !core.replication.may_serve() {
+            return;
+        }
+        core.request_save(Purpose::Save);
+    }
+    loop {
+        {
+            let core = shared.borrow();
+            let is_leading = core.replication.phase() == Phase::Leading;
+            if !core.snapshots.is_busy() || !is_leading {
+                return;
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+fn has_replies_to_come(session: &Session) -> bool {
+    let upstream = session.upstream.as_ref();
+    !session.out.is_empty() || upstream.is_some_and(|upstream| upstream.owes_soon())
+}
+
+/// Lets what was executed be committed and its replies leave.
+async fn drain(shared: &Shared) {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    info!("shutting down: waiting for the last writes to be committed");
+    loop {
+        {
+            let mut core = shared.borrow_mut();
+            if core.scripts.is_busy() {
+                // What the script did so far is in no batch: the log will hold nothing of it.
+                core.replication.effects.take();
+            }
+            core.close_turn();
+            // Who does not lead has told its clients that the outcome is open, and may never learn it itself.
+            let is_leading = core.replication.phase() == Phase::Leading;
+            let is_busy = is_leading && core.replication.uncommitted_bytes() > 0
+                || !core.scripts.is_busy() && core.sessions.iter().any(has_replies_to_come);
+            if !is_busy || Instant::now() >= deadline {
+                return;
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}

@@ -1,0 +1,162 @@
+//! What must happen without a command, `hz` times a second: one task of the core, started by `server`.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::comparison;
+use tracing::error;
+
+use crate::core::{Core, Shared};
+use crate::latency::Event;
+use crate::replication::{Phase, ReplicationError};
+use crate::session::Closing;
+
+/// Expired keys that one tick of the core removes.
+const EXPIRED_PER_TICK_MAX: usize = 256;
+/// How often nodes compare a part of their keys.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often idle sessions are looked for.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle session keeps its input buffer for so long.
+const KEEPS_INPUT: Duration = Duration::from_secs(2);
+/// Clients that speak TLS have agreed on a connection within this time, or lose it.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// Expiry, idle clients, rates: what must happen without a command.
+pub(super) async fn look_after(shared: Shared) {
+    loop {
+        let hz = shared.borrow().config.hz.clamp(1, 500);
+        tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
+        let mut core = shared.borrow_mut();
+        if let Err(error) = core.watch_lease() {
+            error!(%error, "this node cannot go on");
+            core.request_shutdown(1, "replication failed");
+            return;
+        }
+        if !core.debug.cron_is_paused {
+            core.look_after();
+        }
+    }
+}
+
+impl Core {
+    fn watch_lease(&mut self) -> Result<(), ReplicationError> {
+        if self.hand_over.is_some_and(|one| one.is_under_way) {
+            // The lease was given away, and commands wait where they are until another node leads, or this one again.
+            return Ok(());
+        }
+        match self.replication.watch_lease(&self.keyspace) {
+            Some(change) => self.act_on(Some(change)),
+            None => Ok(()),
+        }
+    }
+
+    fn look_after(&mut self) {
+        self.clock.reconsider();
+        self.tick();
+        self.stats.sample_rates();
+        self.replication.propose_again();
+        self.release();
+        self.report_loading();
+        self.make_room_for_snapshots();
+        self.save_if_due();
+        if self.debug.cron_is_paused || self.scripts.is_busy() {
+            return;
+        }
+        self.note_longest_fsync();
+        self.look_after_replicas();
+        self.look_after_idle_sessions();
+        self.limit_tracking();
+        self.end_pause_in_time();
+        if self.replication.phase() == Phase::Following {
+            self.wake_waiting();
+        }
+        self.give_way_if_full();
+        // A key that is overdue may get a later deadline from what is still to be imported.
+        let is_importing = self.importing || self.transfers.is_importing();
+        let is_open = self.replication.may_serve() && !is_importing && self.hand_over.is_none();
+        if is_open && !self.replication.is_full() && !self.pause.is_active() {
+            self.expire_due();
+            self.compare_nodes();
+        }
+    }
+
+    /// Once in a while, if there are others and something has changed: lets all nodes compare a part of their keys.
+    fn compare_nodes(&mut self) {
+        let is_due = self.compared.at.elapsed() >= COMPARE_INTERVAL;
+        let executed = self.replication.executed(&self.keyspace);
+        let is_alone = self.config.cluster.is_empty();
+        if is_alone
+            || !is_due
+            || executed == self.compared.batch
+            || !self.replication.effects.is_empty()
+        {
+            return;
+        }
+        self.compared.at = Instant::now();
+        self.compared.batch = self.keyspace.dirty.filling();
+        let effects = &mut self.replication.effects;
+        comparison::log_step(&self.keyspace, &mut self.compared.cursor, effects);
+        effects.skip_unit(); // no Redis replica knows this command
+        self.settle_effects();
+    }
+
+    fn expire_due(&mut self) {
+        self.replicas.unit_only_reads = true;
+        if self.active_expiry {
+            let effects = &mut self.replication.effects;
+            let started = Instant::now();
+            self.keyspace.expire_due(effects, EXPIRED_PER_TICK_MAX);
+            let took = started.elapsed();
+            self.stats.expiry_took += took;
+            self.note_latency(Event::ExpireCycle, took);
+        }
+        self.settle_effects();
+        if self.keyspace.interest.any_touched() {
+            self.after_touch();
+        }
+        self.flush_others();
+    }
+
+    /// Notes that something took as long as this, for LATENCY.
+    pub(crate) fn note_latency(&mut self, event: Event, took: Duration) {
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        self.latency
+            .note(event, micros, self.config.latency_threshold_ms);
+    }
+
+    fn note_longest_fsync(&mut self) {
+        // The status is a picture that is drawn on demand: not for a monitor that is off.
+        if self.config.latency_threshold_ms > 0 {
+            let longest = self.replication.raft().status().wal.sync_max;
+            let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);
+            self.latency
+                .note_longest_fsync(micros, self.config.latency_threshold_ms);
+        }
+    }
+
+    /// Once a second: closes those whose time is over, and takes the input buffers of the others.
+    fn look_after_idle_sessions(&mut self) {
+        let now = Instant::now();
+        if now.duration_since(self.idle_checked) < IDLE_CHECK_INTERVAL {
+            return;
+        }
+        self.idle_checked = now;
+        let timeout = Duration::from_secs(self.config.timeout_seconds);
+        for session in self.sessions.iter_mut() {
+            let idle = now.duration_since(session.active);
+            let may_idle = session.blocked.is_some()
+                || !session.subscriptions.is_empty()
+                || session.is_monitor;
+            let is_idle = !may_idle && !timeout.is_zero() && idle > timeout;
+            let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
+            if is_idle || is_stranger {
+                session.closing = Closing::Now;
+                session.wake();
+            } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0
+            {
+                session.gives_input_back = true;
+                session.wake();
+            }
+        }
+    }
+}
