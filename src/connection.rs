@@ -258,7 +258,8 @@ impl Connection {
         if session.blocked.is_some() || session.closing != Closing::No {
             return Next::Wait;
         }
-        if session.upstream.is_some() && !route::retry(core, session) {
+        let awaits_retry = session.upstream.is_some() && !route::retry(core, session);
+        if awaits_retry || core.takes_no_more_from(session) {
             self.has_backlog = !self.input.is_empty();
             return Next::Wait;
         }

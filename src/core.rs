@@ -138,6 +138,8 @@ pub struct Core {
     pub startup_bytes: usize,
     /// Why the process ends, once it does.
     pub shutdown: Option<Shutdown>,
+    /// The process is about to end: nothing more is executed, so that all that was can be answered.
+    pub(crate) is_draining: bool,
     /// Leadership is being handed over: commands wait.
     pub hand_over: Option<HandOver>,
     /// When this node last tried to hand leadership over because its disk is full.
@@ -259,6 +261,7 @@ impl Core {
             run_id: crate::identity::random_hex(),
             startup_bytes: crate::allocator::used_bytes(),
             shutdown: None,
+            is_draining: false,
             hand_over: None,
             gave_way_at: None,
             hand_over_wishes: outlets.hand_over_wishes,

@@ -103,13 +103,9 @@ pub(super) async fn execute_all(
 }
 
 impl Core {
-    /// Whether writes may be executed now: a script that is suspended stands between its commands, and a
-    /// leadership that is handed over, or clients that are paused, get no more of them.
+    /// Whether writes may be executed now.
     fn has_room_for_items(&self) -> bool {
-        !self.replication.is_full()
-            && !self.scripts.is_busy()
-            && self.hand_over.is_none()
-            && !self.pause.is_active()
+        !self.replication.is_full() && !self.must_keep_still()
     }
 
     fn execute_item(

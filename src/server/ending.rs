@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use tracing::{info, warn};
 
-use crate::core::{Shared, Shutdown};
+use crate::core::{Core, Shared, Shutdown};
 use crate::hand_over;
 use crate::replication::Phase;
 use crate::session::Session;
@@ -49,6 +49,8 @@ async fn asked_by_command(shared: &Shared) -> Shutdown {
 /// Returns when the process may end.
 pub(super) async fn end_in_order(shared: &Shared) {
     hand_over::before_end(shared).await;
+    // Only now: commands that waited for the hand-over go to the next leader.
+    shared.borrow_mut().is_draining = true;
     save_at_end(shared).await;
     drain(shared).await;
 }
@@ -100,5 +102,13 @@ async fn drain(shared: &Shared) {
             }
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+impl Core {
+    /// Whether a session's further commands stay where they are, as the process ends. Clients of other nodes are still told
+    /// that this one leads no longer: their commands go to the next leader then, rather than to have an unknown outcome.
+    pub(crate) fn takes_no_more_from(&self, session: &Session) -> bool {
+        self.is_draining && (session.passed.is_none() || self.replication.phase() == Phase::Leading)
     }
 }

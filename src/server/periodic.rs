@@ -71,13 +71,29 @@ impl Core {
             self.wake_waiting();
         }
         self.give_way_if_full();
-        // A key that is overdue may get a later deadline from what is still to be imported.
-        let is_importing = self.importing || self.transfers.is_importing();
-        let is_open = self.replication.may_serve() && !is_importing && self.hand_over.is_none();
-        if is_open && !self.replication.is_full() && !self.pause.is_active() {
+        if self.may_write_unasked() {
             self.expire_due();
             self.compare_nodes();
         }
+    }
+
+    /// Whether the data must stay as they are: a script that is suspended stands between its commands, clients are paused,
+    /// leadership is handed over, or the process ends.
+    pub(crate) fn must_keep_still(&self) -> bool {
+        self.scripts.is_busy()
+            || self.pause.is_active()
+            || self.hand_over.is_some()
+            || self.is_draining
+    }
+
+    /// Whether this node may log what no client has asked for.
+    pub(crate) fn may_write_unasked(&self) -> bool {
+        // A key that is overdue may get a later deadline from what is still to be imported.
+        let is_importing = self.importing || self.transfers.is_importing();
+        self.replication.may_serve()
+            && !self.replication.is_full()
+            && !is_importing
+            && !self.must_keep_still()
     }
 
     /// Once in a while, if there are others and something has changed: lets all nodes compare a part of their keys.
