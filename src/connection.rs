@@ -91,6 +91,7 @@ impl Connection {
         let Some(mut session) = core.sessions.take(self.id) else {
             return Next::End; // killed and forgotten by another session
         };
+        let changes_before = core.keyspace.changes_count;
         let mut next = self.step_with(&mut core, &mut session, context);
         self.show_input(&mut session);
         core.count_session(&mut session);
@@ -98,6 +99,8 @@ impl Connection {
             next = Next::End;
         }
         core.sessions.put_back(session);
+        let changes_count = core.keyspace.changes_count.saturating_sub(changes_before);
+        core.expire_for_writer(changes_count);
         next
     }
 

@@ -28,6 +28,7 @@ use crate::clock::LeaderClock;
 use crate::commands::debug::DebugSwitches;
 use crate::commands::raft::ChangeAnswer;
 use crate::config::Config;
+use crate::expiry::Expiry;
 use crate::forward::frame::Piece;
 use crate::forward::route;
 use crate::hand_over::{HandOver, Wish};
@@ -117,6 +118,8 @@ pub struct Core {
     pub reaper: Reaper,
     /// Whether keys expire without being looked at (`DEBUG SET-ACTIVE-EXPIRE`).
     pub active_expiry: bool,
+    /// How far that is.
+    pub(crate) expiry: Expiry,
     /// Where clients connect, once they can.
     pub(crate) listening: Option<Listening>,
     /// When the running command began: where the one before it ended, so that a command costs one
@@ -251,6 +254,7 @@ impl Core {
             debug: DebugSwitches::default(),
             reaper,
             active_expiry: true,
+            expiry: Expiry::default(),
             listening: None,
             command_began: Instant::now(),
             good_replicas_seen: None,

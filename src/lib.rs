@@ -10,7 +10,8 @@
 //! - `migration/` keys that are sent to other servers
 //! - `snapshot/` RDB files · `reaper` frees large values · `latency/` events that took long, and distributions
 //! - `simulation` the core of a node in a simulation, in builds that are made for that
-//! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `info`, `stats`, `sensitive`, `memory`, `allocator`
+//! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `info`, `stats`, `sensitive`
+//! - `expiry`, `memory` when keys are removed by time, and by `maxmemory` · `allocator`
 
 pub mod acl;
 mod ahead;
@@ -24,6 +25,7 @@ pub mod config;
 pub mod connection;
 pub mod core;
 pub mod dispatch;
+mod expiry;
 pub mod export;
 pub mod forward;
 pub mod hand_over;

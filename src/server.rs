@@ -35,7 +35,9 @@ use crate::snapshot::files::{self, Generation};
 use crate::snapshot::{InstallError, saving};
 use crate::tls::TlsError;
 use crate::turns::Lull;
-use crate::{cluster, export, hand_over, import, loading, migration, transfers, turns, waiting};
+use crate::{
+    cluster, expiry, export, hand_over, import, loading, migration, transfers, turns, waiting,
+};
 pub(crate) use listening::{Listening, Port, listen};
 use listening::{accept, accept_at, listen_unix};
 
@@ -351,6 +353,7 @@ async fn serve(
     let learner = tokio::task::spawn_local(learn(Rc::clone(shared), events, generation.clone()));
     tokio::task::spawn_local(turns::close_all(Rc::clone(shared)));
     tokio::task::spawn_local(periodic::look_after(Rc::clone(shared)));
+    tokio::task::spawn_local(expiry::attend(Rc::clone(shared)));
     if let Some(path) = config.once.import.clone() {
         shared.borrow_mut().importing = true;
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));

@@ -144,6 +144,12 @@ impl Stats {
         }
     }
 
+    /// Notes for how long a task has kept the core.
+    pub(crate) fn note_turn(&mut self, took: Duration) {
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        self.longest_turn_micros = self.longest_turn_micros.max(micros);
+    }
+
     /// Samples the rates; called a few times a second.
     pub fn sample_rates(&mut self) {
         self.rates

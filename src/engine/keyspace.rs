@@ -160,6 +160,7 @@ pub struct Keyspace {
     /// Counters for INFO.
     pub stats: KeyspaceStats,
     eviction_pool: evict::EvictionPool,
+    next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
 }
@@ -192,6 +193,7 @@ impl Keyspace {
             scripts: ScriptStore::default(),
             users: UserStore::default(),
             eviction_pool: evict::EvictionPool::default(),
+            next_to_expire: expiry::Queue::FIRST,
             capture: None,
         }
     }

@@ -10,8 +10,6 @@ use crate::latency::Event;
 use crate::replication::{Phase, ReplicationError};
 use crate::session::Closing;
 
-/// Expired keys that one tick of the core removes.
-const EXPIRED_PER_TICK_MAX: usize = 256;
 /// How often nodes compare a part of their keys.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often idle sessions are looked for.
@@ -71,8 +69,9 @@ impl Core {
             self.wake_waiting();
         }
         self.give_way_if_full();
+        self.expire_due();
+        self.flush_others();
         if self.may_write_unasked() {
-            self.expire_due();
             self.compare_nodes();
         }
     }
@@ -114,23 +113,6 @@ impl Core {
         comparison::log_step(&self.keyspace, &mut self.compared.cursor, effects);
         effects.skip_unit(); // no Redis replica knows this command
         self.settle_effects();
-    }
-
-    fn expire_due(&mut self) {
-        self.replicas.unit_only_reads = true;
-        if self.active_expiry {
-            let effects = &mut self.replication.effects;
-            let started = Instant::now();
-            self.keyspace.expire_due(effects, EXPIRED_PER_TICK_MAX);
-            let took = started.elapsed();
-            self.stats.expiry_took += took;
-            self.note_latency(Event::ExpireCycle, took);
-        }
-        self.settle_effects();
-        if self.keyspace.interest.any_touched() {
-            self.after_touch();
-        }
-        self.flush_others();
     }
 
     /// Notes that something took as long as this, for LATENCY.

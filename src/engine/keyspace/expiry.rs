@@ -72,34 +72,85 @@ impl Keyspace {
         }
     }
 
-    /// Removes up to `count_max` keys and fields whose time has come, the longest overdue first.
-    /// Returns how many; fewer than `count_max` means that no expired one is left.
+    /// Removes up to `count_max` keys and fields whose time has come. Returns how many; fewer than
+    /// `count_max` means that no expired one is left.
+    ///
+    /// Each database has two queues, of keys and of fields, the longest overdue first. A call begins
+    /// behind the queue at which the last one ended, so that a long one starves no other.
     pub fn expire_due(&mut self, effects: &mut Effects, count_max: usize) -> usize {
+        let databases_count = self.databases_count();
         let mut removed = 0;
-        for number in 0..self.databases_count() {
-            let index = DatabaseIndex(number);
-            while removed < count_max {
-                let due = self
-                    .first_to_expire(index)
-                    .filter(|entry| entry.is_expired(self.now_ms()));
-                let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
-                    break;
-                };
-                let key = self.key(&name);
-                self.expire(effects, index, key);
-                removed += 1;
+        for _ in 0..2 * u64::from(databases_count) {
+            if removed >= count_max {
+                break;
             }
-            while removed < count_max {
-                let due = self.database(index).first_with_due_fields(self.now_ms);
-                let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
-                    break;
-                };
-                let key = self.key(&name);
-                // A hash that was known under too early a deadline is known under the right one now.
-                let fields = self.expire_fields(effects, index, key, count_max - removed);
-                removed += fields.max(1);
-            }
+            let queue = self.next_to_expire;
+            self.next_to_expire = queue.next(databases_count);
+            removed += match queue {
+                Queue::Keys(index) => self.expire_due_keys(effects, index, count_max - removed),
+                Queue::Fields(index) => self.expire_due_fields(effects, index, count_max - removed),
+            };
+        }
+        if removed < count_max {
+            self.next_to_expire = Queue::FIRST;
         }
         removed
+    }
+
+    fn expire_due_keys(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        count_max: usize,
+    ) -> usize {
+        for removed in 0..count_max {
+            let due = self
+                .first_to_expire(index)
+                .filter(|entry| entry.is_expired(self.now_ms()));
+            let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
+                return removed;
+            };
+            let key = self.key(&name);
+            self.expire(effects, index, key);
+        }
+        count_max
+    }
+
+    fn expire_due_fields(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        count_max: usize,
+    ) -> usize {
+        let mut removed = 0;
+        while removed < count_max {
+            let due = self.database(index).first_with_due_fields(self.now_ms);
+            let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
+                break;
+            };
+            let key = self.key(&name);
+            // A hash that was known under too early a deadline is known under the right one now.
+            let fields = self.expire_fields(effects, index, key, count_max - removed);
+            removed += fields.max(1);
+        }
+        removed
+    }
+}
+
+/// Things of one database that stand in the order of their deadlines.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Queue {
+    Keys(DatabaseIndex),
+    Fields(DatabaseIndex),
+}
+
+impl Queue {
+    pub(super) const FIRST: Self = Self::Keys(DatabaseIndex(0));
+
+    const fn next(self, databases_count: u32) -> Self {
+        match self {
+            Self::Keys(index) => Self::Fields(index),
+            Self::Fields(index) => Self::Keys(DatabaseIndex((index.0 + 1) % databases_count)),
+        }
     }
 }

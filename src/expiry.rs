@@ -1,0 +1,85 @@
+//! Active expiry: when keys and fields are removed that nobody looks at.
+//!
+//! Each tick of the core removes what is due, for one [`SLICE`]. If more is left, a task goes on slice by slice, and the
+//! sockets are served between two. That task is one among all connections, so many writers could outrun it: while there is a
+//! backlog each of them removes more than it has written.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use crate::core::{Core, Shared};
+use crate::latency::Event;
+
+/// For how long keys are removed before others are served: as long as a connection's share of a turn.
+const SLICE: Duration = Duration::from_micros(200);
+/// Keys and fields that are removed between two looks at the clock.
+const STEP_COUNT: usize = 32;
+/// What a writer removes of a backlog for each key that it has changed.
+const REMOVED_PER_CHANGE: usize = 2;
+
+/// How far active expiry is.
+#[derive(Debug, Default)]
+pub(crate) struct Expiry {
+    /// More is due, and does not wait for the next tick.
+    has_backlog: bool,
+    backlog_begins: Rc<Notify>,
+}
+
+/// Works backlogs off.
+pub(crate) async fn attend(shared: Shared) {
+    let backlog_begins = Rc::clone(&shared.borrow().expiry.backlog_begins);
+    loop {
+        backlog_begins.notified().await;
+        while shared.borrow().expiry.has_backlog {
+            // The runtime looks at the sockets before it comes back.
+            tokio::task::yield_now().await;
+            shared.borrow_mut().expire_in_steps(STEP_COUNT, SLICE);
+        }
+    }
+}
+
+impl Core {
+    /// Removes what is due, or begins to. Called by each tick.
+    pub(crate) fn expire_due(&mut self) {
+        self.expire_in_steps(STEP_COUNT, SLICE);
+        if self.expiry.has_backlog {
+            self.expiry.backlog_begins.notify_one();
+        }
+    }
+
+    /// A connection has changed so many keys in its share of a turn: it does its part of a backlog.
+    pub(crate) fn expire_for_writer(&mut self, changes_count: u64) {
+        if self.expiry.has_backlog && changes_count > 0 {
+            let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
+            self.expire_in_steps(count.saturating_mul(REMOVED_PER_CHANGE), Duration::ZERO);
+        }
+    }
+
+    /// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.
+    fn expire_in_steps(&mut self, step_count: usize, time: Duration) {
+        if !self.active_expiry || self.debug.cron_is_paused || !self.may_write_unasked() {
+            self.expiry.has_backlog = false;
+            return;
+        }
+        let began = Instant::now();
+        self.tick();
+        self.replicas.unit_only_reads = true;
+        let is_done = loop {
+            let effects = &mut self.replication.effects;
+            let is_done = self.keyspace.expire_due(effects, step_count) < step_count;
+            self.settle_effects();
+            if is_done || began.elapsed() >= time {
+                break is_done;
+            }
+        };
+        // On a full disk the DELs take from the log's reserve: a slice a tick is enough of that.
+        self.expiry.has_backlog = !is_done && !self.replication.lacks_room();
+        self.after_touch();
+        let took = began.elapsed();
+        self.stats.expiry_took += took;
+        self.stats.note_turn(took);
+        self.note_latency(Event::ExpireCycle, took);
+    }
+}
