@@ -125,6 +125,9 @@ pub struct Core {
     /// When the running command began: where the one before it ended, so that a command costs one
     /// look at the clock. Whoever calls commands outside of a pipeline sets it before.
     pub(crate) command_began: Instant,
+    /// A handler runs that has the whole core, as those of EXEC and scripts do. Whatever it calls, its effects stay one unit:
+    /// no batch is closed, no replica is fed, and no key is evicted.
+    pub(crate) is_amid_command: bool,
     /// When good replicas were counted last, and how many there were, if their number matters.
     pub(crate) good_replicas_seen: Option<(Instant, Option<usize>)>,
     /// How far the comparison of nodes is.
@@ -257,6 +260,7 @@ impl Core {
             expiry: Expiry::default(),
             listening: None,
             command_began: Instant::now(),
+            is_amid_command: false,
             good_replicas_seen: None,
             compared: Compared::default(),
             idle_checked: Instant::now(),
@@ -329,8 +333,11 @@ impl Core {
         self.deliver_late(session);
     }
 
-    /// Carries out what commands caused beside replies.
+    /// Carries out what commands caused beside replies. Amid a command that is left to its end, which comes here too.
     pub fn settle_effects(&mut self) {
+        if self.is_amid_command {
+            return;
+        }
         self.feed_replicas();
         if !self.keyspace.discarded.is_empty() {
             let discarded = std::mem::take(&mut self.keyspace.discarded);
@@ -459,6 +466,7 @@ impl Core {
 
     /// The turn has ended: proposes what it filled.
     pub fn close_turn(&mut self) {
+        assert!(!self.is_amid_command, "a turn ends between commands");
         self.closer_is_due = false;
         self.feed_replicas();
         if self.tracking.has_broadcast() {

@@ -630,7 +630,9 @@ fn run_of_server(
     session.need = 0;
     let reply_before = session.out.reply.len();
     let mut args = Args::new(arguments, command.name_words);
+    let was_amid_command = std::mem::replace(&mut core.is_amid_command, true);
     let result = handler(core, session, &mut args);
+    core.is_amid_command = was_amid_command;
     if let Err(error) = &result {
         session.out.reply.truncate(reply_before);
         session.out.reply.error(error.to_string());

@@ -277,9 +277,12 @@ fn doctor(
     Ok(())
 }
 
-fn purge(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    // The allocator gives pages back by itself; what waits to be freed is handed over now.
-    core.settle_effects();
+fn purge(
+    _core: &mut Core,
+    session: &mut Session,
+    _args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    // The allocator gives pages back by itself.
     session.out.reply.ok();
     Ok(())
 }
