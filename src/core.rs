@@ -35,6 +35,7 @@ use crate::hand_over::{HandOver, Wish};
 use crate::latency::LatencyMonitor;
 use crate::loading::Loading;
 use crate::members::Address;
+use crate::memory::Eviction;
 use crate::migration::Migrations;
 use crate::pubsub::{Message, PubSub};
 use crate::reaper::Reaper;
@@ -120,6 +121,8 @@ pub struct Core {
     pub active_expiry: bool,
     /// How far that is.
     pub(crate) expiry: Expiry,
+    /// How far room is made below `maxmemory`.
+    pub(crate) eviction: Eviction,
     /// Where clients connect, once they can.
     pub(crate) listening: Option<Listening>,
     /// When the running command began: where the one before it ended, so that a command costs one
@@ -258,6 +261,7 @@ impl Core {
             reaper,
             active_expiry: true,
             expiry: Expiry::default(),
+            eviction: Eviction::default(),
             listening: None,
             command_began: Instant::now(),
             is_amid_command: false,

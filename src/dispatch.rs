@@ -15,6 +15,7 @@ use crate::core::Core;
 use crate::forward::report::How;
 use crate::forward::route;
 use crate::latency::Event;
+use crate::memory::Room;
 use crate::registry::{Found, Registered, Run};
 use crate::replication::Phase;
 use crate::session::{Closing, ReplyMode, Session};
@@ -27,7 +28,7 @@ pub enum Flow {
     Go,
     /// The session waits for a key, or is being closed.
     Stop,
-    /// Too much is uncommitted: this command is to be given again once there is room.
+    /// Too much is uncommitted, or in memory: this command is to be given again once there is room.
     Park,
 }
 
@@ -370,12 +371,13 @@ pub(crate) fn check_state(
     session: &Session,
     command: &Registered,
 ) -> Result<(), Refusal> {
-    let has_room = has_room(core);
+    // Before any command, as Redis does.
+    let room = memory::make_room(core);
     let needs_memory = match &session.transaction {
         Some(transaction) if command.spec.name == "exec" => transaction.needs_memory,
         _ => command.has(Flags::DENY_OOM),
     };
-    if needs_memory && !has_room {
+    if needs_memory && room == Room::Lacking {
         return Err(Refusal::OutOfMemory);
     }
     let writes = match &session.transaction {
@@ -400,16 +402,6 @@ pub(crate) fn check_state(
 /// Whether a command may change keys, as `min-replicas-to-write` and transactions see it.
 const fn writes(command: &Registered) -> bool {
     command.has(Flags::WRITE)
-}
-
-/// Makes room before any command, as Redis does; whether there is some. Only a leader decides on that, and not amid
-/// the effects of a script that is suspended, nor while clients are paused or leadership is handed over.
-fn has_room(core: &mut Core) -> bool {
-    let may_evict = core.replication.phase() == Phase::Leading
-        && !core.scripts.is_busy()
-        && !core.pause.is_active()
-        && core.hand_over.is_none();
-    core.config.maxmemory == 0 || !may_evict || memory::make_room(core)
 }
 
 /// What another node says of a client before the client's commands. Refused, it would leave them to run on another database.
@@ -457,7 +449,7 @@ pub(crate) fn runs_inside_transaction(command: &Registered) -> bool {
     )
 }
 
-/// Bounded uncommitted work: beyond it, writes wait where they are; reads and errors go on.
+/// Bounded uncommitted work and memory: beyond them, writes wait where they are; reads and errors go on.
 fn must_wait_for_room(
     core: &mut Core,
     session: &Session,
@@ -466,6 +458,10 @@ fn must_wait_for_room(
 ) -> bool {
     if core.hand_over.is_some() && !command.has(Flags::LOCAL) {
         // It runs here if nothing comes of that, or is passed on to the next leader.
+        core.park(session.id);
+        return true;
+    }
+    if core.eviction.room == Room::Coming && may_take_memory(core, session, command, arguments) {
         core.park(session.id);
         return true;
     }
@@ -481,6 +477,18 @@ fn must_wait_for_room(
         return true;
     }
     false
+}
+
+/// Whether the data may be larger after a command.
+fn may_take_memory(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    command.has(Flags::DENY_OOM)
+        || scripting::may_write(core, command, arguments)
+        || command.spec.name == "exec" && core.transaction_writes(session)
 }
 
 pub(crate) fn queue(

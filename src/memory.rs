@@ -1,12 +1,191 @@
-//! `maxmemory`: makes room before a command that would use more, by evicting keys as logged DELs.
+//! `maxmemory`: makes room by evicting keys as logged DELs.
+//!
+//! Before each command keys are evicted, for one [`SLICE`] at most. If that is not enough a task goes on with it, and commands
+//! that need memory wait where they are, while all others are served. So the limit is passed by one command's needs at most.
+//!
+//! What always holds: only a leader evicts, only between commands, and not while the reaper is freeing what may be enough.
 
-use std::time::Instant;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 
-use crate::core::Core;
+use holdfast_engine::keyspace::EvictionPolicy;
+use tokio::sync::Notify;
+
+use crate::core::{Core, Shared};
 use crate::latency::Event;
+use crate::replication::Phase;
 
-/// Evictions in one go, so that a much too full keyspace does not stop the others.
-const EVICTIONS_PER_COMMAND_MAX: usize = 128;
+/// For how long keys are evicted before others are served: as long as a connection's share of a turn.
+const SLICE: Duration = Duration::from_micros(200);
+/// Evictions between two looks at the clock.
+const STEP_COUNT: usize = 16;
+/// How long eviction rests when the log cannot keep up with its DELs.
+const LOG_PAUSE: Duration = Duration::from_millis(10);
+
+/// Whether there is memory for a command that needs some.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Room {
+    /// There is, or this node does not decide on that now.
+    #[default]
+    Enough,
+    /// It is being made: the command waits.
+    Coming,
+    /// Nothing is left to evict: the command is refused.
+    Lacking,
+}
+
+/// How far eviction is.
+#[derive(Debug, Default)]
+pub(crate) struct Eviction {
+    /// What was found last: for a command that runs, before it began.
+    pub(crate) room: Room,
+    /// The task evicts, and commands leave it to that.
+    has_backlog: bool,
+    backlog_begins: Rc<Notify>,
+    /// To reach a limit that was lowered by much takes seconds, for which writes do not wait. They keep below this many bytes
+    /// instead, which fall towards the limit.
+    interim_bytes_max: usize,
+}
+
+/// Makes room before a command, as far as that is quickly done.
+#[inline]
+pub(crate) fn make_room(core: &mut Core) -> Room {
+    core.eviction.room = if must_evict(core) {
+        begin_evicting(core)
+    } else {
+        Room::Enough
+    };
+    core.eviction.room
+}
+
+/// There is another `maxmemory` in force: a lower one does not wait for the next command.
+pub(crate) fn follow_new_limit(core: &mut Core) {
+    core.eviction.interim_bytes_max = counted_bytes(core);
+    core.eviction.backlog_begins.notify_one();
+}
+
+/// Lets memory fall below the limit though no command comes. Called by each tick.
+pub(crate) fn look_after(core: &Core) {
+    if must_evict(core) {
+        core.eviction.backlog_begins.notify_one();
+    }
+}
+
+/// Evicts what commands had no time for.
+pub(crate) async fn attend(shared: Shared) {
+    let backlog_begins = Rc::clone(&shared.borrow().eviction.backlog_begins);
+    let has_freed = shared.borrow().reaper.has_freed();
+    loop {
+        backlog_begins.notified().await;
+        while go_on_evicting(&mut shared.borrow_mut()) {
+            if shared.borrow().reaper.pending_count() > 0 {
+                has_freed.notified().await;
+            }
+            if shared.borrow().replication.is_full() {
+                tokio::time::sleep(LOG_PAUSE).await;
+            }
+            // The runtime looks at the sockets before it comes back.
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+#[inline]
+fn must_evict(core: &Core) -> bool {
+    core.config.maxmemory > 0
+        && is_above(core, core.config.maxmemory)
+        && core.replication.phase() == Phase::Leading
+        && !core.must_keep_still()
+}
+
+/// A command's part of the work.
+fn begin_evicting(core: &mut Core) -> Room {
+    if core.is_amid_command {
+        return core.eviction.room;
+    }
+    if !core.eviction.has_backlog {
+        let room = evict_slice(core);
+        if room != Room::Coming {
+            return room;
+        }
+        core.eviction.has_backlog = true;
+        core.eviction.backlog_begins.notify_one();
+    }
+    room_meanwhile(core)
+}
+
+/// One slice of the task. Says whether it needs another.
+fn go_on_evicting(core: &mut Core) -> bool {
+    let mut room = Room::Enough;
+    if must_evict(core) {
+        core.tick();
+        room = evict_slice(core);
+        core.after_touch();
+    }
+    core.eviction.has_backlog = room == Room::Coming;
+    if core.eviction.has_backlog {
+        // Half of what was freed is for writers.
+        let freed_bytes = core
+            .eviction
+            .interim_bytes_max
+            .saturating_sub(counted_bytes(core));
+        core.eviction.interim_bytes_max -= freed_bytes / 2;
+        room = room_meanwhile(core);
+    } else {
+        core.eviction.interim_bytes_max = 0;
+    }
+    core.eviction.room = room;
+    if room != Room::Coming {
+        core.release();
+    }
+    core.eviction.has_backlog
+}
+
+/// What commands find while the task is at work.
+fn room_meanwhile(core: &Core) -> Room {
+    let evicts = core.config.maxmemory_policy != EvictionPolicy::NoEviction;
+    if evicts && !is_above(core, core.eviction.interim_bytes_max) {
+        Room::Enough
+    } else {
+        Room::Coming
+    }
+}
+
+fn evict_slice(core: &mut Core) -> Room {
+    let began = Instant::now();
+    let room = loop {
+        if let Some(room) = (0..STEP_COUNT).find_map(|_| evict_one(core)) {
+            break room;
+        }
+        if began.elapsed() >= SLICE {
+            break Room::Coming;
+        }
+    };
+    core.note_latency(Event::EvictionCycle, began.elapsed());
+    room
+}
+
+/// Evicts a key, or says how things stand if none is to go now.
+fn evict_one(core: &mut Core) -> Option<Room> {
+    // Before memory is looked at: what the reaper finished between the two would be in neither.
+    let is_freeing = core.reaper.pending_count() > 0;
+    if !is_above(core, core.config.maxmemory) {
+        return Some(Room::Enough);
+    }
+    if is_freeing || core.replication.is_full() {
+        return Some(Room::Coming);
+    }
+    let (policy, samples) = (core.config.maxmemory_policy, core.config.maxmemory_samples);
+    let effects = &mut core.replication.effects;
+    let evicted = core.keyspace.evict_one(effects, policy, samples);
+    core.settle_effects();
+    evicted.is_none().then_some(Room::Lacking)
+}
+
+fn is_above(core: &Core, bytes_max: usize) -> bool {
+    // The first is cheaper to know.
+    crate::allocator::used_bytes() > bytes_max && counted_bytes(core) > bytes_max
+}
 
 /// What counts against `maxmemory`.
 pub(crate) fn counted_bytes(core: &Core) -> usize {
@@ -29,38 +208,4 @@ fn log_bytes(core: &Core) -> usize {
     let replication = &core.replication;
     let in_flight = replication.in_flight_bytes();
     replication.uncommitted_bytes() - in_flight + in_flight.max(replication.raft().log_tail_bytes())
-}
-
-/// Evicts keys until memory is below the limit, or enough of them for one command. Returns whether
-/// the command may run.
-pub(crate) fn make_room(core: &mut Core) -> bool {
-    let maxmemory = core.config.maxmemory;
-    if crate::allocator::used_bytes() <= maxmemory || counted_bytes(core) <= maxmemory {
-        return true;
-    }
-    let started = Instant::now();
-    let has_room = evict(core);
-    core.note_latency(Event::EvictionCycle, started.elapsed());
-    has_room
-}
-
-fn evict(core: &mut Core) -> bool {
-    let maxmemory = core.config.maxmemory;
-    for _ in 0..EVICTIONS_PER_COMMAND_MAX {
-        if counted_bytes(core) <= maxmemory {
-            return true;
-        }
-        let (policy, samples) = (core.config.maxmemory_policy, core.config.maxmemory_samples);
-        let evicted = core
-            .keyspace
-            .evict_one(&mut core.replication.effects, policy, samples)
-            .is_some();
-        core.settle_effects();
-        if !evicted {
-            return false;
-        }
-    }
-    // Enough for one command: the next ones go on, so memory falls towards the limit. As in Redis a
-    // command is refused only where nothing is left to evict.
-    true
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
 
 use holdfast_engine::keyspace::Discarded;
+use tokio::sync::Notify;
 use tracing::warn;
 
 /// The way to the thread.
@@ -15,6 +16,7 @@ pub struct Reaper {
     sender: Sender<Vec<Discarded>>,
     sent_count: u64,
     freed_count: Arc<AtomicU64>,
+    has_freed: Arc<Notify>,
     /// Those freed before the counters were last reset.
     forgotten_count: u64,
 }
@@ -25,13 +27,17 @@ impl Reaper {
         let (sender, receiver) = mpsc::channel::<Vec<Discarded>>();
         let freed_count = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&freed_count);
+        let has_freed = Arc::new(Notify::new());
+        let signal = Arc::clone(&has_freed);
         let spawned = std::thread::Builder::new()
             .name("reaper".to_owned())
             .spawn(move || {
                 for values in receiver {
                     let count = objects_count(&values);
                     drop(values);
-                    counter.fetch_add(count, Ordering::Relaxed);
+                    // Who sees this count sees the memory as free, too.
+                    counter.fetch_add(count, Ordering::Release);
+                    signal.notify_one();
                 }
             });
         if let Err(error) = spawned {
@@ -41,6 +47,7 @@ impl Reaper {
             sender,
             sent_count: 0,
             freed_count,
+            has_freed,
             forgotten_count: 0,
         }
     }
@@ -60,6 +67,11 @@ impl Reaper {
         self.sent_count.saturating_sub(self.all_freed_count())
     }
 
+    /// Wakes one task whenever some of them have been.
+    pub(crate) fn has_freed(&self) -> Arc<Notify> {
+        Arc::clone(&self.has_freed)
+    }
+
     /// How many were freed since the last reset.
     pub fn freed_count(&self) -> u64 {
         self.all_freed_count() - self.forgotten_count
@@ -71,7 +83,7 @@ impl Reaper {
     }
 
     fn all_freed_count(&self) -> u64 {
-        self.freed_count.load(Ordering::Relaxed)
+        self.freed_count.load(Ordering::Acquire)
     }
 }
 

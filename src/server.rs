@@ -36,7 +36,8 @@ use crate::snapshot::{InstallError, saving};
 use crate::tls::TlsError;
 use crate::turns::Lull;
 use crate::{
-    cluster, expiry, export, hand_over, import, loading, migration, transfers, turns, waiting,
+    cluster, expiry, export, hand_over, import, loading, memory, migration, transfers, turns,
+    waiting,
 };
 pub(crate) use listening::{Listening, Port, listen};
 use listening::{accept, accept_at, listen_unix};
@@ -354,6 +355,7 @@ async fn serve(
     tokio::task::spawn_local(turns::close_all(Rc::clone(shared)));
     tokio::task::spawn_local(periodic::look_after(Rc::clone(shared)));
     tokio::task::spawn_local(expiry::attend(Rc::clone(shared)));
+    tokio::task::spawn_local(memory::attend(Rc::clone(shared)));
     if let Some(path) = config.once.import.clone() {
         shared.borrow_mut().importing = true;
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));

@@ -135,15 +135,15 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         changed.tls.credentials.replace(loaded);
     }
     let has_new_password = changed.passwords != core.config.passwords;
+    let has_new_limit = changed.maxmemory != core.config.maxmemory;
     core.config = changed;
     if has_new_password {
         set_default_password(core)?;
     }
     core.take_effect();
     core.refresh_users(Some(session));
-    if core.config.maxmemory > 0 {
-        // A limit that has just been lowered does not wait for the next write.
-        crate::memory::make_room(core);
+    if has_new_limit {
+        crate::memory::follow_new_limit(core);
     }
     core.limit_tracking();
     session.out.reply.ok();

@@ -105,7 +105,9 @@ pub(super) async fn execute_all(
 impl Core {
     /// Whether writes may be executed now.
     fn has_room_for_items(&self) -> bool {
-        !self.replication.is_full() && !self.must_keep_still()
+        !self.replication.is_full()
+            && !self.must_keep_still()
+            && self.eviction.room != memory::Room::Coming
     }
 
     fn execute_item(
@@ -114,7 +116,7 @@ impl Core {
         present: Present,
         tally: &mut Tally,
     ) -> Result<(), ImportError> {
-        if self.config.maxmemory > 0 && !memory::make_room(self) {
+        if memory::make_room(self) == memory::Room::Lacking {
             return Err(ImportError::Memory);
         }
         match item {

@@ -129,7 +129,7 @@ pub(crate) fn start(
     start: Start<'_>,
 ) -> Result<(), CommandError> {
     session.need = session.need.max(start.need);
-    let is_out_of_memory = core.config.maxmemory > 0 && !memory::make_room(core);
+    let is_out_of_memory = memory::make_room(core) == memory::Room::Lacking;
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
         core.scripts.put_back(start.kind, start.machine);
         return Err(error(Outcome::failed(text)));

@@ -7,6 +7,7 @@ use tracing::error;
 
 use crate::core::{Core, Shared};
 use crate::latency::Event;
+use crate::memory;
 use crate::replication::{Phase, ReplicationError};
 use crate::session::Closing;
 
@@ -70,6 +71,7 @@ impl Core {
         }
         self.give_way_if_full();
         self.expire_due();
+        memory::look_after(self);
         self.flush_others();
         if self.may_write_unasked() {
             self.compare_nodes();

@@ -121,7 +121,8 @@ impl Core {
         self.pause.holds(is_held, session.id)
     }
 
-    fn transaction_writes(&self, session: &Session) -> bool {
+    /// Whether a command that a session has queued writes or publishes.
+    pub(crate) fn transaction_writes(&self, session: &Session) -> bool {
         let commands = session.transaction.iter().flat_map(|multi| &multi.commands);
         commands.into_iter().any(|command| {
             let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();

@@ -40,7 +40,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("maxmemory-eviction-tenacity", 0, 100, "10")
-        .kept("evictions are bounded by their number in one turn"),
+        .kept("keys are evicted in short slices, and writes wait for the room"),
     integer("lfu-log-factor", 0, INT_MAX, "10").sets(
         "how slowly the counter of a key's uses grows",
         |config, value| {
