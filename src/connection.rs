@@ -371,8 +371,9 @@ impl Connection {
         }
     }
 
-    /// What `CLIENT LIST` shows of the input.
+    /// What `CLIENT LIST` and `timeout` know of the input.
     fn show_input(&self, session: &mut Session) {
+        session.has_backlog = self.has_backlog;
         session.input_bytes = self.input.len();
         session.input_free_bytes = self.input.capacity() - self.input.len();
     }

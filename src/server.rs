@@ -4,6 +4,7 @@
 mod damaged;
 mod ending;
 mod first_log;
+mod idle;
 mod listening;
 mod periodic;
 

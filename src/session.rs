@@ -187,6 +187,12 @@ pub struct Session {
     pub since: Instant,
     /// When it last sent something.
     pub active: Instant,
+    /// When it was last found to take replies or to wait for some, which is looked at once a second.
+    pub(crate) attended: Instant,
+    /// Its socket has taken something since that look: a mark, so that sending needs no clock.
+    pub(crate) was_sent_to: bool,
+    /// Whole commands of it wait to be executed.
+    pub(crate) has_backlog: bool,
     /// The last command's name.
     pub last_command: &'static str,
     /// How many commands it ran.
@@ -253,6 +259,9 @@ impl Session {
             has_hung_up: false,
             since: now,
             active: now,
+            attended: now,
+            was_sent_to: false,
+            has_backlog: false,
             last_command: "NULL",
             commands_count: 0,
             input_bytes: 0,
@@ -339,6 +348,7 @@ impl Session {
                 Ok(count) => {
                     traffic.sent_bytes += count as u64;
                     traffic.writes_count += 1;
+                    self.was_sent_to = true;
                     self.out.advance(count);
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return Ok(false),

@@ -9,16 +9,9 @@ use crate::core::{Core, Shared};
 use crate::latency::Event;
 use crate::memory;
 use crate::replication::{Phase, ReplicationError};
-use crate::session::Closing;
 
 /// How often nodes compare a part of their keys.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often idle sessions are looked for.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// An idle session keeps its input buffer for so long.
-const KEEPS_INPUT: Duration = Duration::from_secs(2);
-/// Clients that speak TLS have agreed on a connection within this time, or lose it.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Expiry, idle clients, rates: what must happen without a command.
 pub(super) async fn look_after(shared: Shared) {
@@ -131,32 +124,6 @@ impl Core {
             let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);
             self.latency
                 .note_longest_fsync(micros, self.config.latency_threshold_ms);
-        }
-    }
-
-    /// Once a second: closes those whose time is over, and takes the input buffers of the others.
-    fn look_after_idle_sessions(&mut self) {
-        let now = Instant::now();
-        if now.duration_since(self.idle_checked) < IDLE_CHECK_INTERVAL {
-            return;
-        }
-        self.idle_checked = now;
-        let timeout = Duration::from_secs(self.config.timeout_seconds);
-        for session in self.sessions.iter_mut() {
-            let idle = now.duration_since(session.active);
-            let may_idle = session.blocked.is_some()
-                || !session.subscriptions.is_empty()
-                || session.is_monitor;
-            let is_idle = !may_idle && !timeout.is_zero() && idle > timeout;
-            let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
-            if is_idle || is_stranger {
-                session.closing = Closing::Now;
-                session.wake();
-            } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0
-            {
-                session.gives_input_back = true;
-                session.wake();
-            }
         }
     }
 }
