@@ -7,6 +7,7 @@ mod first_log;
 mod idle;
 mod listening;
 mod periodic;
+mod timed;
 
 use std::cell::RefCell;
 use std::io;
@@ -352,11 +353,11 @@ async fn serve(
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);
     }
-    let learner = tokio::task::spawn_local(learn(Rc::clone(shared), events, generation.clone()));
-    tokio::task::spawn_local(turns::close_all(Rc::clone(shared)));
-    tokio::task::spawn_local(periodic::look_after(Rc::clone(shared)));
-    tokio::task::spawn_local(expiry::attend(Rc::clone(shared)));
-    tokio::task::spawn_local(memory::attend(Rc::clone(shared)));
+    let learner = timed::spawn(shared, |shared| learn(shared, events, generation.clone()));
+    timed::spawn(shared, turns::close_all);
+    timed::spawn(shared, periodic::look_after);
+    timed::spawn(shared, expiry::attend);
+    timed::spawn(shared, memory::attend);
     if let Some(path) = config.once.import.clone() {
         shared.borrow_mut().importing = true;
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));
@@ -364,11 +365,11 @@ async fn serve(
     if let Some(wish) = config.once.export.clone() {
         tokio::task::spawn_local(export::run_and_end(Rc::clone(shared), wish));
     }
-    tokio::task::spawn_local(transfers::attend(Rc::clone(shared)));
-    tokio::task::spawn_local(migration::attend(Rc::clone(shared)));
-    tokio::task::spawn_local(saving::walk(Rc::clone(shared)));
-    tokio::task::spawn_local(saving::attend(Rc::clone(shared)));
-    tokio::task::spawn_local(suspended::go_on(Rc::clone(shared)));
+    timed::spawn(shared, transfers::attend);
+    timed::spawn(shared, migration::attend);
+    timed::spawn(shared, saving::walk);
+    timed::spawn(shared, saving::attend);
+    timed::spawn(shared, suspended::go_on);
     if let Some(listener) = unix_listener {
         tokio::task::spawn_local(accept(Rc::clone(shared), listener));
     }

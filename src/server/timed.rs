@@ -1,0 +1,29 @@
+//! The core's own tasks keep clients waiting as commands do: each of their polls counts for `longest_turn_usec`.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Instant;
+
+use tokio::task::JoinHandle;
+
+use crate::core::Shared;
+
+/// Starts the task that `make` makes of the core, and times it.
+pub(super) fn spawn<Task>(shared: &Shared, make: impl FnOnce(Shared) -> Task) -> JoinHandle<()>
+where
+    Task: Future<Output = ()> + 'static,
+{
+    let task = make(Rc::clone(shared));
+    let shared = Rc::clone(shared);
+    tokio::task::spawn_local(async move {
+        let mut task = pin!(task);
+        poll_fn(|context| {
+            let began = Instant::now();
+            let polled = task.as_mut().poll(context);
+            shared.borrow_mut().stats.note_turn(began.elapsed());
+            polled
+        })
+        .await;
+    })
+}
