@@ -1,6 +1,9 @@
 //! What clients of one server see of each other: channels, connections, and what is told of them.
 
+mod batches;
+mod ends;
 mod node;
+mod removal;
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -5,6 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -29,13 +30,19 @@ impl Drop for Node {
 impl Node {
     /// A node alone, with an empty data directory.
     pub(crate) fn start() -> Self {
-        Self::start_on(tempfile::tempdir().expect("a folder"))
+        Self::start_with(&[])
     }
 
-    fn start_on(folder: TempDir) -> Self {
+    /// The same with further options.
+    pub(crate) fn start_with(options: &[&str]) -> Self {
+        Self::start_on(tempfile::tempdir().expect("a folder"), options)
+    }
+
+    fn start_on(folder: TempDir, options: &[&str]) -> Self {
         let process = Command::new(env!("CARGO_BIN_EXE_holdfast"))
             .args(["--port", "0", "--save", "", "--wal-segment-bytes", "1mb"])
             .args(["--enable-debug-command", "yes"])
+            .args(options)
             .arg("--unixsocket")
             .arg(folder.path().join("socket"))
             .arg("--dir")
@@ -57,8 +64,13 @@ impl Node {
     pub(crate) fn start_again(&mut self) -> ExitStatus {
         let status = self.process.wait().expect("it is this one's child");
         let folder = std::mem::replace(&mut self.folder, tempfile::tempdir().expect("a folder"));
-        *self = Self::start_on(folder);
+        *self = Self::start_on(folder, &[]);
         status
+    }
+
+    /// Sends SIGTERM.
+    pub(crate) fn terminate(&self) {
+        kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it is this one's child");
     }
 
     /// A new connection.
@@ -105,6 +117,29 @@ impl Client {
         });
     }
 
+    /// Sends a line again and again until the connection ends. Returns how many lines came back.
+    pub(crate) fn flood_to_the_end(self, line: &str) -> usize {
+        let mut stream = self.0.get_ref().try_clone().expect("a socket");
+        let text = format!("{line}\r\n").repeat(100);
+        std::thread::scope(|scope| {
+            scope.spawn(move || while stream.write_all(text.as_bytes()).is_ok() {});
+            self.0.lines().map_while(Result::ok).count()
+        })
+    }
+
+    /// Reads so many bytes, whatever they are, and pauses.
+    pub(crate) fn skip_slowly(&mut self, bytes: usize) {
+        self.0
+            .read_exact(&mut vec![0; bytes])
+            .expect("the connection is open");
+        std::thread::sleep(PAUSE);
+    }
+
+    /// A number of INFO.
+    pub(crate) fn info(&mut self, name: &str) -> usize {
+        number_in(&self.ask("INFO everything"), name)
+    }
+
     /// The next reply or message as text: its parts in brackets if it has some.
     pub(crate) fn next(&mut self) -> String {
         let mut line = String::new();
@@ -126,6 +161,13 @@ impl Client {
             _ => rest.into(),
         }
     }
+}
+
+/// A number in what INFO has answered.
+pub(crate) fn number_in(info: &str, name: &str) -> usize {
+    let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+    let (_, text) = fields.find(|field| field.0 == name).expect("INFO has it");
+    text.parse().expect("a number")
 }
 
 /// Waits until something holds.

@@ -117,6 +117,17 @@ def caches_are_told_on_another_connection(cluster):
         assert message.startswith(b">2\r\n$10\r\ninvalidate\r\n"), message
 
 
+def a_follower_evicts_nothing(cluster):
+    """Only the leader's `maxmemory` removes keys: a follower that did would differ from the others."""
+    with cluster.client(cluster.follower()) as client:
+        client.set("kept", 1)
+        before = client.info("stats")["evicted_keys"]
+        client.config_set("maxmemory-policy", "allkeys-random", "maxmemory", 1)
+        evicted = client.info("stats")["evicted_keys"] - before
+        client.config_set("maxmemory-policy", "noeviction", "maxmemory", 0)
+        assert evicted == 0, evicted
+
+
 def _refused(client, code, *words):
     """The command must be answered with this error."""
     try:
@@ -132,6 +143,7 @@ CHECKS = [
     a_monitor_sees_both_nodes,
     a_pause_is_one_of_the_data,
     the_leader_objects_to_what_is_queued,
+    a_follower_evicts_nothing,
     a_user_with_few_rights,
     a_redis_replica_of_a_follower,
     a_reset_keeps_the_connection,

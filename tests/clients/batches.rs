@@ -1,0 +1,56 @@
+//! What goes into one batch, and how much may be uncommitted.
+
+use crate::expect;
+use crate::node::{Node, eventually, number_in};
+
+/// A short line with effects of so many bytes.
+fn large_write(key: &str, bytes: usize) -> String {
+    format!("EVAL \"return redis.call('SET', KEYS[1], string.rep('x', {bytes}))\" 1 {key}")
+}
+
+#[test]
+fn a_large_transaction_is_one_batch_whatever_it_calls() {
+    let node = Node::start_with(&["--maxmemory-policy", "volatile-lru"]);
+    let [mut client, mut waiter] = [node.client(), node.client()];
+    let unblock = format!("CLIENT UNBLOCK {}", waiter.ask("CLIENT ID"));
+    waiter.tell("BLPOP nothing 0");
+    eventually("it waits", || client.info("blocked_clients") == 1);
+    expect(&mut client, &[("SET victim 1 EX 1000", "OK")]);
+    let evicting = [
+        "CONFIG SET maxmemory 1",
+        "EVAL return 0",
+        "CONFIG SET maxmemory 0",
+    ];
+    for between in [&["MEMORY PURGE"][..], &[&unblock], &evicting] {
+        let before = client.info("raft_batches_committed");
+        expect(
+            &mut client,
+            &[("MULTI", "OK"), (&large_write("a", 300_000), "QUEUED")],
+        );
+        for line in between.iter().chain(&["SET b 1"]) {
+            assert_eq!(client.ask(line), "QUEUED");
+        }
+        client.ask("EXEC");
+        assert_eq!(
+            client.info("raft_batches_committed"),
+            before + 1,
+            "{between:?}"
+        );
+    }
+}
+
+#[test]
+fn no_write_begins_while_too_much_is_uncommitted() {
+    const ROUNDS: usize = 10;
+    let node = Node::start_with(&["--holdfast-uncommitted-bytes-max", "1mb"]);
+    let mut client = node.client();
+    let write = large_write("a", 2 << 20);
+    client.tell(&format!("MULTI\r\nINFO everything\r\n{write}\r\nEXEC\r\n").repeat(ROUNDS));
+    for _ in 0..ROUNDS {
+        for reply in ["OK", "QUEUED", "QUEUED"] {
+            assert_eq!(client.next(), reply);
+        }
+        let bytes = number_in(&client.next(), "raft_uncommitted_bytes");
+        assert!(bytes < 1 << 20, "{bytes} bytes were uncommitted");
+    }
+}
