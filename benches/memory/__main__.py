@@ -57,12 +57,23 @@ class Run:
         """The longest waits."""
         print(f"\n{'while':54} {'server':9} {'p99.9':>7} {'worst':>8} {'own':>8} ms")
         for case, limit in turns.CASES:
-            name = turns.name_of(case)
-            for flavour in self.flavours if self.only in name else []:
+            if self.only in turns.name_of(case):
+                self.turns_of(case, limit)
+
+    def turns_of(self, case, limit):
+        """One case on each server. Ours is judged by its own counter; a peer has none, so its worst wait stands for it."""
+        name, peer_worst = turns.name_of(case), None
+        for flavour in self.flavours:
+            try:
                 p999, worst, own = turns.measure(case, flavour, self.scale)
-                verdict = self.judge(flavour, name, (own if own is not None else worst) <= limit) if limit else ""
-                shown = f"{own:8.2f}" if own is not None else f"{'-':>8}"
-                print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {shown}     {verdict}", flush=True)
+            except turns.NotDone as reason:
+                print(f"{name:54} {flavour.name:9} {reason}  {self.judge(flavour, name, False)}", flush=True)
+                continue
+            limit_ms = peer_worst if limit == turns.AS_PEER else limit
+            verdict = self.judge(flavour, name, own is not None and own <= limit_ms) if limit_ms else ""
+            shown = f"{own:8.2f}" if own is not None else f"{'-':>8}"
+            print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {shown}     {verdict}", flush=True)
+            peer_worst = worst
 
     def eviction(self):
         """Hit rates; they mean something beside a peer only."""

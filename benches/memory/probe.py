@@ -7,8 +7,11 @@ machine's scheduler; what it sees while nothing happens is printed beside.
 import contextlib
 import multiprocessing
 import os
+import re
 import socket
 import time
+
+from servers.wire import Wire
 
 _WAIT_S = 0.0005
 
@@ -37,7 +40,10 @@ def _run(port, pipe):
 
 
 class Probe:
-    """Measures from `with` to its end; then `p999` and `worst` are in milliseconds."""
+    """Measures from `with` to its end; then `p999` and `worst` are in milliseconds.
+
+    So is `own`, the longest turn of that time by the server's own counter; None if it has none.
+    """
 
     def __init__(self, port):
         self.port = port
@@ -47,9 +53,16 @@ class Probe:
         self.process = multiprocessing.Process(target=_run, args=(self.port, theirs), daemon=True)
         self.process.start()
         self.pipe.recv()
+        self._ask("CONFIG", "RESETSTAT")
         return self
 
     def __exit__(self, *_):
+        found = re.search(rb"longest_turn_usec:(\d+)", self._ask("INFO", "stats"))
+        self.own = int(found[1]) / 1000 if found else None
         self.pipe.send("end")
         self.count, self.p999, self.worst = self.pipe.recv() if self.pipe.poll(60) else (0, -1.0, -1.0)
         self.process.join(5)
+
+    def _ask(self, *words):
+        with contextlib.closing(Wire(self.port)) as wire:
+            return wire.command(*words)

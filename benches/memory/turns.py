@@ -1,6 +1,5 @@
 """The longest that anybody waits while the server grows, frees and expires much. Caller: `__main__.py`."""
 
-import re
 import time
 
 from probe import Probe
@@ -10,7 +9,12 @@ from servers.wire import Wire, encode
 from servers.wire import load as wire_load
 
 LIMIT_MS = 5.0
+AS_PEER = "no longer than the peer"
 MEMBERS = 1_000_000
+
+
+class NotDone(Exception):
+    """The server did not do what was to be measured."""
 
 
 def _collection(port, kind, key, count):
@@ -40,7 +44,9 @@ def _gone(port, patience_s=60):
     """Waits until no key but the probe's is left."""
     wire = Wire(port)
     end = time.monotonic() + patience_s
-    while int(wire.command("DBSIZE")) > 1 and time.monotonic() < end:
+    while (left := int(wire.command("DBSIZE")) - 1) > 0:
+        if time.monotonic() > end:
+            raise NotDone(f"{left:,} keys are left after {patience_s} s")
         time.sleep(0.05)
     wire.close()
 
@@ -89,6 +95,8 @@ def keys_expire(server, count, probe):
     form = b"*5\r\n$3\r\nSET\r\n$12\r\nkey:%08d\r\n$1\r\nx\r\n$4\r\nPXAT\r\n$13\r\n%d\r\n"
     wire.close()
     wire_load(server.port, (form % (number, deadline) for number in range(count)))
+    if _now_ms(server.port) > deadline - 1000:
+        raise NotDone("the keys were not loaded before their deadline")
     time.sleep(max(0, (deadline - _now_ms(server.port)) / 1000 - 1))
     with probe:
         time.sleep(1.5)
@@ -102,14 +110,14 @@ def growth(server, count, probe):
 
 
 def keys_command(server, count, probe):
-    """KEYS over 1 M keys (as on Redis; no limit)"""
+    """KEYS over 1 M keys (limit: the peer)"""
     wire_load(server.port, ROWS[0].commands(count))
     with probe:
         _once(server.port, "KEYS", "nothing*")
 
 
 def sinterstore(server, count, probe):
-    """SINTERSTORE of two sets of 1 M (as on Redis; no limit)"""
+    """SINTERSTORE of two sets of 1 M (limit: the peer)"""
     _collection(server.port, "set", b"one", count)
     _collection(server.port, "set", b"two", count)
     with probe:
@@ -118,14 +126,14 @@ def sinterstore(server, count, probe):
 
 
 CASES = [
-    (idle, 0.0),
+    (idle, None),
     *[(_deletes(kind, "DEL"), LIMIT_MS) for kind in ("hash", "set", "zset", "list")],
     (_deletes("zset", "UNLINK"), LIMIT_MS),
     *[(_expires(kind), LIMIT_MS) for kind in ("hash", "zset")],
     (keys_expire, LIMIT_MS),
     (growth, LIMIT_MS),
-    (keys_command, 0.0),
-    (sinterstore, 0.0),
+    (keys_command, AS_PEER),
+    (sinterstore, AS_PEER),
 ]
 
 
@@ -134,18 +142,9 @@ def name_of(case):
     return case.__doc__.strip().split("\n")[0].rstrip(".")
 
 
-def own_counter(server):
-    """The longest turn that the server itself has seen, in ms, if its INFO tells; else None."""
-    wire = Wire(server.port)
-    text = wire.command("INFO", "everything").decode(errors="replace")
-    wire.close()
-    found = re.search(r"(?m)^\w*longest_turn\w*_(us|ms):(\d+(?:\.\d+)?)", text)
-    return None if not found else float(found[2]) / (1000 if found[1] == "us" else 1)
-
-
 def measure(case, flavour, scale=1.0):
     """Runs one case on a fresh server: p99.9 and worst wait in ms, and the server's own figure."""
     with Server(flavour, mode="volatile" if flavour.volatile else "durable") as server:
         probe = Probe(server.port)
         case(server, max(1000, int(MEMBERS * scale)), probe)
-        return probe.p999, probe.worst, own_counter(server)
+        return probe.p999, probe.worst, probe.own
