@@ -32,6 +32,7 @@ class Tally:
     deaths_recovering: int = 0
     seconds_loaded: float = 0.0
     seconds_to_serve: list = field(default_factory=list)
+    seconds_beyond_loading: list = field(default_factory=list)
     syncs: int = 0
     changes_undone: int = 0
     names_undone: int = 0
@@ -105,6 +106,9 @@ class Rounds:
     def _start(self):
         self.server.start()
         self.tally.seconds_to_serve.append(self.server.seconds_to_serve)
+        if self.tally.deaths:
+            # Loading is work, and a wait for an election or a lease is not: processor time stands for the load time.
+            self.tally.seconds_beyond_loading.append(self.server.seconds_to_serve - self.server.seconds_worked())
 
     def _load(self, seconds):
         for process in self.processes:

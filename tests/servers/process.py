@@ -162,6 +162,11 @@ class Server:
         except OSError:
             return ""
 
+    def seconds_worked(self):
+        """The processor time that all threads of the process have had."""
+        fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def status_kib(self, name):
         """A figure in KiB from /proc/PID/status, such as VmRSS."""
         for line in pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines():
