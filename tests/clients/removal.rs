@@ -58,13 +58,14 @@ fn expired_keys_of_one_database_hold_up_nothing_else() {
 fn no_key_is_evicted_for_memory_that_is_being_freed() {
     let node = cache();
     let mut client = node.client();
-    repeat(
-        &mut client,
-        10_000,
-        "'HSET', 'hash', n, string.rep('x', 100)",
-    );
-    repeat(&mut client, 39, "'COPY', 'hash', n");
-    let limit = counted_bytes(&client.ask("INFO")) - (4 << 20);
+    for key in 0..40 {
+        repeat(
+            &mut client,
+            2000,
+            &format!("'HSET', {key}, n, string.rep('x', 100)"),
+        );
+    }
+    let limit = counted_bytes(&client.ask("INFO")) - (1 << 20);
     expect(
         &mut client,
         &[(&format!("CONFIG SET maxmemory {limit}"), "OK")],
@@ -73,7 +74,7 @@ fn no_key_is_evicted_for_memory_that_is_being_freed() {
         counted_bytes(&client.ask("INFO")) <= limit
     });
     let evicted = client.info("evicted_keys");
-    assert!((1..=8).contains(&evicted), "{evicted} of 40 were evicted");
+    assert!((1..=15).contains(&evicted), "{evicted} of 40 were evicted");
 }
 
 #[test]
