@@ -116,6 +116,7 @@ fn begin_evicting(core: &mut Core) -> Room {
 
 /// One slice of the task. Says whether it needs another.
 fn go_on_evicting(core: &mut Core) -> bool {
+    let bytes_before = counted_bytes(core).max(core.eviction.interim_bytes_max);
     let mut room = Room::Enough;
     if must_evict(core) {
         core.tick();
@@ -125,11 +126,9 @@ fn go_on_evicting(core: &mut Core) -> bool {
     core.eviction.has_backlog = room == Room::Coming;
     if core.eviction.has_backlog {
         // Half of what was freed is for writers.
-        let freed_bytes = core
-            .eviction
-            .interim_bytes_max
-            .saturating_sub(counted_bytes(core));
-        core.eviction.interim_bytes_max -= freed_bytes / 2;
+        let freed_bytes = bytes_before.saturating_sub(counted_bytes(core));
+        let interim = &mut core.eviction.interim_bytes_max;
+        *interim = interim.saturating_sub(freed_bytes / 2);
         room = room_meanwhile(core);
     } else {
         core.eviction.interim_bytes_max = 0;

@@ -81,13 +81,17 @@ fn no_key_is_evicted_for_memory_that_is_being_freed() {
 fn large_writes_wait_until_enough_small_keys_are_evicted() {
     let node = cache();
     let mut client = node.client();
-    expect(&mut client, &[("DEBUG POPULATE 150000 key 100", "OK")]);
-    let limit = counted_bytes(&client.ask("INFO"));
+    let limit = counted_bytes(&client.ask("INFO")) + (12 << 20);
     expect(
         &mut client,
         &[(&format!("CONFIG SET maxmemory {limit}"), "OK")],
     );
-    for number in 0..10 {
+    let mut part = 0;
+    while client.info("evicted_keys") == 0 {
+        part += 1;
+        assert_eq!(client.ask(&format!("DEBUG POPULATE 1000 {part} 100")), "OK");
+    }
+    for number in 0..8 {
         let write = format!("SETRANGE large:{number} 1000000 x");
         expect(
             &mut client,
