@@ -91,6 +91,7 @@ impl Connection {
         let Some(mut session) = core.sessions.take(self.id) else {
             return Next::End; // killed and forgotten by another session
         };
+        let changes_before = core.keyspace.changes_count;
         let mut next = self.step_with(&mut core, &mut session, context);
         self.show_input(&mut session);
         core.count_session(&mut session);
@@ -98,6 +99,8 @@ impl Connection {
             next = Next::End;
         }
         core.sessions.put_back(session);
+        let changes_count = core.keyspace.changes_count.saturating_sub(changes_before);
+        core.expire_for_writer(changes_count);
         next
     }
 
@@ -258,7 +261,8 @@ impl Connection {
         if session.blocked.is_some() || session.closing != Closing::No {
             return Next::Wait;
         }
-        if session.upstream.is_some() && !route::retry(core, session) {
+        let awaits_retry = session.upstream.is_some() && !route::retry(core, session);
+        if awaits_retry || core.takes_no_more_from(session) {
             self.has_backlog = !self.input.is_empty();
             return Next::Wait;
         }
@@ -367,8 +371,9 @@ impl Connection {
         }
     }
 
-    /// What `CLIENT LIST` shows of the input.
+    /// What `CLIENT LIST` and `timeout` know of the input.
     fn show_input(&self, session: &mut Session) {
+        session.has_backlog = self.has_backlog;
         session.input_bytes = self.input.len();
         session.input_free_bytes = self.input.capacity() - self.input.len();
     }

@@ -28,12 +28,14 @@ use crate::clock::LeaderClock;
 use crate::commands::debug::DebugSwitches;
 use crate::commands::raft::ChangeAnswer;
 use crate::config::Config;
+use crate::expiry::Expiry;
 use crate::forward::frame::Piece;
 use crate::forward::route;
 use crate::hand_over::{HandOver, Wish};
 use crate::latency::LatencyMonitor;
 use crate::loading::Loading;
 use crate::members::Address;
+use crate::memory::Eviction;
 use crate::migration::Migrations;
 use crate::pubsub::{Message, PubSub};
 use crate::reaper::Reaper;
@@ -117,11 +119,18 @@ pub struct Core {
     pub reaper: Reaper,
     /// Whether keys expire without being looked at (`DEBUG SET-ACTIVE-EXPIRE`).
     pub active_expiry: bool,
+    /// How far that is.
+    pub(crate) expiry: Expiry,
+    /// How far room is made below `maxmemory`.
+    pub(crate) eviction: Eviction,
     /// Where clients connect, once they can.
     pub(crate) listening: Option<Listening>,
     /// When the running command began: where the one before it ended, so that a command costs one
     /// look at the clock. Whoever calls commands outside of a pipeline sets it before.
     pub(crate) command_began: Instant,
+    /// A handler runs that has the whole core, as those of EXEC and scripts do. Whatever it calls, its effects stay one unit:
+    /// no batch is closed, no replica is fed, and no key is evicted.
+    pub(crate) is_amid_command: bool,
     /// When good replicas were counted last, and how many there were, if their number matters.
     pub(crate) good_replicas_seen: Option<(Instant, Option<usize>)>,
     /// How far the comparison of nodes is.
@@ -138,6 +147,8 @@ pub struct Core {
     pub startup_bytes: usize,
     /// Why the process ends, once it does.
     pub shutdown: Option<Shutdown>,
+    /// The process is about to end: nothing more is executed, so that all that was can be answered.
+    pub(crate) is_draining: bool,
     /// Leadership is being handed over: commands wait.
     pub hand_over: Option<HandOver>,
     /// When this node last tried to hand leadership over because of its disk.
@@ -249,8 +260,11 @@ impl Core {
             debug: DebugSwitches::default(),
             reaper,
             active_expiry: true,
+            expiry: Expiry::default(),
+            eviction: Eviction::default(),
             listening: None,
             command_began: Instant::now(),
+            is_amid_command: false,
             good_replicas_seen: None,
             compared: Compared::default(),
             idle_checked: Instant::now(),
@@ -259,6 +273,7 @@ impl Core {
             run_id: crate::identity::random_hex(),
             startup_bytes: crate::allocator::used_bytes(),
             shutdown: None,
+            is_draining: false,
             hand_over: None,
             gave_way_at: None,
             hand_over_wishes: outlets.hand_over_wishes,
@@ -322,8 +337,11 @@ impl Core {
         self.deliver_late(session);
     }
 
-    /// Carries out what commands caused beside replies.
+    /// Carries out what commands caused beside replies. Amid a command that is left to its end, which comes here too.
     pub fn settle_effects(&mut self) {
+        if self.is_amid_command {
+            return;
+        }
         self.feed_replicas();
         if !self.keyspace.discarded.is_empty() {
             let discarded = std::mem::take(&mut self.keyspace.discarded);
@@ -452,6 +470,7 @@ impl Core {
 
     /// The turn has ended: proposes what it filled.
     pub fn close_turn(&mut self) {
+        assert!(!self.is_amid_command, "a turn ends between commands");
         self.closer_is_due = false;
         self.feed_replicas();
         if self.tracking.has_broadcast() {

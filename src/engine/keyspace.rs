@@ -156,6 +156,7 @@ pub struct Keyspace {
     /// Counters for INFO.
     pub stats: KeyspaceStats,
     eviction_pool: evict::EvictionPool,
+    next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
 }
@@ -188,6 +189,7 @@ impl Keyspace {
             scripts: ScriptStore::default(),
             users: UserStore::default(),
             eviction_pool: evict::EvictionPool::default(),
+            next_to_expire: expiry::Queue::FIRST,
             capture: None,
         }
     }

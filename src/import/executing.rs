@@ -103,13 +103,11 @@ pub(super) async fn execute_all(
 }
 
 impl Core {
-    /// Whether writes may be executed now: a script that is suspended stands between its commands, and a
-    /// leadership that is handed over, or clients that are paused, get no more of them.
+    /// Whether writes may be executed now.
     fn has_room_for_items(&self) -> bool {
         !self.replication.is_full()
-            && !self.scripts.is_busy()
-            && self.hand_over.is_none()
-            && !self.pause.is_active()
+            && !self.must_keep_still()
+            && self.eviction.room != memory::Room::Coming
     }
 
     fn execute_item(
@@ -118,7 +116,7 @@ impl Core {
         present: Present,
         tally: &mut Tally,
     ) -> Result<(), ImportError> {
-        if self.config.maxmemory > 0 && !memory::make_room(self) {
+        if memory::make_room(self) == memory::Room::Lacking {
             return Err(ImportError::Memory);
         }
         match item {
