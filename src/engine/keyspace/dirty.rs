@@ -55,7 +55,9 @@ impl DirtyTable {
             self.filling
         );
         self.filling = batch;
-        if batch - self.base > u64::from(u32::MAX / 2) && self.committed == self.newest {
+        if batch - self.base > u64::from(u32::MAX) {
+            // The cells forget which keys wait for a commit, so this once all keys do.
+            self.all = self.newest;
             self.cells.fill(0);
             self.base = batch - 1;
         }
@@ -82,7 +84,7 @@ impl DirtyTable {
     pub(super) fn mark(&mut self, database: DatabaseIndex, hash: u64) {
         self.newest = self.filling;
         let relative = u32::try_from(self.filling - self.base)
-            .expect("`fill` moves the base long before the distance needs 32 bits");
+            .expect("`fill` moves the base before the distance outgrows 32 bits");
         if let Some(cell) = self.cells.get_mut(index(database, hash)) {
             *cell = relative;
         }
@@ -163,4 +165,36 @@ impl DirtyTable {
 const fn index(database: DatabaseIndex, hash: u64) -> usize {
     let mixed = hash ^ (database.0 as u64).wrapping_mul(SPREAD);
     (mixed as usize) & (CELLS - 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DATABASE: DatabaseIndex = DatabaseIndex(0);
+
+    #[test]
+    fn batch_numbers_outgrow_the_cells_while_a_batch_is_in_flight() {
+        let mut table = DirtyTable::default();
+        let edge = u64::from(u32::MAX);
+        table.fill(edge - 2);
+        for batch in edge - 2..edge + 3 {
+            table.mark(DATABASE, batch);
+            table.fill(batch + 1);
+            assert_eq!(table.need(DATABASE, batch), batch);
+            table.commit(batch);
+        }
+        table.mark(DATABASE, 100);
+        assert!(table.need(DATABASE, 200) <= table.committed);
+    }
+
+    #[test]
+    fn a_follower_begins_to_lead_at_any_batch_number() {
+        let mut table = DirtyTable::default();
+        table.mark_scripts();
+        table.fill(1 << 40);
+        table.clear();
+        table.mark(DATABASE, 1);
+        assert_eq!([1, 2].map(|hash| table.need(DATABASE, hash)), [1 << 40, 0]);
+    }
 }
