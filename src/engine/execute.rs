@@ -149,7 +149,11 @@ impl Engine<'_> {
                 Unseen::Expired(_) if self.keyspace.hides_only => {}
                 Unseen::Expired(met) => {
                     let key = self.keyspace.key(&met.key);
-                    self.keyspace.expire(self.effects, met.database, key);
+                    // The command may have put something new there since (SORT with STORE).
+                    let stored = self.keyspace.stored(met.database, key);
+                    if stored.is_some_and(|entry| entry.is_expired(self.keyspace.now_ms())) {
+                        self.keyspace.expire(self.effects, met.database, key);
+                    }
                 }
                 Unseen::Missing(met) => {
                     let class = NotifyClasses::KEY_MISS;

@@ -172,3 +172,11 @@ fn what_is_stored_is_logged_as_a_list() {
         );
     }
 }
+
+#[test]
+fn what_is_stored_over_an_expired_weight_stays() {
+    let mut harness = Harness::new();
+    harness.expect(&[("RPUSH l 1", ":1"), ("SET w_1 5 PX 5", "+OK")]);
+    harness.wait_ms(10);
+    harness.expect(&[("SORT l BY w_* STORE w_1", ":1"), ("LLEN w_1", ":1")]);
+}
