@@ -390,7 +390,7 @@ impl Keyspace {
         self.database(index).slot_len(slot)
     }
 
-    /// The mean time to live of the keys with a deadline, in milliseconds, from a sample.
+    /// The mean time to live of the keys with a deadline, in milliseconds.
     pub fn mean_ttl_ms(&self, index: DatabaseIndex) -> i64 {
         self.database(index).mean_ttl_ms(self.now_ms)
     }

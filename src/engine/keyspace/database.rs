@@ -29,6 +29,8 @@ pub(super) struct Database {
     counts: SlotCounts,
     volatile: SlotCounts,
     deadlines: BTreeSet<Deadline>,
+    /// The sum of the times in `deadlines`.
+    deadlines_sum_ms: i128,
     /// The hashes with fields that expire, each under a deadline that none of its fields precedes:
     /// the one that the hash itself has noted.
     field_deadlines: BTreeSet<Deadline>,
@@ -67,6 +69,7 @@ impl Database {
             counts: SlotCounts::default(),
             volatile: SlotCounts::default(),
             deadlines: BTreeSet::new(),
+            deadlines_sum_ms: 0,
             field_deadlines: BTreeSet::new(),
             series: SeriesIndex::default(),
             seed,
@@ -273,12 +276,16 @@ impl Database {
     }
 
     fn add_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
-        self.deadlines.insert(Deadline::new(expires_at_ms, place));
+        let deadline = Deadline::new(expires_at_ms, place);
+        self.deadlines.insert(deadline);
+        self.deadlines_sum_ms += i128::from(deadline.ms());
         self.volatile.increase(place.slot);
     }
 
     fn remove_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
-        self.deadlines.remove(&Deadline::new(expires_at_ms, place));
+        let deadline = Deadline::new(expires_at_ms, place);
+        self.deadlines.remove(&deadline);
+        self.deadlines_sum_ms -= i128::from(deadline.ms());
         self.volatile.decrease(place.slot);
     }
 
@@ -297,17 +304,12 @@ impl Database {
             })
     }
 
-    /// The mean of the deadlines of up to a few keys, for `avg_ttl`.
+    /// How far off the mean of all deadlines is, for `avg_ttl`.
     pub(super) fn mean_ttl_ms(&self, now_ms: i64) -> i64 {
-        let sample = self
-            .deadlines
-            .iter()
-            .step_by(1 + self.deadlines.len() / 16)
-            .take(16);
-        let (sum, count) = sample.fold((0, 0), |(sum, count), deadline| {
-            (sum + (deadline.ms() - now_ms).max(0), count + 1)
-        });
-        if count == 0 { 0 } else { sum / count }
+        let mean_ms = self
+            .deadlines_sum_ms
+            .checked_div(self.volatile_len() as i128);
+        mean_ms.map_or(0, |mean_ms| (mean_ms as i64 - now_ms).max(0))
     }
 
     /// One key of all, each with about the same chance.

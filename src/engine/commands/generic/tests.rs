@@ -230,3 +230,25 @@ fn object_tells_how_a_value_is_stored() {
             .starts_with("*11|+OBJECT <subcommand>")
     );
 }
+
+#[test]
+fn the_mean_time_to_live_is_that_of_all_deadlines() {
+    let mut harness = Harness::new();
+    for seconds in 1..=100 {
+        harness.run(&format!("SET k{seconds} v EX {seconds}"));
+    }
+    for (line, mean_ms) in [
+        ("SET lasting v", 50_500),
+        ("DEL k100", 50_000),
+        ("EXPIRE k1 100", 51_000),
+        ("PERSIST k1", 50_500),
+        ("FLUSHDB", 0),
+    ] {
+        harness.run(line);
+        assert_eq!(
+            harness.keyspace.mean_ttl_ms(harness.database),
+            mean_ms,
+            "{line}"
+        );
+    }
+}
