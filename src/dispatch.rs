@@ -422,7 +422,13 @@ fn is_asked_by_a_node(session: &Session, command: &Registered) -> bool {
     session.passed.is_some()
         && matches!(
             command.full_name,
-            "raft|index" | "raft|admits" | "select" | "hello" | "client|no-touch" | "multi"
+            "raft|index"
+                | "raft|admits"
+                | "raft|counts"
+                | "select"
+                | "hello"
+                | "client|no-touch"
+                | "multi"
         )
 }
 

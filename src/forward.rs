@@ -6,7 +6,7 @@
 //! until EXEC; commands about this node are executed here, in their place among the others.
 //!
 //! - `route` which command goes where · `consent` answers of this node to which the leader may object · `log_end` reads here
-//! - `receiver` whom the leader is to tell what another client caches
+//! - `receiver` whom the leader is to tell what another client caches · `counts` what INFO needs of the leader
 //! - `frame` how the leader marks where a reply ends · `report` what it ran for a client
 //! - `upstream` the connection to the leader, what was sent over it and what is owed · `passed` the leader's side
 //!
@@ -14,6 +14,7 @@
 //! was certainly not executed; one whose outcome is not known is said to be so, and the connection ends (RULES.md 6).
 
 mod consent;
+mod counts;
 pub(crate) mod frame;
 mod log_end;
 pub(crate) mod passed;

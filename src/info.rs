@@ -3,9 +3,11 @@
 //!
 //! - `node` server, clients, memory · `activity` persistence, stats, cpu · `replication` that and raft
 //! - `counters` commandstats, errorstats, latencystats, keyspace · `process` what /proc knows
+//! - `leader_counts` the numbers that only a leader has
 
 mod activity;
 mod counters;
+pub(crate) mod leader_counts;
 mod node;
 mod process;
 pub(crate) mod replication;
@@ -145,6 +147,13 @@ pub(crate) fn shows_keyspace(names: &[&[u8]]) -> bool {
     SECTIONS
         .iter()
         .any(|section| section.name == "keyspace" && is_wanted(section, names))
+}
+
+/// Whether the reply shows numbers of [`leader_counts`].
+pub(crate) fn shows_leader_counts(names: &[&[u8]]) -> bool {
+    SECTIONS
+        .iter()
+        .any(|section| matches!(section.name, "clients" | "stats") && is_wanted(section, names))
 }
 
 fn is_wanted(section: &Section, names: &[&[u8]]) -> bool {

@@ -10,6 +10,7 @@ use holdfast_raft::{Change, ChangeError};
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::core::{Core, Shared};
 use crate::hand_over::Wish;
+use crate::info::leader_counts::LeaderCounts;
 use crate::info::replication::phase_name;
 use crate::registry::Found;
 use crate::session::{Session, SessionId};
@@ -22,7 +23,7 @@ const RAFT: Command<ServerHandler> =
     Command::<ServerHandler>::new("raft", Group::Cluster, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            STATUS, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, INDEX, ADMITS, HELP,
+            STATUS, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, INDEX, ADMITS, COUNTS, HELP,
         ])
         .doc(
             "0.1.0",
@@ -118,6 +119,16 @@ const ADMITS: Command<ServerHandler> = command("admits", admits)
         "O(1)",
         "Answers as MULTI would to this command: nodes that follow ask it for their clients.",
         &[Argument::string("command")],
+    );
+
+const COUNTS: Command<ServerHandler> = command("counts", counts)
+    .arity(Exactly(2))
+    .flags(ASKED.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
+    .doc(
+        "0.1.0",
+        "O(1)",
+        "Answers the numbers of INFO that only a leader counts.",
+        &[],
     );
 
 const HELP: Command<ServerHandler> = command("help", help)
@@ -327,6 +338,11 @@ fn admits(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
+fn counts(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    session.out.reply.simple(LeaderCounts::of(core).line());
+    Ok(())
+}
+
 fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "STATUS",
@@ -343,6 +359,8 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "    Hands leadership over to another voter, without an error for any client.",
         "ADMITS <command>",
         "    Answers as MULTI would to this command: QUEUED, or why not.",
+        "COUNTS",
+        "    Answers the numbers of INFO that only a leader counts.",
         "INDEX",
         "    Answers how many entries of the log hold all that was acknowledged.",
     ];

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::GRACE;
 use super::consent::{ping, queue, select};
+use super::counts;
 use super::frame::Piece;
 use super::log_end::{has_written, read_at_log_end, read_own_writes, shows_data};
 use super::passed::Introduction;
@@ -52,22 +53,8 @@ pub(crate) fn route(
     if shows_data(command, arguments) && session.reads != Reads::Stale {
         return read_at_log_end(core, session, owes);
     }
-    match command.full_name {
-        // What the client has changed itself is seen here: the numbers of keys, or a new user.
-        "info" | "auth" | "hello" if has_written(session) => {
-            return read_own_writes(core, session, owes);
-        }
-        "ping" | "select" if !session.is_retrying && session.passed.is_none() => {
-            let ask = if command.full_name == "ping" {
-                ping
-            } else {
-                select
-            };
-            if let Some(flow) = ask(core, session, command, arguments) {
-                return Some(flow);
-            }
-        }
-        _ => {}
+    if let Some(flow) = consult_leader(core, session, command, arguments, owes) {
+        return Some(flow);
     }
     if is_local {
         return (owes && !session.is_retrying).then_some(Flow::Park);
@@ -99,6 +86,32 @@ pub(crate) fn route(
         _ => {}
     }
     Some(pass(core, session, command, arguments))
+}
+
+/// Commands that are answered here, but with a word of the leader. `None`: they need none, or have it.
+fn consult_leader(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    owes: bool,
+) -> Option<Flow> {
+    // What the client has changed itself is seen here: the numbers of keys, or a new user.
+    if matches!(command.full_name, "info" | "auth" | "hello")
+        && has_written(session)
+        && let Some(flow) = read_own_writes(core, session, owes)
+    {
+        return Some(flow);
+    }
+    if session.is_retrying || session.passed.is_some() {
+        return None;
+    }
+    match command.full_name {
+        "info" => counts::fetch(session, arguments),
+        "ping" => ping(core, session, command, arguments),
+        "select" => select(core, session, command, arguments),
+        _ => None,
+    }
 }
 
 /// This node leads: the command runs here, behind those that an earlier leader still answers.
@@ -353,7 +366,15 @@ fn effect_of(command: &Registered) -> Effect {
         || dispatch::announces_subscriptions(command)
         || matches!(
             command.full_name,
-            "watch" | "unwatch" | "wait" | "waitaof" | "raft|index" | "sync" | "psync" | "replconf"
+            "watch"
+                | "unwatch"
+                | "wait"
+                | "waitaof"
+                | "raft|index"
+                | "raft|counts"
+                | "sync"
+                | "psync"
+                | "replconf"
         )
         || command.spec.name == "pubsub";
     match command.full_name {

@@ -83,6 +83,8 @@ pub struct Upstream {
     enters: Option<DatabaseIndex>,
     /// The end of the leader's log, for a read that is to come, or why it is not known.
     pub(super) log_end: Option<Result<u64, Vec<u8>>>,
+    /// The leader's reply to RAFT COUNTS, for an INFO that is to come.
+    pub(crate) counts_reply: Option<Vec<u8>>,
 }
 
 /// A node that did not help.
@@ -147,6 +149,8 @@ pub(super) enum What {
     Silent,
     /// The question for the end of the log.
     LogEnd,
+    /// The question for what only a leader counts.
+    Counts,
     /// It was answered here, and stands in its place.
     Local(Bytes),
 }

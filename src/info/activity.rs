@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::leader_counts::LeaderCounts;
 use super::{Text, process};
 use crate::core::Core;
 use crate::export::Losses;
@@ -217,10 +218,10 @@ fn network(stats: &Stats, text: &mut Text) {
 }
 
 /// `# Stats`.
-pub(super) fn stats(core: &Core, _: &Session, text: &mut Text) {
+pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     let stats = &core.stats;
     let (hits, misses) = core.keyspace.observed.lookups();
-    let keyspace = core.keyspace.stats;
+    let counts = LeaderCounts::shown_to(core, session);
     text.line("total_connections_received", stats.connections);
     text.line("total_commands_processed", stats.commands);
     text.line("instantaneous_ops_per_sec", stats.rates.commands());
@@ -229,15 +230,15 @@ pub(super) fn stats(core: &Core, _: &Session, text: &mut Text) {
     for name in ["sync_full", "sync_partial_ok", "sync_partial_err"] {
         text.line(name, 0);
     }
-    text.line("expired_keys", keyspace.expired);
-    text.line("expired_subkeys", keyspace.expired_fields);
+    text.line("expired_keys", counts.expired_keys);
+    text.line("expired_subkeys", counts.expired_subkeys);
     text.line("expired_stale_perc", "0.00");
     text.line("expired_time_cap_reached_count", 0);
     text.line(
         "expire_cycle_cpu_milliseconds",
         stats.expiry_took.as_millis(),
     );
-    text.line("evicted_keys", keyspace.evicted);
+    text.line("evicted_keys", counts.evicted_keys);
     text.line("evicted_clients", stats.evicted_clients);
     text.line("total_eviction_exceeded_time", 0);
     text.line("current_eviction_exceeded_time", 0);
@@ -262,10 +263,9 @@ pub(super) fn stats(core: &Core, _: &Session, text: &mut Text) {
     ] {
         text.line(name, 0);
     }
-    let tracking = &core.tracking;
-    text.line("tracking_total_keys", tracking.keys_count());
-    text.line("tracking_total_items", tracking.items_count());
-    text.line("tracking_total_prefixes", tracking.prefixes_count());
+    text.line("tracking_total_keys", counts.tracking_total_keys);
+    text.line("tracking_total_items", counts.tracking_total_items);
+    text.line("tracking_total_prefixes", counts.tracking_total_prefixes);
     text.line("unexpected_error_replies", 0);
     text.line("total_error_replies", stats.errors_count);
     text.line("dump_payload_sanitizations", 0);

@@ -1,5 +1,6 @@
 //! The sections about the node itself: server, clients, memory.
 
+use super::leader_counts::LeaderCounts;
 use super::{Text, human, process};
 use crate::core::Core;
 use crate::scripting::Kind;
@@ -70,7 +71,8 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     let at_leader = all().filter(|one| one.upstream.as_ref().is_some_and(|one| one.waits()));
     let blocked = core.blocked.sessions_count() + core.paused_count() + at_leader.count();
     text.line("blocked_clients", blocked);
-    text.line("tracking_clients", core.tracking.sessions_count());
+    let counts = LeaderCounts::shown_to(core, session);
+    text.line("tracking_clients", counts.tracking_clients);
     text.line("clients_in_timeout_table", deadlines);
 }
 

@@ -25,6 +25,19 @@ def a_follower_counts_what_its_clients_did(cluster):
         client.config_set("slowlog-log-slower-than", 10_000)
 
 
+def a_follower_tells_what_only_the_leader_counts(cluster):
+    """INFO shows expired keys and cached ones to a client that uses the data, in its place in a pipeline."""
+    with cluster.client(cluster.follower()) as client:
+        client.get("brief")
+        before = client.info("stats")
+        client.set("brief", 1, px=1)
+        eventually(lambda: client.info("stats")["expired_keys"] > before["expired_keys"])
+        client.execute_command("CLIENT", "TRACKING", "ON")
+        first, _, second = client.pipeline(transaction=False).info().get("brief").info().execute()
+        assert second["tracking_total_keys"] == first["tracking_total_keys"] + 1, (first, second)
+        client.execute_command("CLIENT", "TRACKING", "OFF")
+
+
 def a_monitor_sees_both_nodes(cluster):
     """MONITOR at a follower shows what runs there and what runs at the leader."""
     follower = cluster.follower()
@@ -129,6 +142,7 @@ def _refused(client, code, *words):
 
 CHECKS = [
     a_follower_counts_what_its_clients_did,
+    a_follower_tells_what_only_the_leader_counts,
     a_monitor_sees_both_nodes,
     a_pause_is_one_of_the_data,
     the_leader_objects_to_what_is_queued,

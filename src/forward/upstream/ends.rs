@@ -74,7 +74,7 @@ impl Upstream {
                     reply,
                     is_silent: false,
                 } => retries.push_back(Retry::Local(reply)),
-                What::Consent { .. } | What::Silent | What::LogEnd => {}
+                What::Consent { .. } | What::Silent | What::LogEnd | What::Counts => {}
             }
         }
         retries.append(&mut self.retries);
@@ -125,7 +125,7 @@ impl Upstream {
                     reply,
                     is_silent: false,
                 } => show(session, &reply),
-                What::Consent { .. } | What::Silent | What::LogEnd => {}
+                What::Consent { .. } | What::Silent | What::LogEnd | What::Counts => {}
             }
         }
         if is_unknown && session.closing == Closing::No {

@@ -229,7 +229,7 @@ impl Upstream {
             What::Command {
                 is_silent: false, ..
             } => Fate::Shown,
-            What::LogEnd | What::Consent { .. } => Fate::Kept,
+            What::LogEnd | What::Counts | What::Consent { .. } => Fate::Kept,
             What::Command { .. } | What::Silent | What::Local(_) => Fate::Dropped,
         })
     }
@@ -255,6 +255,7 @@ impl Upstream {
         let bytes = owed.bytes;
         match &owed.what {
             What::LogEnd => self.log_end = Some(read_integer(std::mem::take(&mut self.kept))),
+            What::Counts => self.counts_reply = Some(std::mem::take(&mut self.kept)),
             What::Consent { reply, is_silent } => {
                 let answer = std::mem::take(&mut self.kept);
                 let is_refused = answer.starts_with(b"-");

@@ -193,7 +193,7 @@ def follower_of_three(options, port, copy):
 
 def report(results, reference, options):
     """Prints counts by unit, the failures that were not expected, and the total."""
-    lists = expected.read_expected(expected.EXPECTED, *[expected.FOLLOWER] * options.follower)
+    lists = expected.read_expected()
     worse, better = [], []
     passed = wanted = 0
     print(f"\n{'unit':34} {'ok':>5} {'fail':>5} {'redis':>6} {'s':>5}  ended")

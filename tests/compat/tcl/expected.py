@@ -3,7 +3,7 @@
 - `expected.tsv`   unit, test name, fail|apart|missing, reason. What is not listed is expected to pass.
   An `apart` test fails, and would take those after it in the unit along: it is not run, and counts as failed.
   A `missing` row's name is `N tests`: so many of the reference's tests do not run at all.
-- `follower.tsv`   the same rows, for what is different at a node that follows.
+  The list is the same at a node that follows.
 - `reference.tsv`  unit, tests that redis-server 7.0.15 passes, fails and skips. Numbers only.
 
 Caller: `__main__.py`. What always holds: no text of the suite is stored but names of failing tests.
@@ -15,7 +15,6 @@ from dataclasses import dataclass, field
 
 HERE = pathlib.Path(__file__).resolve().parent
 EXPECTED = HERE / "expected.tsv"
-FOLLOWER = HERE / "follower.tsv"
 REFERENCE = HERE / "reference.tsv"
 NO_REASON = "not looked at yet"
 
@@ -30,10 +29,10 @@ class Expected:
     missing_reason: str = ""
 
 
-def read_expected(*paths):
+def read_expected(path=EXPECTED):
     """The expected list by unit."""
     units = {}
-    for unit, name, state, reason in (row for path in paths or (EXPECTED,) for row in _rows(path, 4)):
+    for unit, name, state, reason in _rows(path, 4):
         entry = units.setdefault(unit, Expected())
         if state == "missing":
             entry.missing, entry.missing_reason = int(name.split()[0]), reason
