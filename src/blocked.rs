@@ -2,13 +2,16 @@
 //! in which the key changes, in the order in which they came, as in Redis. Their replies are held
 //! like any other.
 
-use std::collections::VecDeque;
+mod queues;
+
 use std::time::{Duration, Instant};
 
-use holdfast_engine::keyspace::{DatabaseIndex, Touch};
+use holdfast_engine::keyspace::Touch;
 use holdfast_engine::{Block, Caller, OnTimeout};
 use holdfast_resp::Reply;
-use std::collections::HashMap;
+
+pub use queues::BlockedKeys;
+use queues::{Awaits, KeyState, Place, Ticket};
 
 use crate::core::Core;
 use crate::dispatch;
@@ -17,57 +20,6 @@ use crate::session::{Blocked, OwnedCommand, Session, SessionId};
 
 /// How often a command whose time is over looks whether this node still leads.
 const LEASE_LOOK_INTERVAL: Duration = Duration::from_millis(5);
-
-type Place = (DatabaseIndex, Box<[u8]>);
-
-/// Which sessions wait for which keys, first come first.
-#[derive(Debug, Default)]
-pub struct BlockedKeys {
-    waiting: HashMap<Place, VecDeque<SessionId>>,
-    sessions_count: usize,
-}
-
-impl BlockedKeys {
-    /// How many sessions wait.
-    pub const fn sessions_count(&self) -> usize {
-        self.sessions_count
-    }
-
-    /// How many keys are waited for.
-    pub fn keys_count(&self) -> usize {
-        self.waiting.len()
-    }
-
-    fn add(&mut self, id: SessionId, database: DatabaseIndex, keys: &[Box<[u8]>]) {
-        self.sessions_count += 1;
-        for key in keys {
-            let ids = self.waiting.entry((database, key.clone())).or_default();
-            if !ids.contains(&id) {
-                ids.push_back(id);
-            }
-        }
-    }
-
-    fn remove(&mut self, id: SessionId, database: DatabaseIndex, keys: &[Box<[u8]>]) {
-        self.sessions_count -= 1;
-        for key in keys {
-            let place = (database, key.clone());
-            if let Some(ids) = self.waiting.get_mut(&place) {
-                ids.retain(|&waiting| waiting != id);
-                if ids.is_empty() {
-                    self.waiting.remove(&place);
-                }
-            }
-        }
-    }
-
-    fn waiting_for(&self, place: &Place) -> Vec<SessionId> {
-        self.waiting
-            .get(place)
-            .map(|ids| ids.iter().copied().collect())
-            .unwrap_or_default()
-    }
-}
 
 /// Makes a session wait for what is no key: whoever does that work unblocks it.
 pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) {
@@ -88,7 +40,12 @@ pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, argume
     for key in &block.keys {
         core.keyspace.interest.register(session.database, key);
     }
-    core.blocked.add(session.id, session.database, &block.keys);
+    let awaits = match arguments.first() {
+        Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => Awaits::ValueOrRemoval,
+        _ => Awaits::Value,
+    };
+    core.blocked
+        .add(session.id, session.database, &block.keys, awaits);
     session.blocked = Some(Blocked {
         command: block
             .command
@@ -168,12 +125,28 @@ impl Core {
                     self.touch_watched(&place);
                     self.migrations.touch(&place);
                 }
-                for id in self.blocked.waiting_for(&place) {
-                    self.try_again(id, &place.1);
-                }
+                self.serve_waiting(&place);
             }
         }
         self.flush_others();
+    }
+
+    /// Lets those who wait for a key look at it, in turn. Once it is gone, only those to whom that is news.
+    fn serve_waiting(&mut self, place: &Place) {
+        let (database, name) = place;
+        let key = self.keyspace.key(name);
+        let mut last = Ticket::default();
+        loop {
+            let state = match self.keyspace.stored(*database, key) {
+                Some(_) => KeyState::There,
+                None => KeyState::Gone,
+            };
+            let Some((ticket, id)) = self.blocked.next_after(last, place, state) else {
+                return;
+            };
+            last = ticket;
+            self.try_again(id, name);
+        }
     }
 
     /// Runs a waiting session's command once more, because of a change of this key.
@@ -315,6 +288,7 @@ impl Core {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use holdfast_engine::keyspace::DatabaseIndex;
 
     #[test]
     fn what_goes_on_elsewhere_has_the_rest_of_its_time() {

@@ -308,3 +308,22 @@ fn a_bug_ends_the_process_and_loses_nothing() {
     assert_eq!(status.signal(), Some(ABORTED), "{status}");
     expect(&mut node.client(), &[("GET a", "1")]);
 }
+
+#[test]
+fn a_key_that_is_gone_is_looked_at_only_by_consumers_of_its_groups() {
+    let node = Node::start();
+    let [mut reader, mut consumer, mut other] = [node.client(), node.client(), node.client()];
+    other.ask("XGROUP CREATE s g $ MKSTREAM");
+    reader.tell("XREAD BLOCK 0 STREAMS s $");
+    consumer.tell("XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+    eventually("both wait", || {
+        other.ask("INFO clients").contains("blocked_clients:2")
+    });
+    other.ask("CONFIG RESETSTAT");
+    other.ask("DEL s");
+    assert!(consumer.next().contains("UNBLOCKED"));
+    let stats = other.ask("INFO stats");
+    assert!(stats.contains("keyspace_misses:1\r"), "{stats}");
+    other.ask("XADD s 1-1 f v");
+    assert_eq!(reader.next(), "[[s [[1-1 [f v]]]]]");
+}
