@@ -11,13 +11,12 @@ type Place = (DatabaseIndex, Box<[u8]>);
 /// Watched keys, and the sessions for which one of them changed.
 #[derive(Debug, Default)]
 pub struct Watches {
-    watchers: HashMap<Place, Vec<Watcher>>,
+    watchers: HashMap<Place, HashMap<SessionId, Watcher>>,
     failed: HashSet<SessionId>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Watcher {
-    id: SessionId,
     found_it_alive: bool,
 }
 
@@ -28,15 +27,15 @@ impl Watches {
         if let Some(watchers) = self.watchers.get(place) {
             let concerned = watchers
                 .iter()
-                .filter(|watcher| !is_gone || watcher.found_it_alive);
-            self.failed.extend(concerned.map(|watcher| watcher.id));
+                .filter(|(_, watcher)| !is_gone || watcher.found_it_alive);
+            self.failed.extend(concerned.map(|(&id, _)| id));
         }
     }
 
     /// Nobody can say any more what became of the watched keys: all transactions that rest on them fail.
     pub(crate) fn fail_all(&mut self) {
         let watching = self.watchers.values().flatten();
-        self.failed.extend(watching.map(|watcher| watcher.id));
+        self.failed.extend(watching.map(|(&id, _)| id));
     }
 
     /// The session's next transaction must fail: nobody looked at its keys for a while.
@@ -64,8 +63,9 @@ impl Core {
     /// Watches a key for a session.
     pub(crate) fn watch(&mut self, session: &mut Session, key: &[u8]) {
         let database = session.database;
-        let is_known = |watched: &Watched| watched.database == database && *watched.key == *key;
-        if session.watched.iter().any(is_known) {
+        let place = (database, key.into());
+        let watchers = self.watches.watchers.entry(place).or_default();
+        if watchers.contains_key(&session.id) {
             return;
         }
         let hashed = self.keyspace.key(key);
@@ -74,15 +74,12 @@ impl Core {
         let is_expired = stored.is_some_and(|entry| entry.is_expired(now_ms));
         let is_alive = stored.is_some() && !is_expired;
         self.keyspace.interest.register(database, key);
-        let watchers = self
-            .watches
-            .watchers
-            .entry((database, key.into()))
-            .or_default();
-        watchers.push(Watcher {
-            id: session.id,
-            found_it_alive: is_alive,
-        });
+        watchers.insert(
+            session.id,
+            Watcher {
+                found_it_alive: is_alive,
+            },
+        );
         session.watched.push(Watched {
             database,
             key: key.into(),
@@ -98,7 +95,7 @@ impl Core {
                 .release(watched.database, &watched.key);
             let place = (watched.database, watched.key);
             if let Some(watchers) = self.watches.watchers.get_mut(&place) {
-                watchers.retain(|watcher| watcher.id != session.id);
+                watchers.remove(&session.id);
                 if watchers.is_empty() {
                     self.watches.watchers.remove(&place);
                 }
