@@ -268,6 +268,8 @@ pub struct Config {
     pub databases_count: u32,
     /// `proto-max-bulk-len`, in bytes.
     pub bulk_bytes_max: usize,
+    /// `holdfast-command-output-max`, in bytes.
+    pub command_output_bytes_max: usize,
     /// `client-query-buffer-limit`, in bytes.
     pub query_buffer_bytes_max: usize,
     /// `client-output-buffer-limit`.
@@ -396,6 +398,7 @@ impl Config {
             dir: PathBuf::new(),
             databases_count: 0,
             bulk_bytes_max: 0,
+            command_output_bytes_max: 0,
             query_buffer_bytes_max: 0,
             output_limits: OutputLimits::default(),
             held_bytes_max: 0,

@@ -13,6 +13,7 @@ impl Core {
             ..config.encodings
         };
         self.keyspace.string_bytes_max = config.bulk_bytes_max as u64;
+        self.keyspace.output_bytes_max = config.command_output_bytes_max;
         self.keyspace.notify = config.notify;
         self.keyspace.access.policy = config.maxmemory_policy;
         self.keyspace.access.lfu_log_factor = config.lfu_log_factor;

@@ -16,6 +16,7 @@ mod index_range;
 pub mod keyspace_commands;
 pub mod list;
 mod numbered_keys;
+mod output_budget;
 #[cfg(test)]
 mod random_tests;
 mod scan_options;

@@ -112,6 +112,8 @@ pub enum CommandError {
     DumpData,
     #[error("ERR One or more scores can't be converted into double")]
     SortScores,
+    #[error("ERR the result of this command is larger than holdfast-command-output-max allows")]
+    OutputTooLarge,
     #[error("ERR invalid first DB index")]
     InvalidFirstDatabase,
     #[error("ERR invalid second DB index")]

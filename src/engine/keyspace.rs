@@ -135,6 +135,8 @@ pub struct Keyspace {
     pub encodings: Encodings,
     /// Longest string that a command may build, in bytes (`proto-max-bulk-len`).
     pub string_bytes_max: u64,
+    /// Bytes that a command may make by repeating what is stored (`holdfast-command-output-max`).
+    pub output_bytes_max: usize,
     /// Which notifications are wanted.
     pub notify: NotifyClasses,
     /// The clocks of LRU and LFU.
@@ -179,6 +181,7 @@ impl Keyspace {
             hides_only: false,
             encodings,
             string_bytes_max: 512 * 1024 * 1024,
+            output_bytes_max: 1 << 30,
             notify: NotifyClasses::NONE,
             access: AccessClock::default(),
             dirty: DirtyTable::default(),

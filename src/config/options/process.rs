@@ -175,6 +175,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").sets(
+        "bytes that SORT may fetch or store, and that random draws with repetition may answer",
+        |config, value| {
+            config.command_output_bytes_max = value.size();
+            Ok(())
+        },
+    ),
     text("aclfile", "").at_start().sets(
         "file that defines users; the log takes them over once, and again on ACL LOAD",
         |config, value| {

@@ -11,6 +11,7 @@ use super::sort_patterns::Pattern;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec};
+use crate::commands::output_budget::OutputBudget;
 use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -178,20 +179,25 @@ fn sorted(
     let mut elements = elements_of(value, order, options)?;
     match order {
         Order::AsStored => {}
-        Order::ByText => sort_by_text(context, &mut elements, options),
+        Order::ByText => sort_by_text(context, &mut elements, options)?,
         Order::ByNumber => sort_by_number(context, &mut elements, options)?,
     }
     let range = options.range(elements.len());
     let chosen = elements.drain(range);
+    let mut budget = OutputBudget::of(context.keyspace);
     if options.get.is_empty() {
-        return Ok(chosen.map(Some).collect());
+        return match options.store {
+            Some(_) => chosen.map(|element| budget.keep(Some(element))).collect(),
+            None => Ok(chosen.map(Some).collect()),
+        };
     }
-    Ok(chosen
+    chosen
         .flat_map(|element| {
             let patterns = options.get.iter();
             patterns.map(move |pattern| Pattern::new(pattern).look_up(context, &element))
         })
-        .collect())
+        .map(|item| budget.keep(item))
+        .collect()
 }
 
 /// How elements are put in order.
@@ -265,13 +271,24 @@ fn weight(context: &ReadContext<'_>, element: &[u8], options: &SortOptions<'_>) 
     }
 }
 
-fn sort_by_text(context: &ReadContext<'_>, elements: &mut Vec<Vec<u8>>, options: &SortOptions<'_>) {
-    let mut weighed: Vec<_> = elements
-        .drain(..)
-        .map(|element| (weight(context, &element, options), element))
-        .collect();
+fn sort_by_text(
+    context: &ReadContext<'_>,
+    elements: &mut Vec<Vec<u8>>,
+    options: &SortOptions<'_>,
+) -> Result<(), CommandError> {
+    let mut budget = OutputBudget::of(context.keyspace);
+    let mut weighed = Vec::with_capacity(elements.len());
+    for element in elements.drain(..) {
+        let mut text = weight(context, &element, options);
+        if options.by.is_some() {
+            // Each element of a list may name the same large key.
+            text = budget.keep(text)?;
+        }
+        weighed.push((text, element));
+    }
     weighed.sort_by(|one, other| options.directed(one.0.cmp(&other.0)));
     elements.extend(weighed.into_iter().map(|(_, element)| element));
+    Ok(())
 }
 
 fn sort_by_number(

@@ -10,6 +10,7 @@ use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Group, KeySpec};
 use crate::commands::choose::{self, Wanted};
 use crate::commands::element::write_element;
+use crate::commands::output_budget::OutputBudget;
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -68,7 +69,14 @@ fn hrandfield(
     };
     match wanted {
         Wanted::Distinct(count) => write_pairs(reply, &distinct(hash, count, random), with_values),
-        Wanted::Draws(count) => draw(hash, count, with_values, random, reply),
+        Wanted::Draws(count) => {
+            write_header(reply, count, with_values);
+            OutputBudget::of(context.keyspace).repeat(count, reply, |reply| {
+                if let Some(pair) = hash.random(random) {
+                    write_pair(reply, pair, with_values);
+                }
+            })?;
+        }
     }
     Ok(())
 }
@@ -114,20 +122,5 @@ fn write_pair(reply: &mut Reply, (field, value): Pair<'_>, with_values: bool) {
     write_element(reply, field);
     if with_values {
         write_element(reply, value);
-    }
-}
-
-fn draw(
-    hash: HashRef<'_>,
-    count: usize,
-    with_values: bool,
-    random: &mut dyn FnMut() -> u64,
-    reply: &mut Reply,
-) {
-    write_header(reply, count, with_values);
-    for _ in 0..count {
-        if let Some(pair) = hash.random(random) {
-            write_pair(reply, pair, with_values);
-        }
     }
 }

@@ -10,6 +10,7 @@ use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Group, KeySpec};
 use crate::commands::choose::{self, Wanted};
 use crate::commands::element::write_element;
+use crate::commands::output_budget::OutputBudget;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -78,11 +79,11 @@ fn srandmember(
         }
         Wanted::Draws(count) => {
             reply.array(count);
-            for _ in 0..count {
+            OutputBudget::of(context.keyspace).repeat(count, reply, |reply| {
                 if let Some(member) = set.random(random) {
                     write_element(reply, member);
                 }
-            }
+            })?;
         }
     }
     Ok(())

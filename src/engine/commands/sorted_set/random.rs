@@ -9,6 +9,7 @@ use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Group, KeySpec};
 use crate::commands::choose::{self, Wanted};
+use crate::commands::output_budget::OutputBudget;
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -69,9 +70,9 @@ fn zrandmember(
         }
         Wanted::Draws(count) => {
             write_header(reply, count, with_scores);
-            for _ in 0..count {
+            OutputBudget::of(context.keyspace).repeat(count, reply, |reply| {
                 write_rank(reply, set, random_rank(set, random), with_scores);
-            }
+            })?;
         }
     }
     Ok(())
