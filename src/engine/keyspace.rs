@@ -443,6 +443,11 @@ impl Keyspace {
         self.database(index).first_to_expire()
     }
 
+    /// An entry that no other outlives: if it has expired, all have.
+    pub(crate) fn last_to_expire(&self, index: DatabaseIndex) -> Option<&Entry> {
+        self.database(index).last_to_expire()
+    }
+
     /// Walks about `count` entries from a SCAN position; returns the next, or `None` at the end.
     pub fn scan(
         &self,

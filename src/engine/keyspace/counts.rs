@@ -68,6 +68,19 @@ impl SlotCounts {
         u16::try_from(at).ok()
     }
 
+    /// The first slot that holds more keys than in `part`, which counts some of the same keys.
+    pub(super) fn first_with_more_than(&self, part: &Self) -> Option<u16> {
+        let mut at = 0;
+        let mut step = SLOTS / 2;
+        while step > 0 {
+            if self.sums[at + step] == part.sums[at + step] {
+                at += step;
+            }
+            step /= 2;
+        }
+        u16::try_from(at).ok().filter(|_| self.total > part.total)
+    }
+
     /// How many keys the slots before this one hold.
     pub(super) fn before(&self, slot: u16) -> usize {
         let mut at = usize::from(slot);

@@ -291,15 +291,28 @@ impl Database {
 
     /// The key whose deadline comes first, with that deadline.
     pub(super) fn first_to_expire(&self) -> Option<&Entry> {
-        let first = self.deadlines.first()?;
-        let place = first.place();
+        self.entry_of(*self.deadlines.first()?)
+    }
+
+    /// A key that no other outlives: one without a deadline, or else the one whose deadline comes last.
+    pub(super) fn last_to_expire(&self) -> Option<&Entry> {
+        if self.len() == self.volatile_len() {
+            return self.entry_of(*self.deadlines.last()?);
+        }
+        let slot = self.counts.first_with_more_than(&self.volatile)?;
+        self.iter_slot(slot)
+            .find(|entry| entry.expires_at_ms().is_none())
+    }
+
+    fn entry_of(&self, deadline: Deadline) -> Option<&Entry> {
+        let place = deadline.place();
         let seed = self.seed;
         self.slots
             .get(usize::from(place.slot))?
             .get(place.hash, |entry| {
                 entry
                     .expires_at_ms()
-                    .is_some_and(|at| Deadline::new(at, place).ms() == first.ms())
+                    .is_some_and(|at| Deadline::new(at, place) == deadline)
                     && seed.hash(entry.key()) == place.hash
             })
     }

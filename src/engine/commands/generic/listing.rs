@@ -14,7 +14,7 @@ use crate::pattern;
 
 /// How many keys SCAN visits if nothing is said.
 const SCAN_COUNT: usize = 10;
-/// How often RANDOMKEY draws before it looks for any key that has not expired.
+/// How often RANDOMKEY draws before it takes the key that lives longest.
 const DRAWS_MAX: usize = 100;
 
 pub(super) const RANDOMKEY: Command<Handler> =
@@ -73,8 +73,8 @@ fn randomkey(
         .map_while(draw)
         .find(|entry| is_visible(context, entry));
     let any = || {
-        let mut entries = context.keyspace.iter(context.database);
-        entries.find(|entry| is_visible(context, entry))
+        let last = context.keyspace.last_to_expire(context.database);
+        last.filter(|entry| is_visible(context, entry))
     };
     reply.bulk_or_null(drawn.or_else(any).map(Entry::key));
     Ok(())

@@ -252,3 +252,22 @@ fn the_mean_time_to_live_is_that_of_all_deadlines() {
         );
     }
 }
+
+#[test]
+fn randomkey_finds_a_survivor_without_removing_all_that_has_expired() {
+    let mut harness = Harness::new();
+    for number in 0..2000 {
+        harness.run(&format!("SET k{number} v PX 5"));
+    }
+    harness.wait_ms(10);
+    for (line, reply) in [
+        ("DEL a", "$-1"),
+        ("SET a v EX 9", "$1|a"),
+        ("PERSIST a", "$1|a"),
+        ("RENAME a b", "$1|b"),
+    ] {
+        harness.run(line);
+        assert_eq!(harness.run("RANDOMKEY"), reply, "after {line}");
+    }
+    assert!(harness.keyspace.len(harness.database) > 1500);
+}
