@@ -12,8 +12,9 @@ use crate::commands::index_range::IndexRange;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::Key;
+use crate::keyspace::{Expiry, Key};
 use crate::notify::NotifyClasses;
+use crate::value::Collection;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 const COST: &str = "O(log(N)+M) with M members removed";
@@ -111,10 +112,20 @@ fn remove_ranks(
     event: &'static str,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    let mut takes_all = false;
     let removed = context.get_mut::<SortedSet>(key)?.map_or(0, |mut set| {
         let ranks = ranks(set.as_ref());
-        set.remove_ranks(ranks, |_, _| {})
+        takes_all = ranks.len() == set.as_ref().len();
+        if takes_all {
+            ranks.len()
+        } else {
+            set.remove_ranks(ranks, |_, _| {})
+        }
     });
+    if takes_all {
+        // Replaced as a whole, a large set is freed in the background.
+        context.put(key, SortedSet::empty().into_value(), Expiry::Keep);
+    }
     finish(context, key, removed, event, reply);
     Ok(())
 }
@@ -150,4 +161,27 @@ fn zremrangebylex(
     let range = parse_lex(args.next()?, args.next()?)?;
     let ranks = |set: SortedSetRef<'_>| ranks_by_lex(set, &range);
     remove_ranks(context, key, ranks, "zremrangebylex", reply)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::commands::testing::Harness;
+
+    #[test]
+    fn a_range_of_all_members_is_freed_in_the_background() {
+        let members: Vec<_> = (0..500).map(|number| format!("0 m{number}")).collect();
+        for (name, range) in [
+            ("zremrangebyrank", "0 -1"),
+            ("zremrangebyscore", "0 0"),
+            ("zremrangebylex", "- +"),
+        ] {
+            let mut harness = Harness::new();
+            harness.run(&format!("ZADD z {}", members.join(" ")));
+            harness.listen();
+            assert_eq!(harness.run(&format!("{name} z {range}")), ":500");
+            assert_eq!(harness.heard(), format!("{name} z, del z"));
+            assert_eq!(harness.keyspace.discarded.len(), 1, "{name}");
+            assert!(harness.keyspace.is_empty());
+        }
+    }
 }
