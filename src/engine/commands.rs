@@ -15,6 +15,8 @@ pub mod hyperloglog;
 mod index_range;
 pub mod keyspace_commands;
 pub mod list;
+#[cfg(test)]
+mod model_tests;
 mod numbered_keys;
 mod output_budget;
 #[cfg(test)]
