@@ -393,8 +393,8 @@ fn encode_unit(
         let (bytes, after) = rest.split_at(len);
         match piece {
             Piece::Database(index) => database = index,
-            // Redis's replicas have users of their own.
-            Piece::Command if words.first() == Some(&b"ACL".as_slice()) => {}
+            // Redis's replicas have users and loaded scripts of their own.
+            Piece::Command if matches!(words.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
             Piece::Command => commands.push((database, bytes)),
         }
         rest = after;
