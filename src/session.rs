@@ -157,6 +157,8 @@ pub struct Session {
     pub is_monitor: bool,
     /// It is a Redis replica, which is fed the effects.
     pub replica: Option<Box<Replica>>,
+    /// Its SYNC is to bring the function libraries and nothing else.
+    pub syncs_functions_only: bool,
     /// `CLIENT REPLY`.
     pub reply_mode: ReplyMode,
     /// Between MULTI and EXEC.
@@ -238,6 +240,7 @@ impl Session {
             is_script: false,
             is_monitor: false,
             replica: None,
+            syncs_functions_only: false,
             reply_mode: ReplyMode::On,
             transaction: None,
             reads: Reads::Leader,

@@ -4,10 +4,11 @@
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError, number};
+use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
 use crate::core::Core;
-use crate::session::Session;
+use crate::session::{Closing, Session};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
@@ -98,10 +99,32 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .deprecated("5.0.0", "`REPLICAOF`");
 
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    if session.replica.is_none() {
-        core.attach_replica(session, false);
+    match session.replica {
+        Some(_) => {}
+        None if session.syncs_functions_only => send_functions(core, session),
+        None => core.attach_replica(session, false),
     }
     Ok(())
+}
+
+/// Sends an RDB file without keys (`redis-cli --functions-rdb`). No stream can go on from that, so the connection ends.
+fn send_functions(core: &Core, session: &mut Session) {
+    let file = functions_file(core).expect("memory takes every write");
+    session
+        .out
+        .reply
+        .raw(format!("${}\r\n", file.len()).as_bytes());
+    session.out.reply.raw(&file);
+    session.need = core.keyspace.dirty.need_of_libraries();
+    session.closing = Closing::AfterReplies;
+}
+
+fn functions_file(core: &Core) -> std::io::Result<Vec<u8>> {
+    let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf)?;
+    for library in core.keyspace.scripts.libraries() {
+        writer.function(&library.code)?;
+    }
+    writer.finish()
 }
 
 fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
@@ -128,6 +151,9 @@ fn replconf(
                 replica.acknowledged = replica.acknowledged.max(offset);
             }
             return Ok(());
+        }
+        if name.eq_ignore_ascii_case(b"rdb-filter-only") {
+            session.syncs_functions_only = value.eq_ignore_ascii_case(b"functions");
         }
         if name.eq_ignore_ascii_case(b"getack") {
             return Ok(());

@@ -69,6 +69,7 @@ pub(crate) fn route(
             return Some(dispatch::refuse_as(core, session, &Refusal::Divided(name)));
         }
         "watch" if session.transaction.is_some() => return None, // an error
+        "sync" if session.syncs_functions_only => return read_at_log_end(core, session, owes),
         "unwatch" if session.upstream.is_none() => return None,
         "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
             return owes.then_some(Flow::Park);

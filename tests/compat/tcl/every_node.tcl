@@ -6,6 +6,7 @@
 # first, and the suite's own node then answers. What names a place of one node, such as its port, is said to that node alone.
 # Nodes use memory differently, and the suite reckons `maxmemory` from what its own node uses: others are left as much room.
 # Other nodes count as replicas, of which the suite thinks that it has none: it means so many beside them.
+# Directories are each node's own, too: a file that the suite puts in place to have it loaded is put there for all.
 
 namespace eval every_node {
     variable links
@@ -79,6 +80,15 @@ proc every_node::translated {port own words} {
     return [lreplace $words 3 3 $limit]
 }
 
+# Copies dump.rdb of the node with this port to the others. Theirs is a second name of a snapshot, so it is not written over.
+proc every_node::share_dump {own} {
+    foreach port $::every_node::others {
+        set target [dict get $::every_node::directories $port]/dump.rdb
+        file delete $target
+        file copy [dict get $::every_node::directories $own]/dump.rdb $target
+    }
+}
+
 rename ::redis::__dispatch__raw__ ::redis::__dispatch_to_one__
 proc ::redis::__dispatch__raw__ {id method arguments} {
     if {[every_node::concerns_all $method $arguments]} {
@@ -86,5 +96,6 @@ proc ::redis::__dispatch__raw__ {id method arguments} {
         set own [lindex $::redis::addr($id) 1]
         foreach port $::every_node::others { every_node::tell $port [every_node::translated $port $own $words] }
     }
+    if {$method eq "debug" && $arguments eq {reload nosave}} { every_node::share_dump [lindex $::redis::addr($id) 1] }
     tailcall ::redis::__dispatch_to_one__ $id $method $arguments
 }

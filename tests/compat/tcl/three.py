@@ -27,7 +27,7 @@ def follower_of_three(flavour, port, memory, copy):
         with concurrent.futures.ThreadPoolExecutor(len(servers)) as pool:
             list(pool.map(Server.start, servers))
         follower = next(server for server in servers if _follows(server.port))
-        _teach(copy, [one for one in ports if one != follower.port])
+        _teach(copy, follower, servers)
         yield follower, servers
     finally:
         for server in servers:
@@ -35,13 +35,15 @@ def follower_of_three(flavour, port, memory, copy):
             server.remove()
 
 
-def _teach(copy, others):
+def _teach(copy, follower, servers):
     """Adds `every_node.tcl`, which says why, to the suite's client."""
     client = pathlib.Path(copy) / "tests" / "support" / "redis.tcl"
     mark = "\n# for every node\n"
     text = client.read_text(encoding="utf-8").split(mark)[0]
-    ports = " ".join(map(str, others))
-    client.write_text(f"{text}{mark}{_EVERY_NODE.read_text()}\nset ::every_node::others {{{ports}}}\n", encoding="utf-8")
+    ports = " ".join(str(server.port) for server in servers if server is not follower)
+    directories = " ".join(f"{server.port} {{{server.directory}}}" for server in servers)
+    facts = f"set ::every_node::others {{{ports}}}\nset ::every_node::directories {{{directories}}}\n"
+    client.write_text(f"{text}{mark}{_EVERY_NODE.read_text()}\n{facts}", encoding="utf-8")
 
 
 def _follows(port):
