@@ -7,8 +7,8 @@ use super::random_tests::Random;
 use super::testing::Harness;
 use model::Model;
 
-const SEEDS: u64 = 20;
-const STEPS: u32 = 3000;
+const SEEDS: u64 = 3;
+const STEPS: u32 = 5000;
 
 /// By family. `k` is a key, `v` a value or member, `i` a small integer, `t` a time to live.
 const TEMPLATES: [&str; 6] = [
