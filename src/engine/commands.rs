@@ -15,7 +15,10 @@ pub mod hyperloglog;
 mod index_range;
 pub mod keyspace_commands;
 pub mod list;
+#[cfg(test)]
+mod model_tests;
 mod numbered_keys;
+mod output_budget;
 #[cfg(test)]
 mod random_tests;
 mod scan_options;

@@ -131,6 +131,8 @@ pub struct Keyspace {
     pub encodings: Encodings,
     /// Longest string that a command may build, in bytes (`proto-max-bulk-len`).
     pub string_bytes_max: u64,
+    /// Bytes that a command may make by repeating what is stored (`holdfast-command-output-max`).
+    pub output_bytes_max: usize,
     /// Which notifications are wanted.
     pub notify: NotifyClasses,
     /// The clocks of LRU and LFU.
@@ -176,6 +178,7 @@ impl Keyspace {
             hides_only: false,
             encodings,
             string_bytes_max: 512 * 1024 * 1024,
+            output_bytes_max: 1 << 30,
             notify: NotifyClasses::NONE,
             access: AccessClock::default(),
             dirty: DirtyTable::default(),
@@ -354,7 +357,7 @@ impl Keyspace {
         self.database(index).slot_len(slot)
     }
 
-    /// The mean time to live of the keys with a deadline, in milliseconds, from a sample.
+    /// The mean time to live of the keys with a deadline, in milliseconds.
     pub fn mean_ttl_ms(&self, index: DatabaseIndex) -> i64 {
         self.database(index).mean_ttl_ms(self.now_ms)
     }
@@ -402,6 +405,11 @@ impl Keyspace {
     /// The entry that expires first.
     pub fn first_to_expire(&self, index: DatabaseIndex) -> Option<&Entry> {
         self.database(index).first_to_expire()
+    }
+
+    /// An entry that no other outlives: if it has expired, all have.
+    pub(crate) fn last_to_expire(&self, index: DatabaseIndex) -> Option<&Entry> {
+        self.database(index).last_to_expire()
     }
 
     /// Walks about `count` entries from a SCAN position; returns the next, or `None` at the end.

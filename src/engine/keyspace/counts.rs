@@ -62,6 +62,17 @@ impl SlotCounts {
         u16::try_from(slot).ok()
     }
 
+    /// The first slot that holds more keys than in `part`, which counts some of the same keys.
+    pub(super) fn first_with_more_than(&self, part: &Self) -> Option<u16> {
+        let mut slot = 0;
+        for ((all, some), bits) in self.levels.iter().zip(&part.levels).zip(LEVEL_BITS) {
+            while all.get(slot >> bits)? == some.get(slot >> bits)? {
+                slot += 1 << bits;
+            }
+        }
+        u16::try_from(slot).ok()
+    }
+
     /// How many keys the slots before this one hold.
     pub(super) fn before(&self, slot: u16) -> usize {
         let end = usize::from(slot).min(SLOTS);

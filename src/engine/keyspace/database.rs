@@ -29,6 +29,8 @@ pub(super) struct Database {
     counts: SlotCounts,
     volatile: SlotCounts,
     deadlines: BTreeSet<Deadline>,
+    /// The sum of the times in `deadlines`.
+    deadlines_sum_ms: i128,
     /// The hashes with fields that expire, each under a deadline that none of its fields precedes:
     /// the one that the hash itself has noted.
     field_deadlines: BTreeSet<Deadline>,
@@ -67,6 +69,7 @@ impl Database {
             counts: SlotCounts::default(),
             volatile: SlotCounts::default(),
             deadlines: BTreeSet::new(),
+            deadlines_sum_ms: 0,
             field_deadlines: BTreeSet::new(),
             series: SeriesIndex::default(),
             seed,
@@ -270,41 +273,53 @@ impl Database {
     }
 
     fn add_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
-        self.deadlines.insert(Deadline::new(expires_at_ms, place));
+        let deadline = Deadline::new(expires_at_ms, place);
+        self.deadlines.insert(deadline);
+        self.deadlines_sum_ms += i128::from(deadline.ms());
         self.volatile.increase(place.slot);
     }
 
     fn remove_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
-        self.deadlines.remove(&Deadline::new(expires_at_ms, place));
+        let deadline = Deadline::new(expires_at_ms, place);
+        self.deadlines.remove(&deadline);
+        self.deadlines_sum_ms -= i128::from(deadline.ms());
         self.volatile.decrease(place.slot);
     }
 
     /// The key whose deadline comes first, with that deadline.
     pub(super) fn first_to_expire(&self) -> Option<&Entry> {
-        let first = self.deadlines.first()?;
-        let place = first.place();
+        self.entry_of(*self.deadlines.first()?)
+    }
+
+    /// A key that no other outlives: one without a deadline, or else the one whose deadline comes last.
+    pub(super) fn last_to_expire(&self) -> Option<&Entry> {
+        if self.len() == self.volatile_len() {
+            return self.entry_of(*self.deadlines.last()?);
+        }
+        let slot = self.counts.first_with_more_than(&self.volatile)?;
+        self.iter_slot(slot)
+            .find(|entry| entry.expires_at_ms().is_none())
+    }
+
+    fn entry_of(&self, deadline: Deadline) -> Option<&Entry> {
+        let place = deadline.place();
         let seed = self.seed;
         self.slots
             .get(usize::from(place.slot))?
             .get(place.hash, |entry| {
                 entry
                     .expires_at_ms()
-                    .is_some_and(|at| Deadline::new(at, place).ms() == first.ms())
+                    .is_some_and(|at| Deadline::new(at, place) == deadline)
                     && seed.hash(entry.key()) == place.hash
             })
     }
 
-    /// The mean of the deadlines of up to a few keys, for `avg_ttl`.
+    /// How far off the mean of all deadlines is, for `avg_ttl`.
     pub(super) fn mean_ttl_ms(&self, now_ms: i64) -> i64 {
-        let sample = self
-            .deadlines
-            .iter()
-            .step_by(1 + self.deadlines.len() / 16)
-            .take(16);
-        let (sum, count) = sample.fold((0, 0), |(sum, count), deadline| {
-            (sum + (deadline.ms() - now_ms).max(0), count + 1)
-        });
-        if count == 0 { 0 } else { sum / count }
+        let mean_ms = self
+            .deadlines_sum_ms
+            .checked_div(self.volatile_len() as i128);
+        mean_ms.map_or(0, |mean_ms| (mean_ms as i64 - now_ms).max(0))
     }
 
     /// One key of all, each with about the same chance.

@@ -230,3 +230,44 @@ fn object_tells_how_a_value_is_stored() {
             .starts_with("*11|+OBJECT <subcommand>")
     );
 }
+
+#[test]
+fn the_mean_time_to_live_is_that_of_all_deadlines() {
+    let mut harness = Harness::new();
+    for seconds in 1..=100 {
+        harness.run(&format!("SET k{seconds} v EX {seconds}"));
+    }
+    for (line, mean_ms) in [
+        ("SET lasting v", 50_500),
+        ("DEL k100", 50_000),
+        ("EXPIRE k1 100", 51_000),
+        ("PERSIST k1", 50_500),
+        ("FLUSHDB", 0),
+    ] {
+        harness.run(line);
+        assert_eq!(
+            harness.keyspace.mean_ttl_ms(harness.database),
+            mean_ms,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn randomkey_finds_a_survivor_without_removing_all_that_has_expired() {
+    let mut harness = Harness::new();
+    for number in 0..2000 {
+        harness.run(&format!("SET k{number} v PX 5"));
+    }
+    harness.wait_ms(10);
+    for (line, reply) in [
+        ("DEL a", "$-1"),
+        ("SET a v EX 9", "$1|a"),
+        ("PERSIST a", "$1|a"),
+        ("RENAME a b", "$1|b"),
+    ] {
+        harness.run(line);
+        assert_eq!(harness.run("RANDOMKEY"), reply, "after {line}");
+    }
+    assert!(harness.keyspace.len(harness.database) > 1500);
+}
