@@ -76,7 +76,10 @@ pub(crate) fn route(
         }
         _ => {}
     }
+    let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
     match (session.reads, command.run) {
+        // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that.
+        _ if watches => {}
         (Reads::Stale, Run::Engine(Handler::Read(_))) => {
             core.keyspace.hides_only = true;
             return owes.then_some(Flow::Park);
