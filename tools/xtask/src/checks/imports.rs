@@ -8,6 +8,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-wal", &[]),
     ("holdfast-resp", &[]),
     ("xtask", &[]),
+    ("base2histogram", &[]),
     ("holdfast-raft", &["holdfast-wal"]),
     ("holdfast-formats", &["holdfast-resp"]),
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
