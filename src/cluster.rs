@@ -158,7 +158,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         seed: identity.hash_seed,
         dir: config.dir.clone(),
         snapshots: snapshot::SENT_FILES,
-        transfer_bytes_per_second: config.transfer_rate_bytes_max,
+        transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
 }

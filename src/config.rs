@@ -346,16 +346,23 @@ pub struct Config {
     pub cluster_secret: String,
     /// `peer-port`; 0 for the one in `cluster`.
     pub peer_port: u16,
+    /// What is done about nodes that are slow or behind.
+    pub laggards: Laggards,
+    /// `holdfast-clock-ahead-max`: how far a node alone believes its clock to be ahead of the log.
+    pub clock_ahead_max: Duration,
+    /// What others are told of this node's place.
+    pub announced: Announced,
+}
+
+/// What is done about nodes that are slow or behind.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Laggards {
     /// `holdfast-transfer-rate-limit`, in bytes a second; 0 for none.
     pub transfer_rate_bytes_max: u64,
     /// `holdfast-lagging-log-bytes-max`.
     pub lagging_log_bytes_max: u64,
     /// `holdfast-leader-sync-max`: a leader hands over when a sync takes longer; zero for never.
     pub leader_sync_max: Duration,
-    /// `holdfast-clock-ahead-max`: how far a node alone believes its clock to be ahead of the log.
-    pub clock_ahead_max: Duration,
-    /// What others are told of this node's place.
-    pub announced: Announced,
 }
 
 impl Default for Config {
@@ -440,9 +447,7 @@ impl Config {
             cluster: Vec::new(),
             cluster_secret: String::new(),
             peer_port: 0,
-            transfer_rate_bytes_max: 0,
-            lagging_log_bytes_max: 0,
-            leader_sync_max: Duration::ZERO,
+            laggards: Laggards::default(),
             clock_ahead_max: Duration::ZERO,
             announced: Announced::default(),
         }

@@ -270,7 +270,6 @@ impl Connection {
             return Next::Wait;
         }
         core.tick();
-        core.served_count += 1;
         self.show_input(session);
         self.has_backlog = false;
         let mut turn = Turn::begin(core);
@@ -281,6 +280,7 @@ impl Connection {
         };
         let micros = turn.micros(core);
         core.stats.longest_turn_micros = core.stats.longest_turn_micros.max(micros);
+        core.end_share(session, turn.commands_count);
         self.consume(turn.at);
         // A share that the last command used up leaves nothing: a client that has hung up is done then.
         self.has_backlog &= !self.input.is_empty();

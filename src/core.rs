@@ -7,7 +7,6 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
-use std::task::Waker;
 use std::time::Instant;
 
 use bytes::BytesMut;
@@ -17,8 +16,6 @@ use holdfast_engine::commands::CommandTable as EngineTable;
 use holdfast_engine::comparison::Cursor;
 use holdfast_raft::Event;
 use holdfast_resp::encode_command;
-use holdfast_wal::Lookout;
-use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{error, info};
 
@@ -51,7 +48,7 @@ use crate::snapshot::Snapshots;
 use crate::stats::Stats;
 use crate::tracking::Tracking;
 use crate::transfers::Transfers;
-use crate::turns::Lull;
+use crate::turns::Turns;
 use crate::waiting::SyncWaits;
 use crate::watch::Watches;
 
@@ -60,9 +57,6 @@ pub type Shared = Rc<RefCell<Core>>;
 
 /// What a client is told whose write was executed and whose outcome this node will not learn.
 pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN the outcome of this command is not known: this node lost its leadership before the commit";
-
-/// So many clients that wait for a commit are few: the core looks out for it rather than sleep.
-const FEW_SESSIONS: usize = 4;
 
 /// All state of the core thread.
 #[derive(Debug)]
@@ -171,19 +165,8 @@ pub struct Core {
     late_messages: Vec<(SessionId, Message)>,
     /// Sessions that were given something to send while another one ran.
     to_flush: Vec<SessionId>,
-    /// Runs at the end of a turn.
-    closer: Option<Waker>,
-    closer_is_due: bool,
-    /// How often a client was served since the last turn was closed.
-    pub(crate) served_count: usize,
-    /// How many commands there had been then.
-    pub(crate) lull_commands: u64,
-    /// What this thread does while the log writes what that turn changed, if it is not to serve others.
-    pub(crate) lull: Option<Lull>,
-    /// Whether it pays to look out for a commit.
-    pub(crate) lookout: Lookout,
-    /// Tells that there is such a lull.
-    pub(crate) lull_begins: Rc<Notify>,
+    /// When batches are closed.
+    pub(crate) turns: Turns,
 }
 
 /// How far the comparison of nodes is.
@@ -285,13 +268,7 @@ impl Core {
             parked: Vec::new(),
             late_messages: Vec::new(),
             to_flush: Vec::new(),
-            closer: None,
-            closer_is_due: false,
-            served_count: 0,
-            lull_commands: 0,
-            lull: None,
-            lookout: Lookout::default(),
-            lull_begins: Rc::default(),
+            turns: Turns::default(),
         }
     }
 
@@ -449,65 +426,11 @@ impl Core {
         }
     }
 
-    // ---- turns ---------------------------------------------------------------------------------
-
-    fn schedule_close(&mut self) {
-        if self.replication.batch_is_large() {
-            self.replication.close(&mut self.keyspace);
-        }
-        self.wake_closer();
-    }
-
-    /// Lets the turn be closed once all tasks that are ready now have run.
-    pub(crate) fn wake_closer(&mut self) {
-        if !self.closer_is_due
-            && let Some(closer) = &self.closer
-        {
-            self.closer_is_due = true;
-            closer.wake_by_ref();
-        }
-    }
-
-    /// The turn has ended: proposes what it filled.
-    pub fn close_turn(&mut self) {
-        assert!(!self.is_amid_command, "a turn ends between commands");
-        self.closer_is_due = false;
-        self.feed_replicas();
-        if self.tracking.has_broadcast() {
-            self.broadcast_invalidations();
-            self.flush_others();
-        }
-        self.replication.close(&mut self.keyspace);
-        self.lull = self.lull_after();
-        if self.lull.is_some() {
-            self.lull_begins.notify_one();
-        }
-        self.begin_save_if_due();
-    }
-
-    /// Whether some clients wait for a commit, and only a few.
-    pub(crate) fn few_wait(&self) -> bool {
-        (1..=FEW_SESSIONS).contains(&self.waiting_count())
-    }
+    // ---- waiting -------------------------------------------------------------------------------
 
     /// How many clients wait for a commit.
     pub(crate) fn waiting_count(&self) -> usize {
         self.waiting.iter().map(|(_, ids)| ids.len()).sum()
-    }
-
-    /// Registers the task that calls [`Core::close_turn`]. Returns whether it is to do so now.
-    pub fn await_close(&mut self, waker: &Waker) -> bool {
-        if self.closer_is_due {
-            return true;
-        }
-        if !self
-            .closer
-            .as_ref()
-            .is_some_and(|known| known.will_wake(waker))
-        {
-            self.closer = Some(waker.clone());
-        }
-        false
     }
 
     /// Remembers a session whose write command found the queue of uncommitted work full.

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::core::{Core, Shared};
-use crate::forward::GRACE;
+use crate::members::is_heard;
 use crate::replication::Phase;
 use crate::session::SessionId;
 
@@ -119,7 +119,7 @@ impl Core {
         if self.replication.lacks_room() && others_count > 0 {
             return Some("the disk is full");
         }
-        let limit = self.config.leader_sync_max;
+        let limit = self.config.laggards.leader_sync_max;
         let hangs = !limit.is_zero() && status.wal.sync_running > limit;
         // Nodes answer once they have synced. Where no majority does, any leader would wait for this disk.
         let others_suffice = others_count > status.voters.len() / 2;
@@ -129,10 +129,10 @@ impl Core {
 
 /// The other voters that have answered of late.
 fn answering_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
-    status.peers.iter().filter(|peer| {
-        let is_heard = peer.silence.is_some_and(|silence| silence < GRACE);
-        is_heard && status.voters.contains(&peer.id)
-    })
+    status
+        .peers
+        .iter()
+        .filter(|peer| is_heard(peer) && status.voters.contains(&peer.id))
 }
 
 /// Carries hand-overs out, one after the other.

@@ -52,6 +52,12 @@ pub(crate) struct Replica {
     pub(crate) lag_seconds: u64,
 }
 
+/// Whether a member has answered its leader of late.
+pub(crate) fn is_heard(peer: &holdfast_raft::PeerStatus) -> bool {
+    peer.silence
+        .is_some_and(|silence| silence < crate::forward::GRACE)
+}
+
 impl Core {
     /// Which port of a node a client is told: the one for TLS if it asks over TLS, as Redis Cluster does, and always with
     /// `tls-replication`, as replicas and Sentinels of Redis do.

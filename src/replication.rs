@@ -400,19 +400,34 @@ impl Replication {
 
     /// Whether there is something to propose, and it can be now.
     pub(crate) fn may_close(&self) -> bool {
+        self.may_close_within(self.in_flight_max())
+    }
+
+    fn may_close_within(&self, in_flight_max: usize) -> bool {
         !self.effects.is_empty()
             && !self.is_held_open
             && self.phase == Phase::Leading
             && !self.must_propose_again
-            && self.undecided_count() < self.in_flight_max()
+            && self.undecided_count() < in_flight_max
     }
 
     /// Ends a turn: proposes what it filled, unless enough is in flight already. In that case the
     /// batch goes on filling and leaves when one of those is committed.
     pub fn close(&mut self, keyspace: &mut Keyspace) {
-        if !self.may_close() {
-            return;
+        if self.may_close() {
+            self.propose_effects(keyspace);
         }
+    }
+
+    /// Proposes a batch that is worth a sync of its own before its turn ends. The one before may be durable by now, which the
+    /// core hears only between turns: so on a node that is alone, too, it does not wait for that.
+    pub(crate) fn close_early(&mut self, keyspace: &mut Keyspace) {
+        if self.may_close_within(self.limits.batches_in_flight_max) {
+            self.propose_effects(keyspace);
+        }
+    }
+
+    fn propose_effects(&mut self, keyspace: &mut Keyspace) {
         let seq = keyspace.dirty.filling();
         let id = BatchId {
             epoch: self.epoch,

@@ -36,7 +36,6 @@ use crate::scripting::suspended;
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::{InstallError, saving};
 use crate::tls::TlsError;
-use crate::turns::Lull;
 use crate::{
     cluster, expiry, export, hand_over, import, loading, memory, migration, transfers, turns,
     waiting,
@@ -194,7 +193,7 @@ fn options_of(
     options.peers = peers.clone();
     options.force_alone = config.once.force_new_cluster;
     options.loss = loss;
-    options.lagging_log_bytes_max = config.lagging_log_bytes_max;
+    options.lagging_log_bytes_max = config.laggards.lagging_log_bytes_max;
     options.wal.method = config.log_files.method;
     options.wal.segment_bytes = config.log_files.segment_bytes;
     let recycled_count = config.log_files.recycled_bytes / config.log_files.segment_bytes;
@@ -398,7 +397,7 @@ async fn learn(shared: Shared, mut events: Events, generation: Option<Generation
     }
     let mut batch = Vec::new();
     loop {
-        await_events(&shared, &events).await;
+        turns::await_events(&shared, &events).await;
         events.drain(&mut batch);
         let learned = learn_all(&shared, &mut batch).await;
         if let Err(error) = learned {
@@ -429,26 +428,4 @@ async fn learn_all(shared: &Shared, events: &mut Vec<RaftEvent>) -> Result<(), R
         *events = behind;
     }
     shared.borrow_mut().learn(events)
-}
-
-/// Waits for Raft, and spends the lulls that follow turns.
-async fn await_events(shared: &Shared, events: &Events) {
-    let lull_begins = Rc::clone(&shared.borrow().lull_begins);
-    loop {
-        tokio::select! {
-            biased;
-            () = events.ready() => {
-                // What the turn waits for may be there: a lull that has not begun is over.
-                shared.borrow_mut().lull = None;
-                return;
-            }
-            () = lull_begins.notified() => {}
-        }
-        let lull = shared.borrow_mut().lull.take();
-        match lull {
-            Some(Lull::LookOut) => turns::look_out(shared, events).await,
-            Some(Lull::Nap) => events.nap(turns::NAP_TIME),
-            None => {}
-        }
-    }
 }

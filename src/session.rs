@@ -19,6 +19,7 @@ use crate::rates::Traffic;
 use crate::registry::Registered;
 use crate::replica_link::Replica;
 use crate::tracking::Cacher;
+use crate::turns::Counted;
 
 /// Names a session for ever: ids are not used twice while the process lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -195,6 +196,8 @@ pub struct Session {
     pub(crate) was_sent_to: bool,
     /// Whole commands of it wait to be executed.
     pub(crate) has_backlog: bool,
+    /// Among the clients that pipeline writes.
+    pub(crate) counted: Counted,
     /// The last command's name.
     pub last_command: &'static str,
     /// How many commands it ran.
@@ -265,6 +268,7 @@ impl Session {
             attended: now,
             was_sent_to: false,
             has_backlog: false,
+            counted: Counted::default(),
             last_command: "NULL",
             commands_count: 0,
             input_bytes: 0,

@@ -7,7 +7,7 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
-use crate::members::Address;
+use crate::members::{Address, is_heard};
 use crate::server::Port;
 use crate::session::Session;
 
@@ -216,10 +216,7 @@ fn replicas(
     session.out.reply.array(nodes.len());
     for (id, address) in nodes {
         let peer = status.peers.iter().find(|peer| peer.id == id);
-        let is_down = peer.is_some_and(|peer| {
-            peer.silence
-                .is_none_or(|silence| silence >= crate::forward::GRACE)
-        });
+        let is_down = peer.is_some_and(|peer| !is_heard(peer));
         let flags = if is_down {
             "slave,s_down,disconnected"
         } else {
@@ -276,7 +273,10 @@ fn check_quorum(
     if core.leader_address(told).is_none() {
         return Err(CommandError::NoQuorum);
     }
-    let nodes = core.other_members(told).len() + 1;
+    // Only a leader knows who is silent.
+    let peers = core.replication.raft().status().peers;
+    let silent_count = peers.iter().filter(|peer| !is_heard(peer)).count();
+    let nodes = (core.other_members(told).len() + 1).saturating_sub(silent_count);
     session.out.reply.simple(format!(
         "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"
     ));

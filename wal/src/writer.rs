@@ -90,7 +90,7 @@ enum Stop {
 }
 
 /// How long the writer looks for more before it sleeps.
-const LOOK_TIME: Duration = Duration::from_micros(100);
+const LOOK_TIME: Duration = Duration::from_micros(200);
 /// It does so only after frames with so few bytes of records: with more there are more clients, and work for all processors.
 const LITTLE_BYTES: usize = 1024;
 
@@ -360,7 +360,7 @@ impl Writer {
     /// How many zeros to write behind the frame in `buffer`: none past the last segment's end.
     fn zeros_behind(&self) -> u64 {
         let (frame_end, end) = (self.chain.lsn.0, self.segments.end().0);
-        let is_small = on_disk(self.buffer.len()) < ZEROS_BYTES;
+        let is_small = on_disk(self.buffer.len()) < ZEROS_BYTES / 4;
         let zeros_bytes = ZEROS_BYTES.min(self.options.segment_bytes / 4) & !(HEADER_BYTES - 1);
         if is_small && frame_end > self.zeroed_through.0 && frame_end + zeros_bytes < end {
             zeros_bytes

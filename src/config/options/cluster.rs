@@ -43,21 +43,21 @@ pub(super) const OPTIONS: &[Definition] = &[
     memory("holdfast-transfer-rate-limit", 0, LONG_MAX, "100mb").at_start_unlike_redis().sets(
         "bytes a second that a snapshot is sent to another node with at most; 0 for no limit",
         |config, value| {
-            config.transfer_rate_bytes_max = value.unsigned(u64::MAX);
+            config.laggards.transfer_rate_bytes_max = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("holdfast-leader-sync-max", 0, INT_MAX, "1000").sets(
         "milliseconds that a sync of a leader's log may take before it lets another node lead; 0 for no limit",
         |config, value| {
-            config.leader_sync_max = Duration::from_millis(value.unsigned(u64::MAX));
+            config.laggards.leader_sync_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
     memory("holdfast-lagging-log-bytes-max", 0, LONG_MAX, "1gb").at_start_unlike_redis().sets(
         "while the log is smaller than this it keeps what a follower still lacks, although a snapshot contains it",
         |config, value| {
-            config.lagging_log_bytes_max = value.unsigned(u64::MAX);
+            config.laggards.lagging_log_bytes_max = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
