@@ -16,8 +16,9 @@ use crate::peer::message::{self, kind};
 use crate::peer::standing::Confirmed;
 use crate::types::{LogId, TypeConfig};
 
-/// Bytes of requests without an answer, at most.
-const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+/// Bytes of requests without an answer, at most. Each answer, a heartbeat's too, waits until all before it is on the follower's disk:
+/// more than a slow disk writes within a lease would have a large write fence its own leader.
+const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// Requests without an answer, at most: as many as openraft's other end takes in.
 const IN_FLIGHT_COUNT_MAX: usize = 64;
 
