@@ -34,9 +34,6 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         core.keyspace.observe_all();
     }
     let text = info::text(core, session, names);
-    if let Some(upstream) = &mut session.upstream {
-        upstream.counts_reply = None; // the next INFO asks anew
-    }
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
 }

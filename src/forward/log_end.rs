@@ -49,7 +49,7 @@ pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
     let end = session
         .upstream
         .as_mut()
-        .and_then(|upstream| upstream.log_end.take());
+        .and_then(|upstream| upstream.log_end.take().filter(|_| upstream.awaits_log_end));
     match end {
         Some(Ok(end)) if applied.map_or(0, |index| index + 1) >= end => {
             core.keyspace.hides_only = true;
@@ -81,6 +81,7 @@ pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
     }
     if let Some(mut upstream) = session.upstream.take() {
         upstream.push(session, What::LogEnd, &[&[b"RAFT", b"INDEX"]]);
+        upstream.awaits_log_end = true;
         session.upstream = Some(upstream);
     }
     Some(Flow::Park)

@@ -298,6 +298,7 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
     let Some(mut upstream) = session.upstream.take() else {
         return Flow::Park;
     };
+    upstream.end_command();
     if !upstream.has_room() || !upstream.retries.is_empty() && !session.is_retrying {
         session.upstream = Some(upstream);
         return Flow::Park; // its own replies wake it
@@ -413,6 +414,7 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_before: usize) {
     let Some(upstream) = &mut session.upstream else {
         return;
     };
+    upstream.end_command();
     if !upstream.owes() || session.is_retrying && upstream.has_nothing_owed() {
         return;
     }

@@ -83,6 +83,8 @@ pub struct Upstream {
     enters: Option<DatabaseIndex>,
     /// The end of the leader's log, for a read that is to come, or why it is not known.
     pub(super) log_end: Option<Result<u64, Vec<u8>>>,
+    /// The command for which that was asked is still to come. To any later one the answer would be too old.
+    pub(super) awaits_log_end: bool,
     /// The leader's reply to RAFT COUNTS, for an INFO that is to come.
     pub(crate) counts_reply: Option<Vec<u8>>,
 }
@@ -211,6 +213,12 @@ impl Upstream {
     /// Whether replies are owed, so that others must wait for their turn.
     pub(crate) fn owes(&self) -> bool {
         !self.owed.is_empty() || !self.retries.is_empty()
+    }
+
+    /// A command was answered or passed on: what the leader said for its sake, or still will, is not for the next one.
+    pub(super) fn end_command(&mut self) {
+        self.awaits_log_end = false;
+        self.counts_reply = None;
     }
 
     /// Whether every reply that a leader owes has come.
