@@ -533,6 +533,7 @@ impl Core {
         self.announce_leader();
         self.begin_time();
         self.tick();
+        crate::memory::follow_new_limit(self);
         let keys = self.keyspace.keys_count();
         if let Err(error) = self.take_seeds() {
             error!(%error, "ALARM: the users of the configuration are not taken over");

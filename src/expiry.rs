@@ -12,8 +12,10 @@ use tokio::sync::Notify;
 use crate::core::{Core, Shared};
 use crate::latency::Event;
 
-/// For how long keys are removed before others are served: as long as a connection's share of a turn.
-const SLICE: Duration = Duration::from_micros(200);
+/// For how long keys are removed before others are served.
+const SLICE: Duration = Duration::from_micros(600);
+/// The pause between two slices. Without it a backlog takes a processor and all syncs of the disk, though nobody waits for it.
+const REST: Duration = Duration::from_millis(1);
 /// Keys and fields that are removed between two looks at the clock.
 const STEP_COUNT: usize = 32;
 /// What a writer removes of a backlog for each key that it has changed.
@@ -33,8 +35,7 @@ pub(crate) async fn attend(shared: Shared) {
     loop {
         backlog_begins.notified().await;
         while shared.borrow().expiry.has_backlog {
-            // The runtime looks at the sockets before it comes back.
-            tokio::task::yield_now().await;
+            tokio::time::sleep(REST).await;
             shared.borrow_mut().expire_in_steps(STEP_COUNT, SLICE);
         }
     }

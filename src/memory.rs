@@ -58,7 +58,7 @@ pub(crate) fn make_room(core: &mut Core) -> Room {
     core.eviction.room
 }
 
-/// There is another `maxmemory` in force: a lower one does not wait for the next command.
+/// There is another `maxmemory` in force, or this node begins to decide on it: a lower one does not wait for the next command.
 pub(crate) fn follow_new_limit(core: &mut Core) {
     core.eviction.interim_bytes_max = counted_bytes(core);
     core.eviction.backlog_begins.notify_one();
@@ -92,10 +92,16 @@ pub(crate) async fn attend(shared: Shared) {
 
 #[inline]
 fn must_evict(core: &Core) -> bool {
-    core.config.maxmemory > 0
-        && is_above(core, core.config.maxmemory)
+    is_over_limit(core)
         && core.replication.phase() == Phase::Leading
         && !core.must_keep_still()
+        // The DELs would use up the log's reserve, and writes are refused anyway.
+        && !core.replication.lacks_room()
+}
+
+#[inline]
+fn is_over_limit(core: &Core) -> bool {
+    core.config.maxmemory > 0 && is_above(core, core.config.maxmemory)
 }
 
 /// A command's part of the work.
@@ -130,7 +136,8 @@ fn go_on_evicting(core: &mut Core) -> bool {
         let interim = &mut core.eviction.interim_bytes_max;
         *interim = interim.saturating_sub(freed_bytes / 2);
         room = room_meanwhile(core);
-    } else {
+    } else if room == Room::Lacking || !is_over_limit(core) {
+        // Otherwise eviction is only put off, as during a pause.
         core.eviction.interim_bytes_max = 0;
     }
     core.eviction.room = room;
