@@ -35,8 +35,6 @@ const SYNCED_BYTES: u64 = 1 << 20;
 /// After a piece the disk is the writer's alone for so many times as long as the piece took. At a tenth of it, a frame that came
 /// near a piece took twice as long, and three new nodes on one machine answered a fifth fewer reads for half a minute.
 const PAUSE_FACTOR: u32 = 150;
-/// So often in each pause is looked whether the segment is needed.
-const LOOKS_COUNT: u32 = 10;
 /// Shorter pauses are not worth their system calls.
 const PAUSE_MIN: Duration = Duration::from_micros(500);
 /// No pause is longer: a piece takes minutes if the machine stood still meanwhile, and says nothing of the disk then.
@@ -68,8 +66,6 @@ pub(crate) struct Keeper {
     spares_count: usize,
     reserve_count: usize,
     recycled_max: usize,
-    /// What is left of the segment that is being written, in bytes.
-    room_bytes: AtomicU64,
     /// Whether `space` is `ReserveOnly`, for those who ask before each write.
     is_exhausted: AtomicBool,
     /// So much of the disk no new segment may take.
@@ -104,17 +100,11 @@ impl Keeper {
             spares_count: options.spares_count,
             reserve_count: options.reserve_count,
             recycled_max: options.recycled_max,
-            room_bytes: AtomicU64::new(options.segment_bytes),
             is_exhausted: AtomicBool::new(false),
             left_free_bytes: AtomicU64::new(0),
             stock: Mutex::new(stock),
             changed: Condvar::new(),
         }
-    }
-
-    /// So much is left of the segment that is being written.
-    pub(crate) fn note_room(&self, bytes: u64) {
-        self.room_bytes.store(bytes, Ordering::Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, Stock> {
@@ -460,25 +450,15 @@ impl Keeper {
         let Some(pause) = pause_after(took) else {
             return;
         };
-        let mut stock = self.lock();
-        for _ in 0..LOOKS_COUNT {
-            if stock.is_closing || self.is_needed(&stock) {
-                return;
-            }
-            let goes_on = |stock: &mut Stock| !stock.is_closing && !self.is_needed(stock);
-            let next_look = pause / LOOKS_COUNT;
-            let paused = self.changed.wait_timeout_while(stock, next_look, goes_on);
-            (stock, _) = paused.unwrap_or_else(PoisonError::into_inner);
-        }
+        let goes_on = |stock: &mut Stock| !stock.is_closing && !self.is_needed(stock);
+        drop(self.changed.wait_timeout_while(self.lock(), pause, goes_on));
     }
 
-    /// Whether the log waits for the segment that is being made, or may soon; or clients do, whose writes a full disk has refused;
-    /// or the reserve lacks it, whose space others could take meanwhile.
+    /// Whether the segment that is being made is waited for: by the log, by clients whose writes a full disk has refused, or by
+    /// the reserve, whose space others could take meanwhile.
     fn is_needed(&self, stock: &Stock) -> bool {
-        let is_next = stock.spares.is_empty()
-            && self.room_bytes.load(Ordering::Relaxed) < self.segment_bytes / 2;
         let is_reserve = stock.spares.len() < self.reserve_count;
-        stock.is_awaited || stock.is_draining || stock.is_blocked || is_next || is_reserve
+        stock.is_awaited || stock.is_draining || stock.is_blocked || is_reserve
     }
 
     /// Renames a segment to be a spare: its header then names another number than its file, which makes

@@ -425,8 +425,6 @@ impl Writer {
             lsn = Lsn(lsn.0 + on_disk(room));
         }
         self.zeroed_through = self.zeroed_through.max(lsn);
-        self.keeper
-            .note_room(self.segments.end().0.saturating_sub(self.chain.lsn.0));
         Ok(Some(Written {
             bytes: written,
             touched,
