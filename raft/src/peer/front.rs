@@ -108,6 +108,11 @@ impl Front {
         self.lock().hurries_until = Some(Instant::now() + HURRY);
     }
 
+    /// Whether somebody has done so of late.
+    pub(crate) fn hurries(&self, at: Instant) -> bool {
+        self.lock().hurries(at)
+    }
+
     /// This node has answered; `oldest` is when that was sent which it still owes an answer.
     pub(crate) fn answered(&self, id: u64, oldest: Option<Instant>) {
         let mut state = self.lock();

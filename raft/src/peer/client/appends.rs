@@ -57,6 +57,10 @@ async fn next_unless_late<S: Stream + Unpin>(
 /// a client waits here for its reply. A follower's own reads are behind by this much more.
 const COMMIT_HOLD: Duration = Duration::from_millis(1);
 
+/// While entries follow each other closely, a follower hears of commits this often, and executes several batches at once:
+/// to wake its core for each takes a processor from the next sync.
+const COMMIT_INTERVAL: Duration = Duration::from_millis(4);
+
 /// A request that waits for [`COMMIT_HOLD`].
 struct Held {
     request: AppendEntriesRequest<TypeConfig>,
@@ -85,6 +89,8 @@ pub(super) struct Appends<'s, S> {
     /// The last entry that this stream has sent.
     last_sent: Option<LogId>,
     held: Option<Held>,
+    /// What the last request said is committed, and since when requests say that.
+    told: Option<(Option<LogId>, Instant)>,
     rest: Option<Rest>,
     /// The requests of this stream that have no answer yet.
     in_flight: VecDeque<InFlight>,
@@ -117,6 +123,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             term: 0,
             last_sent: None,
             held: None,
+            told: None,
             rest: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
@@ -232,19 +239,27 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         Err(io::Error::new(io::ErrorKind::TimedOut, reason))
     }
 
-    fn send_or_hold(&mut self, request: AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
+    fn send_or_hold(&mut self, mut request: AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         self.check_for_pause()?;
         // What is held is older, and says nothing that this one does not say.
         let held = self.held.take();
-        if let Some(last) = request.entries.last() {
-            if !self.peer.retention.reaches(last.log_id.index) {
+        if let Some(last) = request.entries.last().map(|entry| entry.log_id) {
+            if !self.peer.retention.reaches(last.index) {
                 return Err(io::Error::other("it lags further than the log is kept"));
             }
-            self.last_sent = Some(last.log_id);
-            self.send(&request)?;
+            self.last_sent = Some(last);
             // One that is behind what is committed has to catch up.
-            let is_recent = Some(last.log_id) >= request.leader_commit;
+            let is_recent = Some(last) >= request.leader_commit;
             let now = Instant::now();
+            // These entries are still to be committed, and the request that says so makes up for what is left out here.
+            if Some(last) > request.leader_commit
+                && let Some((committed, since)) = self.told
+                && now < since + COMMIT_INTERVAL
+                && !self.peer.front.hurries(now)
+            {
+                request.leader_commit = committed;
+            }
+            self.send(&request)?;
             let may_rest = !self.peer.front.sent(self.peer.target, now) && is_recent;
             self.rest = may_rest.then(|| Rest {
                 until: now + REST,
@@ -271,6 +286,12 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         self.check_for_pause()?;
         self.term = request.vote.leader_id.term;
+        if self
+            .told
+            .is_none_or(|(committed, _)| committed != request.leader_commit)
+        {
+            self.told = Some((request.leader_commit, Instant::now()));
+        }
         let seq = self.peer.number();
         let link = self.peer.link.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let mut bytes = 0;

@@ -82,7 +82,7 @@ async fn received_in(
     tokio::join!(asking, following).1
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_committed_travels_with_the_next_entries_or_alone() {
     let requests = vec![
         request(4, 1, 3),
@@ -91,7 +91,13 @@ async fn what_is_committed_travels_with_the_next_entries_or_alone() {
         request(5, 1, 5),
         request(6, 0, 6),
     ];
-    assert_eq!(received(requests).await, [(1, 3), (1, 5), (0, 6)]);
+    assert_eq!(received(requests.clone()).await, [(1, 3), (1, 3), (0, 6)]);
+    let read_at = Front::default();
+    read_at.hurry();
+    assert_eq!(
+        received_in(&read_at, requests).await,
+        [(1, 3), (1, 5), (0, 6)]
+    );
 }
 
 #[tokio::test]
