@@ -17,7 +17,7 @@ use tracing::{debug, warn};
 
 use crate::ahead::{Ahead, Rest};
 use crate::core::{Core, Shared};
-use crate::dispatch::{self, Flow};
+use crate::dispatch::{self, Flow, Refusal};
 use crate::forward::{route, upstream};
 use crate::net::Stream;
 use crate::session::{Closing, Session, SessionId};
@@ -259,6 +259,9 @@ impl Connection {
 
     fn run_commands(&mut self, core: &mut Core, session: &mut Session) -> Next {
         if session.blocked.is_some() || session.closing != Closing::No {
+            if std::mem::take(&mut session.refuses_input) {
+                self.refuse_backlog(core, session);
+            }
             return Next::Wait;
         }
         let awaits_retry = session.upstream.is_some() && !route::retry(core, session);
@@ -285,6 +288,26 @@ impl Connection {
         // A share that the last command used up leaves nothing: a client that has hung up is done then.
         self.has_backlog &= !self.input.is_empty();
         next
+    }
+
+    /// Answers each command that has arrived with a definite error (RULES.md 6). Not behind one that has no reply yet, as the
+    /// first error would be taken for that; and another node tells its clients itself.
+    fn refuse_backlog(&mut self, core: &mut Core, session: &mut Session) {
+        if session.blocked.is_some() || session.passed.is_some() {
+            return;
+        }
+        let limits = limits_of(core, session);
+        self.parser.reset();
+        loop {
+            match self.parser.parse(&self.input, &limits) {
+                Ok(Progress::Command { consumed_bytes }) => {
+                    dispatch::refuse_as(core, session, &Refusal::NoLeader);
+                    self.input.advance(consumed_bytes);
+                }
+                Ok(Progress::Empty { consumed_bytes }) => self.input.advance(consumed_bytes),
+                Ok(Progress::Incomplete { .. }) | Err(_) => return,
+            }
+        }
     }
 
     /// Parses some commands ahead and runs them. Returns how the poll goes on, once it is over.

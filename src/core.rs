@@ -299,6 +299,9 @@ impl Core {
         };
         let committed = self.replication.committed();
         let is_first = match &session.passed {
+            None if session.blocked.is_some() => {
+                session.out.finish_as(Piece::Waits, need, committed)
+            }
             None => session.out.finish(need, committed),
             Some(passed) => {
                 let is_open = session.blocked.is_some(); // it has no reply yet
@@ -584,12 +587,8 @@ impl Core {
         self.parked.clear();
         for session in self.sessions.iter_mut() {
             if session.out.is_holding() {
-                session.out.drop_held();
-                // To another node the end of the connection says it, for each command.
-                if session.passed.is_none() {
-                    session.out.reply.error(UNKNOWN_OUTCOME);
-                    session.out.release_all();
-                }
+                session.out.fail_held();
+                session.refuses_input = session.closing == Closing::No;
                 session.closing = Closing::AfterReplies;
             } else if sentinel::is_subscribed_elsewhere(session) || session.is_monitor {
                 session.closing = Closing::AfterReplies;

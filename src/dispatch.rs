@@ -157,6 +157,9 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
     {
         cacher.has_chosen.set(false);
     }
+    if command.has(Flags::READONLY) || matches!(command.full_name, "info" | "ping") {
+        session.out.note_read();
+    }
     let flow = finish(core, session, silenced_from, need);
     if core.keyspace.interest.any_touched() && !core.scripts.is_busy() {
         core.after_touch();

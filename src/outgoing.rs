@@ -6,6 +6,8 @@ use std::collections::VecDeque;
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
+use crate::core::UNKNOWN_OUTCOME;
+use crate::dispatch::Refusal;
 use crate::forward::frame::{self, Piece};
 
 /// Buffers larger than this are given back once they are empty.
@@ -23,6 +25,20 @@ pub struct Outgoing {
     held: VecDeque<Held>,
     /// Replies go to another node, which is told where each of them ends: so far that is done.
     framed: Option<u64>,
+    /// What is being written.
+    content: Content,
+}
+
+/// What bytes are, which decides what takes their place if their batch is never known to be committed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Content {
+    /// The reply of a command that may have changed something.
+    #[default]
+    Outcome,
+    /// The reply of one that has only read.
+    Reading,
+    /// A pushed message, or what a command has written that still waits.
+    Message,
 }
 
 /// The bytes up to `end` wait for the commit of batch `need`.
@@ -30,6 +46,8 @@ pub struct Outgoing {
 struct Held {
     need: u64,
     end: u64,
+    content: Content,
+    replies_count: usize,
 }
 
 impl Outgoing {
@@ -41,6 +59,7 @@ impl Outgoing {
             released: 0,
             held: VecDeque::new(),
             framed: None,
+            content: Content::default(),
         }
     }
 
@@ -78,27 +97,42 @@ impl Outgoing {
             self.reply.insert(start, &before);
             self.framed = Some(self.end());
         }
+        if matches!(piece, Piece::Push | Piece::Waits) {
+            self.content = Content::Message;
+        }
         self.finish(need, committed)
+    }
+
+    /// The reply that is finished next is of a command that has only read.
+    pub(crate) const fn note_read(&mut self) {
+        self.content = Content::Reading;
     }
 
     /// Ends a reply: it may leave once batch `need` is committed, and all before it has left.
     /// Returns whether it is held for a batch for which nothing of this session was held before.
     pub fn finish(&mut self, need: u64, committed: u64) -> bool {
-        let end = self.end();
-        if let Some(last) = self.held.back_mut() {
-            if need <= last.need {
+        let (end, content) = (self.end(), std::mem::take(&mut self.content));
+        let (need_before, start) = match self.held.back_mut() {
+            None if need <= committed => {
+                self.released = end;
+                return false;
+            }
+            None => (committed, self.released),
+            Some(last) if need <= last.need && content == last.content => {
+                last.replies_count += usize::from(end > last.end);
                 last.end = end;
                 return false;
             }
-            self.held.push_back(Held { need, end });
-            return true;
-        }
-        if need <= committed {
-            self.released = end;
-            return false;
-        }
-        self.held.push_back(Held { need, end });
-        true
+            Some(last) => (last.need, last.end),
+        };
+        self.held.push_back(Held {
+            need: need.max(need_before),
+            end,
+            content,
+            // A command that waits, or was silenced, has none.
+            replies_count: usize::from(end > start),
+        });
+        need > need_before
     }
 
     /// Lets go of what waited for batches up to `committed`.
@@ -145,14 +179,26 @@ impl Outgoing {
         self.reply.len()
     }
 
-    /// Drops all that is held, because its outcome is not known and never will be here.
-    pub fn drop_held(&mut self) {
+    /// Gives up all that is held, as this node will not learn its outcome (RULES.md 6): each write is answered `-UNKNOWN`, each
+    /// read with a definite error, and messages are dropped.
+    pub fn fail_held(&mut self) {
         let keep = usize::try_from(self.released - self.sent).unwrap_or(0);
         self.reply.truncate(keep);
-        self.held.clear();
+        let all_held = std::mem::take(&mut self.held);
         if self.framed.is_some() {
-            self.frame();
+            // To another node the end of the connection says it, for each command.
+            return self.frame();
         }
+        let refusal = Refusal::NoLeader.to_string();
+        for held in all_held {
+            let text = match held.content {
+                Content::Outcome => UNKNOWN_OUTCOME,
+                Content::Reading => &refusal,
+                Content::Message => continue,
+            };
+            (0..held.replies_count).for_each(|_| self.reply.error(text));
+        }
+        self.release_all();
     }
 
     /// Lets everything go: for a last message to a session that holds nothing.
@@ -197,15 +243,27 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_can_be_dropped_without_touching_what_was_released() {
+    fn each_held_reply_fails_by_its_kind_without_touching_what_was_released() {
         let mut out = Outgoing::new(Protocol::Resp2);
         reply(&mut out, "a", 0, 0);
         reply(&mut out, "b", 1, 0);
-        out.drop_held();
-        assert_eq!(out.sendable(), b"+a\r\n");
-        out.reply.error("UNKNOWN x");
-        out.release_all();
-        assert_eq!(out.sendable(), b"+a\r\n-UNKNOWN x\r\n");
+        reply(&mut out, "c", 1, 0);
+        out.finish(1, 0); // silenced
+        out.reply.simple("message");
+        out.finish_as(Piece::Push, 1, 0);
+        out.note_read();
+        reply(&mut out, "d", 0, 0);
+        reply(&mut out, "e", 2, 0);
+        out.fail_held();
+        let text = String::from_utf8_lossy(out.sendable());
+        let codes: Vec<_> = text
+            .lines()
+            .filter_map(|line| line.split(' ').next())
+            .collect();
+        assert_eq!(
+            codes,
+            ["+a", "-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN"]
+        );
     }
 
     #[test]

@@ -196,6 +196,8 @@ pub struct Session {
     pub(crate) was_sent_to: bool,
     /// Whole commands of it wait to be executed.
     pub(crate) has_backlog: bool,
+    /// It is closed as leadership has ended: commands that have arrived are told that they did not run.
+    pub(crate) refuses_input: bool,
     /// Among the clients that pipeline writes.
     pub(crate) counted: Counted,
     /// The last command's name.
@@ -268,6 +270,7 @@ impl Session {
             attended: now,
             was_sent_to: false,
             has_backlog: false,
+            refuses_input: false,
             counted: Counted::default(),
             last_command: "NULL",
             commands_count: 0,

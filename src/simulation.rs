@@ -19,7 +19,6 @@ use holdfast_engine::{Caller, Engine, Keyspace};
 use holdfast_raft::{Event, Raft, SnapshotFiles, SnapshotPosition};
 use holdfast_resp::{Protocol, Reply};
 
-use crate::core::UNKNOWN_OUTCOME;
 use crate::dispatch::Refusal;
 use crate::identity::Owner;
 use crate::outgoing::Outgoing;
@@ -300,9 +299,7 @@ impl Node {
     fn fail_held(&mut self) {
         for session in self.sessions.values_mut() {
             if session.out.is_holding() {
-                session.out.drop_held();
-                session.out.reply.error(UNKNOWN_OUTCOME);
-                session.out.release_all();
+                session.out.fail_held();
                 session.ended = true;
             }
         }

@@ -1,6 +1,8 @@
 """The leader is killed or stopped: clients write again soon, and nothing that was acknowledged is lost or doubled."""
 
+import os
 import shutil
+import socket
 import statistics
 import threading
 import time
@@ -166,6 +168,26 @@ def _answers(client):
         return False
 
 
+def a_fenced_leader_answers_each_command_of_a_pipeline(cluster):
+    """Writes that ran are unknown; reads, and what stood behind a command that waited, get a definite error."""
+    cluster.all_follow()
+    leader = cluster.leader()
+    others = [node for node in cluster.processes if node != leader]
+    with socket.create_connection(("127.0.0.1", cluster.ports[leader]), timeout=15) as link:
+        for node in others:
+            cluster.pause(node)
+        try:
+            for node in others:
+                os.waitid(os.P_PID, cluster.processes[node].pid, os.WSTOPPED)
+            link.sendall(b"SET fenced 1\r\nINCR fenced\r\nGET fenced\r\nBLPOP nothing 0\r\nSET never 1\r\n")
+            codes = [line.split()[0] for line in link.makefile()]
+        finally:
+            for node in others:
+                cluster.resume(node)
+    assert codes == ["-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN", "-CLUSTERDOWN"], codes
+    cluster.all_follow()
+
+
 def _is_down(client):
     deadline = time.monotonic() + 3
     while time.monotonic() < deadline:
@@ -185,4 +207,9 @@ def run(cluster, rounds):
         print(f"  {rounds} x {fault}: median {statistics.median(took):.2f} s, worst {took[-1]:.2f} s")
 
 
-CHECKS = [no_leader_is_said_at_once, a_node_without_its_log_votes_no_more, a_damaged_snapshot_is_not_taken]
+CHECKS = [
+    a_fenced_leader_answers_each_command_of_a_pipeline,
+    no_leader_is_said_at_once,
+    a_node_without_its_log_votes_no_more,
+    a_damaged_snapshot_is_not_taken,
+]
