@@ -33,7 +33,7 @@ impl MembershipAt {
 }
 
 /// How much of the log a node has confirmed to a leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Confirmed {
     /// The term of that leader. What was not committed then may be void in a later one.
     pub(crate) term: u64,
@@ -72,10 +72,13 @@ impl Standing {
 
     /// The node on the directory `dir_id` has confirmed this much to this node, which leads.
     pub(crate) fn confirm(&self, dir_id: [u8; 16], confirmed: Confirmed) {
-        self.lock().confirmed.insert(dir_id, confirmed);
+        // The answer to a heartbeat may come behind that to later entries.
+        let mut state = self.lock();
+        let known = state.confirmed.entry(dir_id).or_insert(confirmed);
+        *known = confirmed.max(*known);
     }
 
-    /// What the node on `dir_id` has confirmed last.
+    /// What the node on `dir_id` has confirmed at most.
     pub(crate) fn confirmed_by(&self, dir_id: &[u8; 16]) -> Option<Confirmed> {
         self.lock().confirmed.get(dir_id).copied()
     }

@@ -36,6 +36,12 @@ fn a_node_on_an_older_copy_of_its_directory_stops_and_says_why() {
     let (mut cluster, follower, kept) = with_a_copy();
     cluster.start(follower);
     cluster.write("behind the copy", &[1, 2, 3]);
+    // A follower may execute an entry before it has synced and confirmed it.
+    let leader = cluster.leader();
+    cluster.until("all have confirmed it", |nodes| {
+        let peers = nodes[&leader].raft.status().peers;
+        peers.iter().all(|peer| peer.lag_entries == 0)
+    });
     cluster.stop(follower);
     let dir = cluster.disks[&follower].dir.path();
     fs::remove_dir_all(dir).expect("removed");
