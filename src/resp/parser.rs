@@ -194,13 +194,15 @@ impl CommandParser {
     /// `None` means to ask [`CommandParser::parse`], and to forget what `take` was given.
     #[inline]
     pub fn parse_small<'a>(
-        &self,
+        &mut self,
         input: &'a [u8],
         limits: &Limits,
         mut take: impl FnMut(&'a [u8]),
     ) -> Option<usize> {
-        if !matches!(self.state, State::Start | State::Complete) {
-            return None;
+        match self.state {
+            State::Start => {}
+            State::Complete => self.reset(),
+            _ => return None,
         }
         let (count, header_bytes) = short_header(input, b'*')?;
         let mut rest = input.get(header_bytes..)?;

@@ -21,7 +21,7 @@ const GAIN: u64 = 3;
 /// How often the log's growth is looked at. Shorter waits are not made.
 const LOOK_INTERVAL: Duration = Duration::from_millis(4);
 
-/// The first entry that the log still keeps for followers. Clones share it.
+/// The last entry that the log no longer keeps for followers. Clones share it.
 ///
 /// openraft puts a purge off for as long as a stream of entries is behind it, so a follower that is slower than the writes would
 /// fill the leader's disk. Its stream ends at this mark, and it is sent a snapshot.

@@ -55,7 +55,9 @@ impl Interest {
 
     /// Notes that those who wait for a key are to look at it.
     pub(super) fn wake(&mut self, database: DatabaseIndex, key: &[u8]) {
-        self.note(database, key, Touch::Wake);
+        if !self.registered.is_empty() {
+            self.note(database, key, Touch::Wake);
+        }
     }
 
     fn note(&mut self, database: DatabaseIndex, key: &[u8], touch: Touch) {

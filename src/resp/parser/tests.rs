@@ -344,3 +344,14 @@ proptest! {
         prop_assert_eq!(feed(&stream, 1, &UNAUTHENTICATED), whole);
     }
 }
+
+#[test]
+fn the_short_way_gives_the_room_of_a_large_command_back() {
+    let (mut parser, limits) = (CommandParser::new(), Limits::default());
+    let large = format!("*5000\r\n{}", "$1\r\nx\r\n".repeat(5000));
+    parser.parse(large.as_bytes(), &limits).expect("a command");
+    assert!(parser.places.capacity() > KEPT_PLACES_COUNT_MAX);
+    let small = parser.parse_small(b"*1\r\n$4\r\nPING\r\n", &limits, |_| {});
+    assert_eq!(small, Some(14));
+    assert!(parser.places.capacity() <= KEPT_PLACES_COUNT_MAX);
+}
