@@ -1,9 +1,11 @@
-//! The runtime that openraft runs on: tokio, but for one timer.
+//! The runtime that openraft runs on: tokio, but for one timer and the channels of [`watch`].
 //!
 //! openraft's task that forwards the log's completions sleeps one microsecond when two of them come close together. tokio's
 //! timer has a grain of one millisecond, so that pause would hold every reply back for a millisecond, some percent of the
 //! time under load. Here so short a sleep is one turn of the scheduler instead: what is runnable runs first,
 //! which is the batching that the pause is meant for.
+
+mod watch;
 
 use std::future::Future;
 use std::io;
@@ -88,10 +90,7 @@ impl AsyncRuntime for RaftRuntime {
     #[cfg(feature = "simulation")]
     type ThreadLocalRng = crate::simulation::Chance;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
-    #[cfg(not(feature = "simulation"))]
-    type Watch = <Tokio as AsyncRuntime>::Watch;
-    #[cfg(feature = "simulation")]
-    type Watch = crate::simulation::watch::OrderedWatch;
+    type Watch = watch::OrderedWatch;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
     type Mutex<T: openraft::OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
 

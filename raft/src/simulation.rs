@@ -4,8 +4,6 @@
 //! Everything else is as in a server: the same tasks, the same log, the same greetings. What always holds: with one seed, and
 //! the same calls in the same order, all nodes of a thread do the same.
 
-pub(crate) mod watch;
-
 use std::cell::Cell;
 use std::convert::Infallible;
 
