@@ -129,7 +129,12 @@ impl Link {
             )));
         }
         self.input.advance(HEAD_BYTES);
-        let mut body = self.input.split_to(length).freeze();
+        let body = self.input.split_to(length);
+        // Entries stay in the log's tail, and would keep the whole buffer: a new one for each, however small.
+        let mut body = match length < READ_BYTES {
+            true => Bytes::copy_from_slice(&body),
+            false => body.freeze(),
+        };
         let kind = body.get_u8();
         let seq = body.get_u64_le();
         Ok(Some(Frame { kind, seq, body }))
@@ -246,6 +251,14 @@ mod tests {
         drop(sending.await.expect("no panic").expect("all was sent"));
         let end = receiver.next().await.expect_err("the sender has gone");
         assert_eq!(end.kind(), io::ErrorKind::UnexpectedEof);
+    }
+
+    #[tokio::test]
+    async fn a_small_frame_does_not_keep_the_buffer_that_it_came_in() {
+        let (mut sender, mut receiver) = pair(1024);
+        sender.push(1, 1, |body| body.put_u8(7)).expect("small");
+        sender.flush().await.expect("sent");
+        assert!(receiver.next().await.expect("a frame").body.is_unique());
     }
 
     #[tokio::test]
