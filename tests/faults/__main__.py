@@ -108,6 +108,8 @@ def measured(options, measure, amount):
     """On the real disk, and with a log that no snapshot shortens: what faults need would count as the server's."""
     cluster = Cluster(options.server, syncs="real", sizes=())
     try:
+        for node in cluster.nodes:
+            node.shim.keep_no_undo()
         form(cluster)
         return measure(cluster, amount)
     finally:

@@ -57,6 +57,10 @@ class Shim:
         shutil.rmtree(self.limbo, ignore_errors=True)
         self.limbo.mkdir()
 
+    def keep_no_undo(self):
+        """For measurements without a cut: when the system writes the undo log back, all syncs wait for half a second."""
+        self.log.symlink_to("/dev/null")
+
     def reset_running(self):
         """Makes all that is there durable while the server runs: for peers that do not sync their first names."""
         with open(self.log, "ab") as log:
