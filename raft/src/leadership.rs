@@ -23,6 +23,8 @@ use crate::{Event, Node, RaftError};
 /// The part of a leader's lease under which replies leave: the rest is for clocks of different speed and for pauses between
 /// a check and its reply (RULES.md 3).
 const LEASE_PERCENT: u32 = 60;
+/// A lease of which so much is left is not renewed yet.
+const FRESH_PERCENT: u32 = 95;
 
 #[derive(Debug, Default)]
 struct State {
@@ -184,6 +186,12 @@ impl Leadership {
         if !was_held && self.lease.is_valid_in(term) {
             self.queue.push(Event::LeaseHeld);
         }
+    }
+
+    /// For how long it is not worth the while to renew the lease.
+    pub(crate) fn lease_is_fresh_for(&self) -> Option<Duration> {
+        let stale = self.lease_length * FRESH_PERCENT / 100;
+        self.lease.remaining()?.checked_sub(stale)
     }
 
     /// Whether what this node has on its disk is committed: entries that are appended now need nobody else, whatever the

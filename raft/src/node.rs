@@ -11,8 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wal::Wal;
 use holdfast_wal::mutants::{Mutant, has};
+use openraft::alias::WatchReceiverOf;
+use openraft::async_runtime::watch::RecvError;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
+use openraft::metrics::RaftDataMetrics;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::mpsc;
@@ -416,7 +419,7 @@ async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) 
             // The answers that made this node the leader came before it was one here, and the next may be a heartbeat away.
             () = leadership.changed.notified() => true,
             // Changes several times with each entry, so it is watched only by those whose lease depends on it.
-            changed = data.changed(), if leadership.needs_others() => match changed {
+            changed = next_answers(&mut data, &leadership), if leadership.needs_others() => match changed {
                 Ok(()) => false,
                 Err(_) => break,
             },
@@ -432,6 +435,17 @@ async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) 
         fatal,
     );
     leadership.failed(error);
+}
+
+/// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.
+async fn next_answers(
+    data: &mut WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
+    leadership: &Leadership,
+) -> Result<(), RecvError> {
+    if let Some(pause) = leadership.lease_is_fresh_for() {
+        tokio::time::sleep(pause).await;
+    }
+    data.changed().await
 }
 
 /// Passes on who leads, and among whom.

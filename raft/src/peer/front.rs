@@ -11,8 +11,27 @@ use tokio::time::Instant;
 
 use crate::types::Members;
 
-/// Who owes an answer for longer than this does not keep its place.
-const LATE: Duration = Duration::from_millis(1);
+/// Who owes an answer for twice as long as another usually takes does not keep its place; but no earlier and no later than this.
+const LATE_MIN: Duration = Duration::from_millis(1);
+const LATE_MAX: Duration = Duration::from_millis(4);
+
+/// For how long a follower waits for those in front before it takes a place, by how long it usually takes itself. Were it the same on
+/// all machines, followers of a slow one would take each other's place with every write, and all sync each entry.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Patience {
+    usual: Duration,
+}
+
+impl Patience {
+    /// An answer to entries took so long.
+    pub(crate) fn note(&mut self, took: Duration) {
+        self.usual = (self.usual * 7 + took.min(LATE_MAX)) / 8;
+    }
+
+    pub(crate) fn duration(self) -> Duration {
+        (self.usual * 2).clamp(LATE_MIN, LATE_MAX)
+    }
+}
 
 /// For how long all are sent everything at once after somebody has waited for a follower to have it.
 const HURRY: Duration = Duration::from_secs(1);
@@ -45,9 +64,9 @@ impl State {
 }
 
 impl Member {
-    fn is_late(&self, at: Instant) -> bool {
+    fn is_late(&self, at: Instant, patience: Patience) -> bool {
         let owes_since = self.owes_since;
-        owes_since.is_some_and(|since| at.saturating_duration_since(since) > LATE)
+        owes_since.is_some_and(|since| at.saturating_duration_since(since) > patience.duration())
     }
 }
 
@@ -71,7 +90,7 @@ impl Front {
 
     /// Entries were sent to this node. True if it is to have the next ones at once: it is in front, where it comes if there are too
     /// few, or if somebody is late.
-    pub(crate) fn sent(&self, id: u64, at: Instant) -> bool {
+    pub(crate) fn sent(&self, id: u64, at: Instant, patience: Patience) -> bool {
         let mut state = self.lock();
         let Some(needed_count) = state.needed_count else {
             return true;
@@ -84,7 +103,11 @@ impl Front {
             return state.hurries(at);
         }
         if state.members.len() >= needed_count {
-            let Some(late) = state.members.iter().position(|member| member.is_late(at)) else {
+            let Some(late) = state
+                .members
+                .iter()
+                .position(|member| member.is_late(at, patience))
+            else {
                 return state.hurries(at);
             };
             state.members.remove(late);
@@ -95,12 +118,17 @@ impl Front {
     }
 
     /// Whether those who rest should be sent what there is.
-    pub(crate) fn wants_help(&self, at: Instant) -> bool {
+    pub(crate) fn wants_help(&self, at: Instant, patience: Patience) -> bool {
         let state = self.lock();
         let are_too_few = state
             .needed_count
             .is_none_or(|count| state.members.len() < count);
-        are_too_few || state.hurries(at) || state.members.iter().any(|member| member.is_late(at))
+        are_too_few
+            || state.hurries(at)
+            || state
+                .members
+                .iter()
+                .any(|member| member.is_late(at, patience))
     }
 
     /// Somebody waits until a follower has what is committed now, and others may, too.
@@ -134,6 +162,10 @@ mod tests {
     use super::*;
     use crate::Node;
 
+    const QUICK: Patience = Patience {
+        usual: Duration::ZERO,
+    };
+
     fn front(sets: &[&[u64]], learners: &[u64]) -> Front {
         let voters: Vec<BTreeSet<u64>> = sets
             .iter()
@@ -149,7 +181,7 @@ mod tests {
 
     fn those_in(front: &Front, ids: &[u64]) -> Vec<u64> {
         let now = Instant::now();
-        let is_in = |id: &u64| front.sent(*id, now);
+        let is_in = |id: &u64| front.sent(*id, now, QUICK);
         ids.iter().copied().filter(is_in).collect()
     }
 
@@ -167,26 +199,41 @@ mod tests {
     }
 
     #[test]
+    fn a_follower_that_is_no_faster_takes_no_place() {
+        let front = front(&[&[1, 2, 3]], &[]);
+        let (began, mut slow) = (Instant::now(), QUICK);
+        (0..50).for_each(|_| slow.note(Duration::from_millis(2)));
+        assert!(front.sent(2, began, slow));
+        let usual = began + Duration::from_millis(2);
+        assert!(front.wants_help(usual, QUICK) && !front.wants_help(usual, slow));
+        assert!(!front.sent(3, usual, slow));
+        assert!(front.sent(3, usual + LATE_MAX, slow));
+    }
+
+    #[test]
     fn who_is_late_loses_its_place() {
         let front = front(&[&[1, 2, 3]], &[4]);
         let began = Instant::now();
-        assert!(front.sent(2, began));
-        let soon = began + LATE;
-        assert!(!front.sent(3, soon));
+        assert!(front.sent(2, began, QUICK));
+        let soon = began + LATE_MIN;
+        assert!(!front.sent(3, soon, QUICK));
         front.answered(2, Some(soon));
-        let later = soon + LATE;
-        assert!(!front.sent(3, later), "2 has answered in time");
-        let late = later + LATE;
-        assert!(!front.wants_help(later) && front.wants_help(late));
-        assert!(!front.sent(4, late), "a learner completes no majority");
-        assert!(front.sent(3, late));
-        assert!(!front.sent(2, late));
-        assert!(!front.wants_help(late));
+        let later = soon + LATE_MIN;
+        assert!(!front.sent(3, later, QUICK), "2 has answered in time");
+        let late = later + LATE_MIN;
+        assert!(!front.wants_help(later, QUICK) && front.wants_help(late, QUICK));
+        assert!(
+            !front.sent(4, late, QUICK),
+            "a learner completes no majority"
+        );
+        assert!(front.sent(3, late, QUICK));
+        assert!(!front.sent(2, late, QUICK));
+        assert!(!front.wants_help(late, QUICK));
         front.leave(3);
-        assert!(front.wants_help(late), "nobody is left in front");
-        assert!(front.sent(2, late));
-        assert!(!front.sent(3, late));
+        assert!(front.wants_help(late, QUICK), "nobody is left in front");
+        assert!(front.sent(2, late, QUICK));
+        assert!(!front.sent(3, late, QUICK));
         front.hurry();
-        assert!(front.sent(3, late) && front.sent(4, late));
+        assert!(front.sent(3, late, QUICK) && front.sent(4, late, QUICK));
     }
 }

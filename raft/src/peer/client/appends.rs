@@ -12,6 +12,7 @@ use tokio::time::{Instant, Sleep};
 use super::{Peer, Rpc, expect};
 use crate::peer::SILENCE_MAX;
 use crate::peer::frame::{Frame, malformed};
+use crate::peer::front::Patience;
 use crate::peer::message::{self, kind};
 use crate::peer::standing::Confirmed;
 use crate::types::{LogId, TypeConfig};
@@ -26,6 +27,7 @@ const IN_FLIGHT_COUNT_MAX: usize = 64;
 struct InFlight {
     seq: u64,
     bytes: usize,
+    has_entries: bool,
     sent_at: Instant,
 }
 
@@ -59,7 +61,7 @@ const COMMIT_HOLD: Duration = Duration::from_millis(1);
 
 /// While entries follow each other closely, a follower hears of commits this often, and executes several batches at once:
 /// to wake its core for each takes a processor from the next sync.
-const COMMIT_INTERVAL: Duration = Duration::from_millis(4);
+const COMMIT_INTERVAL: Duration = Duration::from_millis(16);
 
 /// A request that waits for [`COMMIT_HOLD`].
 struct Held {
@@ -69,13 +71,12 @@ struct Held {
 
 /// For how long nothing is taken from openraft for a follower that has just got entries, and that no majority needs
 /// ([`Front`](crate::peer::front::Front)): then it gets several in one request.
-const REST: Duration = Duration::from_millis(4);
-/// After each such part of it the follower may be needed.
-const REST_PART: Duration = Duration::from_millis(1);
+const REST: Duration = Duration::from_millis(16);
 
 /// See [`REST`].
 struct Rest {
     until: Instant,
+    /// When it is asked whether the follower is needed.
     next_look: Instant,
 }
 
@@ -92,6 +93,7 @@ pub(super) struct Appends<'s, S> {
     /// What the last request said is committed, and since when requests say that.
     told: Option<(Option<LogId>, Instant)>,
     rest: Option<Rest>,
+    patience: Patience,
     /// The requests of this stream that have no answer yet.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
@@ -125,6 +127,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             held: None,
             told: None,
             rest: None,
+            patience: Patience::default(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             deadline: Instant::now(),
@@ -217,8 +220,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         if let Some(rest) = &mut self.rest
             && now >= rest.next_look
         {
-            rest.next_look = now + REST_PART;
-            if now >= rest.until || self.peer.front.wants_help(now) {
+            rest.next_look = now + self.patience.duration();
+            if now >= rest.until || self.peer.front.wants_help(now, self.patience) {
                 self.rest = None;
             }
         }
@@ -260,10 +263,10 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
                 request.leader_commit = committed;
             }
             self.send(&request)?;
-            let may_rest = !self.peer.front.sent(self.peer.target, now) && is_recent;
+            let may_rest = !self.peer.front.sent(self.peer.target, now, self.patience) && is_recent;
             self.rest = may_rest.then(|| Rest {
                 until: now + REST,
-                next_look: now + REST_PART,
+                next_look: now + self.patience.duration(),
             });
             return Ok(());
         }
@@ -306,6 +309,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         self.in_flight.push_back(InFlight {
             seq,
             bytes,
+            has_entries: !request.entries.is_empty(),
             sent_at: Instant::now(),
         });
         self.in_flight_bytes += bytes;
@@ -331,6 +335,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         if let Some(answered) = self.in_flight.pop_front() {
             self.in_flight_bytes -= answered.bytes;
+            if answered.has_entries {
+                self.patience.note(answered.sent_at.elapsed());
+            }
         }
         self.deadline = Instant::now() + SILENCE_MAX;
         let result = message::take_append_result(frame.kind, frame.body)?;

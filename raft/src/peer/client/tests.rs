@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::*;
+use crate::peer::front::Patience;
 use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, Members, Payload, Vote};
 
 fn log_id(index: u64) -> LogId {
@@ -120,8 +121,11 @@ async fn a_follower_that_no_majority_needs_rests_between_requests() {
         began.elapsed()
     };
     assert_eq!(time_for(4).await, Duration::ZERO, "it is in front");
-    assert!(front.wants_help(Instant::now()), "its stream has ended");
-    assert!(front.sent(3, Instant::now()));
+    assert!(
+        front.wants_help(Instant::now(), Patience::default()),
+        "its stream has ended"
+    );
+    assert!(front.sent(3, Instant::now(), Patience::default()));
     assert!(time_for(4).await >= Duration::from_millis(2));
     assert_eq!(time_for(9).await, Duration::ZERO, "it has to catch up");
 }
