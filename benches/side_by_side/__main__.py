@@ -1,7 +1,7 @@
 """Holdfast beside redis-server with `appendfsync always`, in one run, alternating.
 
     python3 benches/side_by_side                      all rows, 5 rounds
-    python3 benches/side_by_side --row "SET 50x16"    rows whose name contains this
+    python3 benches/side_by_side --row "SET 50x16"    rows whose name matches this
     python3 benches/side_by_side --quick              fewer requests, 3 rounds
     python3 benches/side_by_side --three              three nodes beside three servers that replicate
     python3 benches/side_by_side --ours PATH --peer PATH --json FILE
@@ -13,6 +13,7 @@ ratio is met. Exit status 0 if all are, 1 if not, 2 if a peer is missing.
 import argparse
 import json
 import pathlib
+import re
 import resource
 import shutil
 import sys
@@ -65,7 +66,8 @@ class Run:
         if in_memory:
             for row, sides in measure.memory_rows(in_memory, self.peer, self.ours, self.rounds, self.scale):
                 hits = min(min(side.extra) for side in sides)
-                self.show(row.name, sides, row.required, note=f"hits {100 * hits:.1f} %")
+                self.show(row.name, sides, row.required)
+                self.require("  its hits", hits >= 0.99, f"{100 * hits:.1f} %, at least 99")
         for name in special:
             self.special(name)
 
@@ -73,7 +75,7 @@ class Run:
         """The rows of clusters."""
         import three  # which needs redis-py
         print(report.head())
-        for row in (row for row in three.ROWS if pattern.lower() in row.name.lower()):
+        for row in (row for row in three.ROWS if re.search(pattern, row.name, re.I)):
             self.show(row.name, three.row(row, self.peer, self.ours, self.rounds, self.scale), row.required)
 
     def special(self, name):
@@ -105,7 +107,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--peer", default=shutil.which("redis-server") or "")
     parser.add_argument("--ours", default=str(target_directory() / "release" / "holdfast"))
-    parser.add_argument("--row", default="", help="only rows whose name contains this")
+    parser.add_argument("--row", default="", help="only rows in whose name this regular expression is found")
     parser.add_argument("--rounds", type=int, default=0)
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--three", action="store_true", help="the rows of three nodes only (needs redis-py)")

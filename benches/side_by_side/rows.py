@@ -3,6 +3,7 @@
 Caller: `__main__.py`. Each requirement stands in the issue that asked for it; "aim" is beyond it.
 """
 
+import re
 from dataclasses import dataclass, replace
 
 from load import VALUE
@@ -131,7 +132,7 @@ SPECIAL = [
 
 
 def select(pattern):
-    """The rows and special rows whose name contains `pattern`."""
-    rows = [row for row in ROWS if pattern.lower() in row.name.lower()]
-    special = [name for name in SPECIAL if pattern.lower() in name.lower()]
+    """The rows and special rows in whose name the regular expression is found."""
+    rows = [row for row in ROWS if re.search(pattern, row.name, re.I)]
+    special = [name for name in SPECIAL if re.search(pattern, name, re.I)]
     return rows, special
