@@ -3,13 +3,14 @@
 //!
 //! - `options` the table of all options · `kind`, `words` how their values are read
 //! - `file` the syntax of redis.conf · `start` the command line · `help` what `--help` prints
-//! - `running` effects on a running node · `rewrite` `CONFIG REWRITE` · `descriptors` `maxclients`
+//! - `running` effects on a running node · `rewrite` `CONFIG REWRITE` · `descriptors` `maxclients` · `renames` `rename-command`
 
 pub mod descriptors;
 pub mod file;
 mod help;
 pub mod kind;
 pub mod options;
+mod renames;
 pub mod rewrite;
 mod running;
 pub mod start;
@@ -26,6 +27,7 @@ use thiserror::Error;
 
 use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
+use renames::Renames;
 
 use crate::acl::rights::ChannelDefault;
 use crate::client_memory::ClientsBound;
@@ -33,6 +35,7 @@ use crate::connection::OutputLimits;
 use crate::dispatch::Refusal;
 use crate::export;
 use crate::logging::LevelControl;
+use crate::members::Address;
 use crate::net::Stream;
 use crate::replication::Limits;
 use crate::server::Port;
@@ -124,9 +127,11 @@ pub struct AclOptions {
     pub channel_default: ChannelDefault,
     /// `acllog-max-len`.
     pub log_length_max: usize,
+    /// `rename-command`, which holds for all of them.
+    pub(crate) renames: Renames,
 }
 
-/// What is only ever given on the command line, for one start.
+/// What is no option, and holds for one start.
 #[derive(Clone, Debug, Default)]
 pub struct ForThisStart {
     /// Serve although a part of the data is lost, if this node alone cannot without.
@@ -135,6 +140,8 @@ pub struct ForThisStart {
     pub rejoin: bool,
     /// Make a new cluster of this node alone.
     pub force_new_cluster: bool,
+    /// There is a line `loadmodule`.
+    pub names_modules: bool,
     /// What to import.
     pub import: Option<PathBuf>,
     /// Where to export to, before the process ends.
@@ -211,6 +218,23 @@ pub struct MinReplicas {
     pub count: usize,
     /// `min-replicas-max-lag`: seconds within which they must have answered; 0 asks for no followers at all.
     pub lag_seconds: u64,
+}
+
+/// Redis's own replication, in both directions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RedisReplication {
+    /// `repl-ping-replica-period`: seconds between two signs of life to a Redis replica.
+    pub(crate) ping_seconds: u64,
+    /// `replicaof`.
+    pub(crate) primary: Option<Address>,
+    /// `masteruser`; empty for the default user.
+    pub(crate) user: Vec<u8>,
+    /// `masterauth`; empty for none.
+    pub(crate) password: Vec<u8>,
+    /// `repl-timeout`: for how long the primary may be silent.
+    pub(crate) timeout: Duration,
+    /// `replica-serve-stale-data`.
+    pub(crate) serves_stale_data: bool,
 }
 
 /// The configuration in force.
@@ -336,8 +360,8 @@ pub struct Config {
     pub protected_configs: Permission,
     /// `hz`: how often a second the core looks after time-outs and expiry.
     pub hz: u32,
-    /// `repl-ping-replica-period`: seconds between two signs of life to a Redis replica.
-    pub replica_ping_seconds: u64,
+    /// Servers that follow this one by Redis's protocol, and the one that this follows.
+    pub(crate) redis_replication: RedisReplication,
     /// `node-id`; none for what the data directory says.
     pub node_id: Option<u64>,
     /// `cluster`: all nodes at the cluster's first start; none for a node that stays alone.
@@ -442,7 +466,7 @@ impl Config {
             debug_command: Permission::No,
             protected_configs: Permission::No,
             hz: 0,
-            replica_ping_seconds: 0,
+            redis_replication: RedisReplication::default(),
             node_id: None,
             cluster: Vec::new(),
             cluster_secret: String::new(),
@@ -477,20 +501,30 @@ impl Config {
         Ok(())
     }
 
+    /// Sets `replicaof`, which a running node changes by the command of that name only.
+    pub(crate) fn set_primary(&mut self, address: Option<Address>) {
+        let (place, _) = options::find(b"replicaof").expect("it is in the table");
+        let text = address
+            .as_ref()
+            .map(|Address { host, port }| format!("{host} {port}"));
+        self.settings
+            .set(place, Value::new(text.unwrap_or_default().into_bytes(), 0));
+        self.redis_replication.primary = address;
+    }
+
     fn apply(&mut self, definition: &Definition, value: &Value) -> Result<(), String> {
         match definition.meaning {
             Meaning::Applied(apply) => apply(self, value),
-            Meaning::Refused(why) if *value != definition.default_value() => Err(format!(
-                "{} cannot be {}: {why}",
-                definition.name,
-                value.string()
-            )),
-            Meaning::Refused(_) | Meaning::Kept(_) | Meaning::Warned(_) => Ok(()),
+            Meaning::Kept(_) | Meaning::Warned(_) => Ok(()),
         }
     }
 
     /// What those should know who set options that do something else here than in Redis.
     pub fn warnings(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let modules = (
+            "loadmodule",
+            "no module is loaded; Bloom filters and time series are built in",
+        );
         self.settings
             .iter()
             .filter_map(|(definition, value)| match definition.meaning {
@@ -499,6 +533,7 @@ impl Config {
                 }
                 _ => None,
             })
+            .chain(self.once.names_modules.then_some(modules))
     }
 
     /// The port of clients: the one for TLS if there is no other.

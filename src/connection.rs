@@ -346,7 +346,7 @@ impl Connection {
             let flow = if arguments.is_empty() {
                 Flow::Go
             } else {
-                dispatch::dispatch(core, session, arguments)
+                dispatch::dispatch_as_named(core, session, arguments)
             };
             if let Some(next) = turn.after(core, flow, from + end) {
                 self.has_backlog = flow == Flow::Park || next == Next::Again;
@@ -378,7 +378,7 @@ impl Connection {
             Ok(Progress::Command { consumed_bytes }) => {
                 let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> =
                     self.parser.arguments(input).collect();
-                let flow = dispatch::dispatch(core, session, &arguments);
+                let flow = dispatch::dispatch_as_named(core, session, &arguments);
                 let next = turn.after(core, flow, turn.at + consumed_bytes);
                 self.has_backlog = flow == Flow::Park || next == Some(Next::Again);
                 next

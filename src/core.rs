@@ -29,6 +29,7 @@ use crate::expiry::Expiry;
 use crate::forward::frame::Piece;
 use crate::forward::route;
 use crate::hand_over::{HandOver, Wish};
+use crate::import::primary::Primary;
 use crate::latency::LatencyMonitor;
 use crate::loading::Loading;
 use crate::members::Address;
@@ -97,6 +98,8 @@ pub struct Core {
     pub snapshots: Snapshots,
     /// Exports and imports.
     pub transfers: Transfers,
+    /// The link to a server that this one copies.
+    pub(crate) primary: Primary,
     /// Keys on their way to other servers.
     pub migrations: Migrations,
     /// About how large the log was when this process started.
@@ -235,6 +238,7 @@ impl Core {
             replicas: ReplicaLinks::default(),
             snapshots: Snapshots::default(),
             transfers: Transfers::default(),
+            primary: Primary::default(),
             migrations: Migrations::default(),
             log_bytes_at_start: 0,
             importing: false,
@@ -532,7 +536,7 @@ impl Core {
     }
 
     fn begin_leading(&mut self) {
-        self.keyspace.hides_only = false;
+        self.keyspace.hides_only = self.has_primary();
         self.announce_leader();
         self.begin_time();
         self.tick();
@@ -559,7 +563,7 @@ impl Core {
         if is_drained {
             self.move_blocked();
         } else {
-            self.fail_blocked();
+            self.fail_blocked("UNBLOCKED this node no longer leads; the command did nothing");
         }
         self.close_replicas();
         self.fail_held();
@@ -652,12 +656,10 @@ impl Core {
         self.sessions.put_back(session);
     }
 
-    fn fail_blocked(&mut self) {
+    /// Ends the commands that wait for data with this error.
+    pub(crate) fn fail_blocked(&mut self, error: &str) {
         for id in self.blocked_by_data() {
-            self.unblock_with_error(
-                id,
-                "UNBLOCKED this node no longer leads; the command did nothing",
-            );
+            self.unblock_with_error(id, error);
         }
     }
 

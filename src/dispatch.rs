@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use holdfast_engine::command::Flags;
 use holdfast_engine::{Args, Caller, CommandError, Engine};
+use smallvec::SmallVec;
 use thiserror::Error;
 use tracing::warn;
 
@@ -18,7 +19,7 @@ use crate::latency::Event;
 use crate::memory::Room;
 use crate::registry::{Found, Registered, Run};
 use crate::replication::Phase;
-use crate::session::{Closing, ReplyMode, Session};
+use crate::session::{Closing, Needs, ReplyMode, Session};
 use crate::{blocked, memory, monitor};
 
 /// Whether the next command of the session may be read.
@@ -61,10 +62,10 @@ pub enum Refusal {
     Busy(CommandError),
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,
-    #[error("{}", crate::members::TOO_FEW_REPLICAS)]
-    TooFewReplicas,
-    #[error("{}", crate::replication::DISK_FULL)]
-    DiskFull,
+    #[error("{0}")]
+    NotWritable(&'static str),
+    #[error("{}", crate::import::primary::PRIMARY_DOWN)]
+    PrimaryDown,
     #[error(
         "ERR Can't execute '{0}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
     )]
@@ -89,6 +90,24 @@ pub enum Refusal {
 fn without_code(refusal: &Refusal) -> String {
     let text = refusal.to_string();
     text.strip_prefix("ERR ").unwrap_or(&text).to_owned()
+}
+
+/// Takes one command line as a client has sent it, which knows commands by the names of `rename-command`.
+#[inline]
+pub(crate) fn dispatch_as_named(
+    core: &mut Core,
+    session: &mut Session,
+    arguments: &[&[u8]],
+) -> Flow {
+    // Nodes use the commands' own names among each other.
+    if core.config.acl.renames.is_empty() || session.passed.is_some() {
+        return dispatch(core, session, arguments);
+    }
+    let mut meant = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
+    match core.config.acl.renames.translate(&mut meant) {
+        Some(meant) => dispatch(core, session, meant),
+        None => refuse_as(core, session, &unknown_command(arguments)),
+    }
 }
 
 /// Takes one command line of a session.
@@ -361,7 +380,6 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
         Phase::Loading if !core.lacks_majority() => Err(Refusal::Loading),
         Phase::Loading if !command.has(Flags::LOCAL.with(Flags::FAST)) => Err(Refusal::NoLeader),
-        Phase::Leading if core.importing && !command.has(Flags::LOADING) => Err(Refusal::Loading),
         Phase::Frozen if !command.has(Flags::LOCAL) => Err(Refusal::NoLeader),
         // What a follower does not answer itself it passes on.
         Phase::Leading | Phase::Loading | Phase::Following | Phase::Frozen => Ok(()),
@@ -376,22 +394,21 @@ pub(crate) fn check_state(
 ) -> Result<(), Refusal> {
     // Before any command, as Redis does.
     let room = memory::make_room(core);
-    let needs_memory = match &session.transaction {
-        Some(transaction) if command.spec.name == "exec" => transaction.needs_memory,
-        _ => command.has(Flags::DENY_OOM),
+    let needs = match &session.transaction {
+        Some(transaction) if command.spec.name == "exec" => transaction.needs,
+        _ => Needs::of(command),
     };
-    if needs_memory && room == Room::Lacking {
+    if needs.memory && room == Room::Lacking {
         return Err(Refusal::OutOfMemory);
     }
-    let writes = match &session.transaction {
-        Some(transaction) if command.spec.name == "exec" => transaction.writes,
-        _ => writes(command),
-    };
-    if writes && core.lacks_replicas() {
-        return Err(Refusal::TooFewReplicas);
+    if needs.writing {
+        core.check_writable().map_err(Refusal::NotWritable)?;
     }
-    if writes && core.replication.lacks_room() {
-        return Err(Refusal::DiskFull);
+    if needs.fresh_data && core.hides_stale_data() {
+        return Err(Refusal::PrimaryDown);
+    }
+    if needs.whole_data && core.importing {
+        return Err(Refusal::Loading);
     }
     if let Some(kind) = core.scripts.busy_kind()
         && !command.has(Flags::ALLOW_BUSY)
@@ -400,11 +417,6 @@ pub(crate) fn check_state(
         return Err(Refusal::Busy(CommandError::Busy(kind.name())));
     }
     Ok(())
-}
-
-/// Whether a command may change keys, as `min-replicas-to-write` and transactions see it.
-const fn writes(command: &Registered) -> bool {
-    command.has(Flags::WRITE)
 }
 
 /// What another node says of a client before the client's commands. Refused, it would leave them to run on another database.

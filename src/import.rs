@@ -1,5 +1,5 @@
 //! The data of a Redis or Valkey server into this one, through the log like any other write: `--import
-//! PATH` into a node that has none, before it serves; HOLDFAST IMPORT while it does (`running`).
+//! PATH` into a node that has none, before it serves; HOLDFAST IMPORT while it does (`running`); REPLICAOF from a server that runs (`primary`).
 //!
 //! `source` reads the files on a thread of its own, `modules` knows what is left out of them by wish; `executing` executes its items in short turns. Of
 //! `--import`, always holds: a directory into which an import was begun and not
@@ -7,13 +7,14 @@
 //! the import, it is never left out silently.
 
 mod executing;
+mod mark;
 mod modules;
+pub(crate) mod primary;
 mod running;
 mod scripts;
 mod source;
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,7 +22,6 @@ use holdfast_engine::CommandError;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
 use thiserror::Error;
-use tokio::sync::mpsc;
 use tracing::{error, info};
 
 use crate::core::{Core, Shared};
@@ -31,12 +31,12 @@ use crate::snapshot::saving::Purpose;
 pub use running::{Imported, Present, Wish, run};
 pub use source::{Counts, Item, SourceError};
 
-use executing::{Tally, execute_all};
-use modules::Absent;
+use executing::{Tally, read_and_execute};
+use mark::Mark;
 use source::Commands;
 
-/// Says that an import into the directory was begun and not finished.
-const MARK: &str = "import-unfinished";
+/// How often the log tells how far it is.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How often it is looked whether there is room again, or all is committed.
 const POLL: Duration = Duration::from_millis(1);
 /// Batches of items that may wait for the core.
@@ -51,15 +51,25 @@ pub enum ImportError {
     /// There are data already.
     #[error("the data directory holds data already; an import needs an empty one")]
     NotEmpty,
-    /// The file that guards an import cannot be written.
-    #[error("cannot write {}: {source}", path.display())]
-    Mark {
-        /// The file.
-        path: PathBuf,
-        /// Why not.
-        source: io::Error,
+    /// A primary's data would take the place of what clients have written here.
+    #[error(
+        "this node holds data of its own, which the primary's would replace; if they may go: REPLICAOF NO ONE, FLUSHALL, FUNCTION FLUSH, and REPLICAOF again"
+    )]
+    OwnData,
+    /// A command that has succeeded at the primary has failed here.
+    #[error(
+        "the primary's `{name}` failed here, so the copy ends before it, perhaps within a transaction: {error}"
+    )]
+    Diverged {
+        /// The command.
+        name: &'static str,
+        /// What it answered.
+        error: String,
     },
-    /// A command of an append-only file is unknown.
+    /// The file that guards an import cannot be written.
+    #[error("cannot write to the data directory: {0}")]
+    Mark(#[source] io::Error),
+    /// A command of an append-only file or a primary is unknown.
     #[error("the command `{0}` is not known to this version")]
     Unknown(String),
     /// A key or a command cannot be executed.
@@ -70,8 +80,8 @@ pub enum ImportError {
         /// Its error.
         source: CommandError,
     },
-    /// A script needs a session, and none can be made.
-    #[error("cannot make a session for a script: {0}")]
+    /// The system has no socket or thread to spare.
+    #[error("cannot make a session to run commands in: {0}")]
     Session(#[source] io::Error),
     /// `maxmemory` is reached.
     #[error("maxmemory is reached, and nothing can be evicted")]
@@ -98,21 +108,31 @@ pub enum ImportError {
     Stopped,
 }
 
+impl ImportError {
+    fn unknown(command: &[&[u8]]) -> Self {
+        let name = String::from_utf8_lossy(command.first().copied().unwrap_or_default());
+        Self::Unknown(format!("{name:.128}"))
+    }
+}
+
 /// Whether the last import into this directory was not finished.
 pub fn is_unfinished(dir: &Path) -> bool {
-    dir.join(MARK).exists()
+    Mark::UNFINISHED.is_set(dir)
 }
 
-fn set_mark(dir: &Path, path: &Path) -> io::Result<()> {
-    let mut file = File::create(dir.join(MARK))?;
-    writeln!(file, "{}", path.display())?;
-    file.sync_all()?;
-    File::open(dir)?.sync_all()
-}
+impl Core {
+    /// All is there, and is served.
+    fn end_import(&mut self) {
+        self.importing = false;
+        // The next start need not replay all of it.
+        self.request_save(Purpose::Save);
+    }
 
-fn remove_mark(dir: &Path) -> io::Result<()> {
-    fs::remove_file(dir.join(MARK))?;
-    File::open(dir)?.sync_all()
+    /// Whether commands come from files or from a primary. Nothing expires by itself then: a key that is overdue may get a later
+    /// deadline from what is still to come.
+    pub(crate) const fn is_fed(&self) -> bool {
+        self.transfers.is_importing() || self.has_primary()
+    }
 }
 
 /// Imports, and ends the process if that fails.
@@ -126,10 +146,7 @@ pub(crate) async fn import(shared: Shared, path: PathBuf) {
                 skipped = counts.skipped,
                 "imported"
             );
-            let mut core = shared.borrow_mut();
-            core.importing = false;
-            // The next start need not replay all of it.
-            core.request_save(Purpose::Save);
+            shared.borrow_mut().end_import();
         }
         Err(error) => {
             error!(path = %path.display(), %error, "the import failed; nothing is served");
@@ -141,10 +158,6 @@ pub(crate) async fn import(shared: Shared, path: PathBuf) {
 async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
     until(shared, |core| core.replication.may_serve()).await;
     let dir = shared.borrow().config.dir.clone();
-    let failed = |source| ImportError::Mark {
-        path: dir.join(MARK),
-        source,
-    };
     if is_unfinished(&dir) {
         info!("an earlier import was not finished: its keys are removed");
         let mut core = shared.borrow_mut();
@@ -157,36 +170,16 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().keyspace.is_empty() {
         return Err(ImportError::NotEmpty);
     }
-    set_mark(&dir, path).map_err(failed)?;
-    let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
-    let reader = {
-        let core = shared.borrow();
-        let settings = source::Settings {
-            path: path.to_owned(),
-            encodings: core.keyspace.encodings,
-            databases_count: core.keyspace.databases_count(),
-            now_ms: crate::clock::wall_ms(),
-            commands: Commands::Executed,
-            absent: absent_modules(&core),
-        };
-        tokio::task::spawn_blocking(move || source::read(&settings, &sender))
+    Mark::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
+    let settings = source::Settings {
+        now_ms: crate::clock::wall_ms(),
+        ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
     };
-    let tally = execute_all(shared, receiver, Present::Absent).await?;
-    let read = reader.await.unwrap_or(Err(SourceError::Died));
-    let counts = read?;
+    let (tally, counts) = read_and_execute(shared, settings, Present::Absent).await?;
     until(shared, |core| core.replication.uncommitted_bytes() == 0).await;
-    tally.check(&counts)?;
     compare(shared, &counts, &tally)?;
-    remove_mark(&dir).map_err(failed)?;
+    Mark::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)
-}
-
-/// What becomes of values of modules that are not here.
-fn absent_modules(core: &Core) -> Absent {
-    match core.config.transfers.skips_modules {
-        true => Absent::Skipped,
-        false => Absent::Refused,
-    }
 }
 
 async fn until(shared: &Shared, is_so: impl Fn(&Core) -> bool) {

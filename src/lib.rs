@@ -7,7 +7,7 @@
 //! - `forward/` the clients of a node that follows · `hand_over` leadership · `waiting` WAIT
 //! - `replication/` batches, epochs, held replies · `clock` the leader's time
 //! - `scripting/` Lua: scripts and functions
-//! - `migration/` keys that are sent to other servers
+//! - `migration/` keys that are sent to other servers · `import/` data that come from them · `replica_link/` servers that follow
 //! - `snapshot/` RDB files · `reaper` frees large values · `latency/` events that took long, and distributions
 //! - `simulation` the core of a node in a simulation, in builds that are made for that
 //! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `info`, `stats`, `sensitive`

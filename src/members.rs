@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
+use holdfast_engine::{CommandError, number};
+
 use crate::core::Core;
-use crate::replication::Phase;
+use crate::import::primary::{LinkState, READ_ONLY};
+use crate::replication::{DISK_FULL, Phase};
 use crate::server::Port;
 use crate::session::Session;
 
@@ -15,7 +18,7 @@ const ONLINE_WITHIN: Duration = Duration::from_secs(2);
 const COUNTED_EVERY: Duration = Duration::from_millis(100);
 
 /// What `min-replicas-to-write` answers.
-pub(crate) const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
+const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
 /// Where clients reach a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +30,23 @@ pub(crate) struct Address {
 }
 
 impl Address {
+    /// Reads the words of `replicaof`; `None` for NO ONE.
+    pub(crate) fn of_primary(host: &[u8], port: &[u8]) -> Result<Option<Self>, CommandError> {
+        if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
+            return Ok(None);
+        }
+        // It will stand in INFO, and in the configuration file.
+        let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(byte);
+        if host.is_empty() || !host.iter().all(is_plain) {
+            return Err(CommandError::PrimaryHost);
+        }
+        let port = number::parse_i64(port).and_then(|port| u16::try_from(port).ok());
+        Ok(Some(Self {
+            host: String::from_utf8_lossy(host).into_owned(),
+            port: port.ok_or(CommandError::PrimaryPort)?,
+        }))
+    }
+
     /// Reads `host:port` or `host:port/tls-port`, of which clients are told one port.
     pub(crate) fn parse(text: &str, told: Port) -> Self {
         let (host, ports) = text.rsplit_once(':').unwrap_or((text, ""));
@@ -77,7 +97,9 @@ impl Core {
     /// How far this node's state is, for the replication offset of Redis. In a cluster it counts entries of the log, so that it
     /// means the same on each node and never goes back; a lone node counts the bytes that Redis replicas are fed.
     pub(crate) fn replication_offset(&self) -> u64 {
-        if self.has_other_members() {
+        if self.has_primary() {
+            self.primary.offset
+        } else if self.has_other_members() {
             offset_of(self.replication.applied_index())
         } else {
             self.replicas.offset()
@@ -87,10 +109,24 @@ impl Core {
     /// Whether this node is shown as a replica.
     pub(crate) fn is_shown_as_replica(&self) -> bool {
         match self.replication.phase() {
+            _ if self.has_primary() => true,
             Phase::Leading => false,
             Phase::Following => true,
             // Whoever looks for the master must not find two.
             Phase::Loading | Phase::Frozen => !self.config.cluster.is_empty(),
+        }
+    }
+
+    /// Whom a node follows that is shown as a replica, how the link stands, and for how long it has been silent.
+    pub(crate) fn followed(&self, told: Port) -> (Address, LinkState, Duration) {
+        if let Some(address) = &self.config.redis_replication.primary {
+            let heard_at = self.primary.heard_at.unwrap_or(self.stats.since);
+            return (address.clone(), self.primary.link, heard_at.elapsed());
+        }
+        let silence = self.replication.raft().leader_silence();
+        match self.leader_address(told) {
+            Some(address) => (address, LinkState::Up, silence),
+            None => (Address::default(), LinkState::Down, silence),
         }
     }
 
@@ -205,8 +241,21 @@ impl Core {
         })
     }
 
+    /// Whether clients may write now; if not, the error that says why.
+    pub(crate) fn check_writable(&mut self) -> Result<(), &'static str> {
+        if self.has_primary() {
+            Err(READ_ONLY)
+        } else if self.lacks_replicas() {
+            Err(TOO_FEW_REPLICAS)
+        } else if self.replication.lacks_room() {
+            Err(DISK_FULL)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Whether a leader has fewer good replicas than it must have to write.
-    pub(crate) fn lacks_replicas(&mut self) -> bool {
+    fn lacks_replicas(&mut self) -> bool {
         if self.config.min_replicas.count == 0 || self.replication.phase() != Phase::Leading {
             return false;
         }

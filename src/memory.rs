@@ -95,6 +95,8 @@ fn must_evict(core: &Core) -> bool {
     is_over_limit(core)
         && core.replication.phase() == Phase::Leading
         && !core.must_keep_still()
+        // A copy has the keys that its primary has.
+        && !core.has_primary()
         // The DELs would use up the log's reserve, and writes are refused anyway.
         && !core.replication.lacks_room()
 }

@@ -6,13 +6,14 @@
 //! it that is not committed. What one command, EXEC or script changed is one unit, in MULTI and EXEC
 //! if it is more than one command, as Redis's replication stream has it.
 
+mod unit;
+
 use std::fs::File;
 use std::io::Read;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tracing::{info, warn};
@@ -21,6 +22,7 @@ use crate::core::{Core, Shared};
 use crate::forward::frame;
 use crate::session::{Closing, Session, SessionId};
 use crate::snapshot::saving::Purpose;
+use unit::{encode_unit, select};
 
 /// A snapshot is read and sent in pieces of this size.
 const PIECE_BYTES: usize = 256 * 1024;
@@ -262,7 +264,7 @@ impl Core {
         if self.replicas.sessions.is_empty() {
             return;
         }
-        let period = Duration::from_secs(self.config.replica_ping_seconds);
+        let period = Duration::from_secs(self.config.redis_replication.ping_seconds);
         if self
             .replicas
             .pinged
@@ -374,78 +376,4 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> std::io::Result<T> {
     tokio::task::spawn_blocking(work).await?
-}
-
-/// A unit of effects as Redis's replication stream has it. `database` holds up to its first section.
-fn encode_unit(
-    database: Option<DatabaseIndex>,
-    unit: &[u8],
-    may_be_transaction: bool,
-    selected: &mut Option<DatabaseIndex>,
-) -> BytesMut {
-    let mut commands: Vec<(DatabaseIndex, &[u8])> = Vec::new();
-    let mut database = database.unwrap_or_default();
-    let mut rest = unit;
-    while !rest.is_empty() {
-        let mut words = Vec::new();
-        let (piece, len) =
-            next_piece(rest, &mut words).expect("effects that were recorded here are well-formed");
-        let (bytes, after) = rest.split_at(len);
-        match piece {
-            Piece::Database(index) => database = index,
-            // Redis's replicas have users and loaded scripts of their own.
-            Piece::Command if matches!(words.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
-            Piece::Command => commands.push((database, bytes)),
-        }
-        rest = after;
-    }
-    let mut stream = BytesMut::new();
-    let is_transaction = may_be_transaction && commands.len() > 1;
-    for (at, &(database, command)) in commands.iter().enumerate() {
-        if *selected != Some(database) {
-            select(database, selected, &mut stream);
-        }
-        if at == 0 && is_transaction {
-            encode_command(&[b"MULTI"], &mut stream);
-        }
-        stream.extend_from_slice(command);
-    }
-    if is_transaction {
-        encode_command(&[b"EXEC"], &mut stream);
-    }
-    stream
-}
-
-fn select(database: DatabaseIndex, selected: &mut Option<DatabaseIndex>, stream: &mut BytesMut) {
-    *selected = Some(database);
-    let number = database.0.to_string();
-    encode_command(&[b"SELECT", number.as_bytes()], stream);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use holdfast_engine::effects::Effects;
-
-    #[test]
-    fn a_unit_of_several_effects_is_a_transaction_and_names_its_databases() {
-        let mut effects = Effects::default();
-        let mut selected = None;
-        let mut feed = |effects: &mut Effects| {
-            let (database, unit) = effects.take_unit();
-            let stream = encode_unit(database, unit, true, &mut selected);
-            String::from_utf8_lossy(&stream).replace("\r\n", " ")
-        };
-        effects.push(DatabaseIndex(9), &[b"SET", b"a", b"1"]);
-        assert_eq!(feed(&mut effects), "*2 $6 SELECT $1 9 *3 $3 SET $1 a $1 1 ");
-        effects.push(DatabaseIndex(9), &[b"SET", b"a", b"2"]);
-        assert_eq!(feed(&mut effects), "*3 $3 SET $1 a $1 2 ");
-        effects.push(DatabaseIndex(9), &[b"DEL", b"a"]);
-        effects.push(DatabaseIndex(0), &[b"DEL", b"b"]);
-        assert_eq!(
-            feed(&mut effects),
-            "*1 $5 MULTI *2 $3 DEL $1 a *2 $6 SELECT $1 0 *2 $3 DEL $1 b *1 $4 EXEC "
-        );
-        assert_eq!(feed(&mut effects), "");
-    }
 }

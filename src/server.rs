@@ -30,6 +30,7 @@ use crate::config::Config;
 use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
 use crate::identity::{self, Identity, IdentityError};
+use crate::import::primary;
 use crate::reaper::Reaper;
 use crate::replication::{Replication, ReplicationError};
 use crate::scripting::suspended;
@@ -84,8 +85,11 @@ pub enum ServerError {
     #[error("{} holds no data of this server: name the data directory with --dir", .0.display())]
     NothingToExport(PathBuf),
     /// An import was begun and not finished.
-    #[error("an import into {} was not finished: give --import once more, or remove the directory", .0.display())]
+    #[error("an import into {} was not finished: give --import or --replicaof once more, or remove the directory", .0.display())]
     Unfinished(PathBuf),
+    /// The data directory cannot be changed.
+    #[error("cannot write to the data directory: {0}")]
+    Directory(io::Error),
     /// The snapshots cannot be listed.
     #[error("cannot look for snapshots in {}: {source}", path.display())]
     Snapshots {
@@ -144,9 +148,7 @@ pub fn run(config: Config) -> Result<i32, ServerError> {
         path: config.dir.clone(),
         source,
     };
-    if config.once.import.is_none() && import::is_unfinished(&config.dir) {
-        return Err(ServerError::Unfinished(config.dir));
-    }
+    check_origin_of_data(&config)?;
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_first_name(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
@@ -164,6 +166,22 @@ pub fn run(config: Config) -> Result<i32, ServerError> {
         }
         result => result,
     }
+}
+
+/// A part of an import is only begun anew, and data come from one place.
+fn check_origin_of_data(config: &Config) -> Result<(), ServerError> {
+    let imports = config.once.import.is_some();
+    if config.redis_replication.primary.is_some() {
+        if imports || config.once.export.is_some() || !config.cluster.is_empty() {
+            let reason = "`replicaof` is for a node alone that serves: it does not go with `cluster`, --import or --export";
+            return Err(ServerError::Cluster(reason.to_owned()));
+        }
+        return Ok(());
+    }
+    if !imports && import::is_unfinished(&config.dir) {
+        return Err(ServerError::Unfinished(config.dir.clone()));
+    }
+    Ok(())
 }
 
 /// Lets a node whose disk was damaged begin afresh: the cluster has its data.
@@ -352,18 +370,23 @@ async fn serve(
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);
     }
+    if config.redis_replication.primary.is_none() && config.once.export.is_none() {
+        primary::make_data_own(&config.dir).map_err(ServerError::Directory)?;
+    }
     let learner = timed::spawn(shared, |shared| learn(shared, events, generation.clone()));
     timed::spawn(shared, turns::close_all);
     timed::spawn(shared, periodic::look_after);
     timed::spawn(shared, expiry::attend);
     timed::spawn(shared, memory::attend);
+    shared.borrow_mut().importing =
+        config.once.import.is_some() || import::is_unfinished(&config.dir);
     if let Some(path) = config.once.import.clone() {
-        shared.borrow_mut().importing = true;
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));
     }
     if let Some(wish) = config.once.export.clone() {
         tokio::task::spawn_local(export::run_and_end(Rc::clone(shared), wish));
     }
+    timed::spawn(shared, primary::attend);
     timed::spawn(shared, transfers::attend);
     timed::spawn(shared, migration::attend);
     timed::spawn(shared, saving::walk);

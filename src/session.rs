@@ -90,17 +90,43 @@ pub struct Transaction {
     pub is_broken: bool,
     /// Their bytes, against the limit on queued commands.
     pub bytes: usize,
-    /// One is refused when memory is over `maxmemory`, and so is EXEC then.
-    pub needs_memory: bool,
-    /// One writes: EXEC is refused where writes are.
-    pub writes: bool,
+    /// What they need together: EXEC is refused where one of them would be.
+    pub needs: Needs,
 }
 
 impl Transaction {
-    /// A command is among those that EXEC is to run: what that asks for.
-    pub(crate) fn note(&mut self, command: &Registered) {
-        self.needs_memory |= command.has(Flags::DENY_OOM);
-        self.writes |= command.has(Flags::WRITE);
+    /// A command is among those that EXEC is to run.
+    pub(crate) const fn note(&mut self, command: &Registered) {
+        let more = Needs::of(command);
+        self.needs.memory |= more.memory;
+        self.needs.writing |= more.writing;
+        self.needs.fresh_data |= more.fresh_data;
+        self.needs.whole_data |= more.whole_data;
+    }
+}
+
+/// What commands ask of the state of their node.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Needs {
+    /// It is below `maxmemory`.
+    pub memory: bool,
+    /// It takes writes.
+    pub writing: bool,
+    /// It has not lost the link to a primary.
+    pub fresh_data: bool,
+    /// It is not amid an import.
+    pub whole_data: bool,
+}
+
+impl Needs {
+    /// Those of one command.
+    pub(crate) const fn of(command: &Registered) -> Self {
+        Self {
+            memory: command.has(Flags::DENY_OOM),
+            writing: command.has(Flags::WRITE),
+            fresh_data: !command.has(Flags::STALE),
+            whole_data: !command.has(Flags::LOADING),
+        }
     }
 }
 

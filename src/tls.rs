@@ -87,8 +87,16 @@ impl Tls {
 
     /// What MIGRATE connects with: as in Redis, `tls-cluster` has it speak TLS.
     pub(crate) fn for_migration(&self) -> Option<Arc<ClientConfig>> {
-        let loaded = self.credentials.loaded().filter(|_| self.secures_cluster);
-        loaded.and_then(|loaded| Some(Arc::clone(&loaded.peers.as_ref()?.dial)))
+        self.for_dialing().filter(|_| self.secures_cluster)
+    }
+
+    /// What REPLICAOF connects with.
+    pub(crate) fn for_primary(&self) -> Option<Arc<ClientConfig>> {
+        self.for_dialing().filter(|_| self.secures_replication)
+    }
+
+    fn for_dialing(&self) -> Option<Arc<ClientConfig>> {
+        Some(Arc::clone(&self.credentials.loaded()?.peers.as_ref()?.dial))
     }
 
     /// Reads the certificates that the options name, if TLS is spoken anywhere.

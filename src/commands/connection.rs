@@ -266,7 +266,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         upstream.tell_protocol(session);
         session.upstream = Some(upstream);
     }
-    write_hello(session);
+    write_hello(core, session);
     Ok(())
 }
 
@@ -279,7 +279,7 @@ pub(crate) fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
     }
 }
 
-fn write_hello(session: &mut Session) {
+fn write_hello(core: &Core, session: &mut Session) {
     let id = i64::try_from(session.id.0).unwrap_or(i64::MAX);
     let reply = &mut session.out.reply;
     let version = if reply.protocol() == Protocol::Resp3 {
@@ -299,7 +299,12 @@ fn write_hello(session: &mut Session) {
     reply.bulk(b"mode");
     reply.bulk(b"standalone");
     reply.bulk(b"role");
-    reply.bulk(b"master");
+    // A follower in a cluster takes writes, as it passes them on.
+    reply.bulk(if core.has_primary() {
+        b"replica"
+    } else {
+        b"master"
+    });
     reply.bulk(b"modules");
     reply.array(0);
 }

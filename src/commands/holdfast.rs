@@ -123,7 +123,7 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Present::Absent
     };
     args.finish()?;
-    if core.replication.phase() != Phase::Leading {
+    if core.replication.phase() != Phase::Leading || core.has_primary() {
         return Err(CommandError::ImportFollows);
     }
     if present == Present::Absent && !core.keyspace.is_empty() {

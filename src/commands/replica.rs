@@ -1,5 +1,5 @@
 //! SYNC, PSYNC, REPLCONF: what a Redis server (or a tool) says that wants to follow this one; and
-//! REPLICAOF, which would make this one follow another.
+//! REPLICAOF, which makes this one follow another.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -8,6 +8,7 @@ use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
 use crate::core::Core;
+use crate::members::Address;
 use crate::session::{Closing, Session};
 
 /// The family.
@@ -83,7 +84,7 @@ const REPLICAOF: Command<ServerHandler> = command("replicaof", replicaof)
     .doc(
         "5.0.0",
         "O(1)",
-        "Refused, but for NO ONE: nodes replicate through Raft.",
+        "Has a node alone copy another server and refuse writes, or ends that.",
         HOST_AND_PORT,
     );
 
@@ -93,7 +94,7 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .doc(
         "1.0.0",
         "O(1)",
-        "Refused, but for NO ONE: nodes replicate through Raft.",
+        "Has a node alone copy another server and refuse writes, or ends that.",
         HOST_AND_PORT,
     )
     .deprecated("5.0.0", "`REPLICAOF`");
@@ -163,11 +164,21 @@ fn replconf(
     Ok(())
 }
 
-fn replicaof(_: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let (host, port) = (args.next()?, args.next()?);
-    if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
-        session.out.reply.ok();
+fn replicaof(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let address = Address::of_primary(args.next()?, args.next()?)?;
+    if address != core.config.redis_replication.primary || core.primary.error.is_some() {
+        core.set_primary(address)?;
+    } else if address.is_some() {
+        session
+            .out
+            .reply
+            .simple("OK Already connected to specified master");
         return Ok(());
     }
-    Err(CommandError::ReplicaOf)
+    session.out.reply.ok();
+    Ok(())
 }

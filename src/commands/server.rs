@@ -15,6 +15,7 @@ use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 use super::{ANYTIME, ServerHandler};
 use crate::blocked;
 use crate::core::Core;
+use crate::import::primary::LinkState;
 use crate::session::{Closing, Session};
 
 /// The family.
@@ -136,13 +137,12 @@ fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let replicas = core.shown_replicas(told);
     let reply = &mut session.out.reply;
     if core.is_shown_as_replica() {
-        let leader = core.leader_address(told);
-        let state = if leader.is_some() {
-            "connected"
-        } else {
-            "connect"
+        let (leader, link, _) = core.followed(told);
+        let state = match link {
+            LinkState::Down => "connect",
+            LinkState::Syncing => "sync",
+            LinkState::Up => "connected",
         };
-        let leader = leader.unwrap_or_default();
         reply.array(5);
         reply.bulk(b"slave");
         reply.bulk(leader.host.as_bytes());

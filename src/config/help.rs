@@ -28,6 +28,8 @@ holdfast: a Redis-protocol database that syncs every write before it answers
             for this start only, of a node alone that refuses its damaged log: go on without what is
             behind the damage, or without the log if that is all, from the newest whole snapshot;
             what is given up is kept beside as *.lost
+    --rename-command NAME NEW
+            clients and scripts of this node know the command as NEW only, or not at all if that is empty
 
 Options, with their defaults. Each can stand in the file or on the command line; all but those with
 a * can be changed by CONFIG SET. Memory takes the units k, kb, m, mb, g and gb.

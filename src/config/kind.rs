@@ -66,7 +66,7 @@ pub struct Value {
 }
 
 impl Value {
-    fn new(text: impl AsRef<[u8]>, number: i64) -> Self {
+    pub(super) fn new(text: impl AsRef<[u8]>, number: i64) -> Self {
         Self {
             text: text.as_ref().into(),
             number,

@@ -49,8 +49,6 @@ pub enum Meaning {
     Kept(&'static str),
     /// The same, and who sets it to another value than the default is warned with the text.
     Warned(&'static str),
-    /// Any other value than the default would be a promise that is not kept: the start is refused.
-    Refused(&'static str),
 }
 
 /// Puts a value into the configuration in force.
@@ -131,12 +129,6 @@ impl Definition {
     const fn warned(mut self, why: &'static str) -> Self {
         self.summary = why;
         self.meaning = Meaning::Warned(why);
-        self
-    }
-
-    const fn refused(mut self, why: &'static str) -> Self {
-        self.summary = why;
-        self.meaning = Meaning::Refused(why);
         self
     }
 

@@ -201,13 +201,20 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
             _ => Origin::First,
         };
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        if name.eq_ignore_ascii_case(b"user") {
-            config.acl.user_lines.push(line.clone());
-            continue;
-        }
-        let set = match refused_directive(name) {
-            Some(why) => Err(SetError::Refused(why.to_owned())),
-            None => config.set(name, &words, origin),
+        let refused = |why: &str| SetError::Refused(why.to_owned());
+        // Some lines are no options: CONFIG knows nothing of them.
+        let set = match name.to_ascii_lowercase().as_slice() {
+            b"user" => {
+                config.acl.user_lines.push(line.clone());
+                Ok(())
+            }
+            b"loadmodule" => {
+                config.once.names_modules = true;
+                Ok(())
+            }
+            b"rename-command" => config.acl.renames.add(&words).map_err(refused),
+            b"sentinel" => Err(refused("this is no Sentinel")),
+            _ => config.set(name, &words, origin),
         };
         set.map_err(|source| StartError::Option {
             place: line.place.clone(),
@@ -216,16 +223,6 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
         })?;
     }
     Ok(())
-}
-
-/// Lines of redis.conf that are no options, and that must not be passed over in silence.
-fn refused_directive(name: &[u8]) -> Option<&'static str> {
-    match name.to_ascii_lowercase().as_slice() {
-        b"rename-command" => Some("commands keep their names, so this would protect nothing"),
-        b"loadmodule" => Some("there are no modules"),
-        b"sentinel" => Some("this is no Sentinel"),
-        _ => None,
-    }
 }
 
 #[cfg(test)]
@@ -274,14 +271,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_or_would_break_a_promise_is_refused() {
+    fn what_is_unknown_or_malformed_is_refused() {
         for arguments in [
             &["--no-such-option", "1"][..],
             &["--port", "abc"],
             &["--port"],
-            &["--replicaof", "h", "1"],
-            &["--rename-command", "CONFIG", ""],
-            &["--cluster-enabled", "yes"],
+            &["--replicaof", "h", "70000"],
+            &["--rename-command", "NOSUCH", ""],
             &["--export"],
             &["--export", "x.rdb", "--target", "6"],
             &["--target", "7.0"],
@@ -303,6 +299,13 @@ mod tests {
             (config.port, config.settings.text("save")),
             (7, Some(&b""[..]))
         );
+    }
+
+    #[test]
+    fn what_is_not_here_is_warned_of() {
+        let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
+        let warned: Vec<_> = config.warnings().map(|(name, _)| name).collect();
+        assert_eq!(warned, ["cluster-enabled", "loadmodule"]);
     }
 
     #[test]

@@ -177,6 +177,12 @@ impl<'a> WriteContext<'a> {
         for &key in keys {
             self.expire_if_due(key);
         }
+        self.looking()
+    }
+
+    /// The same keyspace as a read sees it, for commands that do nothing where a key has expired. They may run where nothing must
+    /// be removed ([`Keyspace::hides_only`]).
+    pub const fn looking(&self) -> ReadContext<'_> {
         ReadContext {
             keyspace: self.keyspace,
             database: self.database,

@@ -552,8 +552,14 @@ pub enum CommandError {
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
     )]
     CachingWithoutTracking,
-    #[error("ERR nodes replicate through Raft; REPLICAOF is not offered, but for NO ONE")]
-    ReplicaOf,
+    #[error("ERR REPLICAOF not allowed in cluster mode.")]
+    ReplicaOfInCluster,
+    #[error("ERR Invalid master port")]
+    PrimaryPort,
+    #[error("ERR Invalid master host")]
+    PrimaryHost,
+    #[error("ERR this node stays a replica, as it cannot write to its data directory: {0}")]
+    StillReplica(Box<str>),
     #[error("ERR CLIENT CACHING {0} is only valid when tracking is enabled in {1} mode.")]
     CachingMode(&'static str, &'static str),
     #[error("ERR The client ID you want redirect to does not exist")]

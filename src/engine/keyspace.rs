@@ -208,10 +208,10 @@ impl Keyspace {
         self.access.set_now_ms(self.now_ms);
     }
 
-    /// Goes to the beginning of time, when no deadline has come, until [`Keyspace::set_now_ms`]: the commands of an append-only
-    /// file meet the keys that they met when they were written.
-    pub const fn go_before_deadlines(&mut self) {
-        self.now_ms = 0;
+    /// Goes back to before deadlines that have come, until [`Keyspace::set_now_ms`]: commands of another server meet the keys that
+    /// they met there. At 0 none has come.
+    pub fn go_back_to_ms(&mut self, then_ms: i64) {
+        self.now_ms = self.now_ms.min(then_ms);
     }
 
     /// Goes to the time of a batch that is replayed, which may be over: a clock may be ahead of the log. Returns the time before.

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::{Caller, Engine};
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
@@ -15,17 +15,15 @@ use tracing::info;
 
 use super::running::Present;
 use super::scripts;
-use super::source::{Counts, Item};
-use super::{ImportError, POLL, differs};
+use super::source::{self, Counts, Item, SourceError};
+use super::{BATCHES_WAITING_MAX, ImportError, POLL, REPORT_INTERVAL, differs};
 use crate::core::{Core, Shared};
 use crate::replication::Phase;
 use crate::scripting::run;
 use crate::{acl, memory};
 
 /// For how long items are executed before others have their turn.
-const TURN_MAX: Duration = Duration::from_millis(1);
-/// How often the log tells how far it is.
-const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const TURN_MAX: Duration = Duration::from_millis(1);
 
 /// What became of what was read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,21 +43,26 @@ impl Tally {
     pub(super) const fn has_lapsed(&self) -> bool {
         self.lapsed > 0
     }
-
-    /// Compares with what was read.
-    ///
-    /// # Errors
-    /// It is something else.
-    pub(super) fn check(&self, counts: &Counts) -> Result<(), ImportError> {
-        differs(counts, self.keys, self.digest)
-    }
 }
 
-/// Executes all that comes.
+/// Reads the files on a thread, executes what they hold, and compares the two.
 ///
 /// # Errors
-/// At the first item that cannot be executed; those before it stay.
-pub(super) async fn execute_all(
+/// At the first item that cannot be read or executed; those before it stay.
+pub(super) async fn read_and_execute(
+    shared: &Shared,
+    settings: source::Settings,
+    present: Present,
+) -> Result<(Tally, Counts), ImportError> {
+    let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
+    let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
+    let tally = execute_all(shared, receiver, present).await?;
+    let counts = reader.await.unwrap_or(Err(SourceError::Died))?;
+    differs(&counts, tally.keys, tally.digest)?;
+    Ok((tally, counts))
+}
+
+async fn execute_all(
     shared: &Shared,
     mut batches: mpsc::Receiver<Vec<Item>>,
     present: Present,
@@ -104,8 +107,9 @@ pub(super) async fn execute_all(
 
 impl Core {
     /// Whether writes may be executed now.
-    fn has_room_for_items(&self) -> bool {
+    pub(super) fn has_room_for_items(&self) -> bool {
         !self.replication.is_full()
+            && !self.replication.lacks_room()
             && !self.must_keep_still()
             && self.eviction.room != memory::Room::Coming
     }
@@ -128,10 +132,8 @@ impl Core {
                 let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
                 if scripts::is_call(&command) {
                     scripts::run(self, DatabaseIndex(*database), &command)?;
-                } else if counts_from_now(&command) {
-                    self.execute_imported(*database, &command)?;
                 } else {
-                    self.execute_before_deadlines(*database, &command)?;
+                    self.execute_imported(*database, &command)?;
                 }
             }
             Item::Library(code) => {
@@ -197,8 +199,8 @@ impl Core {
         if let Some((name, value)) = &use_of_it {
             command.extend([*name, value.as_bytes()]);
         }
-        self.execute_before_deadlines(*database, &command)?;
-        self.keyspace.go_before_deadlines();
+        self.execute_imported(*database, &command)?;
+        self.keyspace.go_back_to_ms(0);
         let found = digest::of_name(&self.keyspace, DatabaseIndex(*database), key);
         self.keyspace.set_now_ms(now_ms);
         if found != Some(*digest) {
@@ -208,25 +210,43 @@ impl Core {
         Ok(())
     }
 
-    /// Executes a command as if no time had passed since it was logged: a key whose deadline has come may get a later one from a
-    /// command that follows. Those that stay overdue expire when the import is over.
-    fn execute_before_deadlines(
+    /// Has `execute` run a command as if no time had passed since it was logged: a key whose deadline has come may get a later one
+    /// from a command that follows. Those that stay overdue expire when the import is over.
+    pub(super) fn at_its_time<T>(
         &mut self,
-        database: u32,
+        database: DatabaseIndex,
         command: &[&[u8]],
-    ) -> Result<(), ImportError> {
+        execute: impl FnOnce(&mut Self) -> T,
+    ) -> T {
         let now_ms = self.keyspace.now_ms();
-        self.keyspace.go_before_deadlines();
-        let executed = self.execute_imported(database, command);
+        // What needs a time gets the latest at which its key was there.
+        let then_ms = key_in_time(command).map_or(0, |key| {
+            let stored = self.keyspace.stored(database, self.keyspace.key(key));
+            let deadline = stored.and_then(Entry::expires_at_ms);
+            deadline.map_or(now_ms, |deadline| deadline.saturating_sub(1))
+        });
+        self.keyspace.go_back_to_ms(then_ms);
+        let executed = execute(self);
         self.keyspace.set_now_ms(now_ms);
         executed
     }
 
     fn execute_imported(&mut self, database: u32, command: &[&[u8]]) -> Result<(), ImportError> {
+        let database = DatabaseIndex(database);
+        self.at_its_time(database, command, |core| {
+            core.execute_now(database, command)
+        })
+    }
+
+    fn execute_now(
+        &mut self,
+        database: DatabaseIndex,
+        command: &[&[u8]],
+    ) -> Result<(), ImportError> {
         let word =
             |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
         let found = self.engine_table.find(command);
-        let (handler, skip) = found.ok_or_else(|| ImportError::Unknown(word(0).into()))?;
+        let (handler, skip) = found.ok_or_else(|| ImportError::unknown(command))?;
         let mut engine = Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.replication.effects,
@@ -235,7 +255,7 @@ impl Core {
             handler,
             command,
             skip,
-            DatabaseIndex(database),
+            database,
             Caller::default(),
             &mut Reply::new(Protocol::Resp2),
         );
@@ -267,6 +287,18 @@ fn counts_from_now(command: &[&[u8]]) -> bool {
         || is(name, &["restore"]) && !has(&["absttl"])
         || is(name, &["xadd", "ts.add", "ts.madd"]) && has(&["*"])
         || is(name, &["ts.incrby", "ts.decrby"]) && !has(&["timestamp"])
+}
+
+/// The key of a command that cannot run at the beginning of time: it counts from now, or notes when a consumer was given an entry,
+/// which others would then claim at once.
+fn key_in_time<'a>(command: &[&'a [u8]]) -> Option<&'a [u8]> {
+    match *command {
+        [name, key, ..] if name.eq_ignore_ascii_case(b"xclaim") || counts_from_now(command) => {
+            Some(key)
+        }
+        [name, _, key, ..] if name.eq_ignore_ascii_case(b"xgroup") => Some(key),
+        _ => None,
+    }
 }
 
 fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {

@@ -9,7 +9,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 
-use super::executing::{Tally, execute_all};
+use super::executing::read_and_execute;
 use super::source::{self, Commands, Counts, SourceError};
 use super::{BATCHES_WAITING_MAX, ImportError, until};
 use crate::core::{Core, Shared};
@@ -72,21 +72,15 @@ pub async fn run(shared: Shared, wish: Wish) {
 }
 
 fn settings(core: &Core, wish: &Wish) -> source::Settings {
-    source::Settings {
-        path: wish.path.clone(),
-        encodings: core.keyspace.encodings,
-        databases_count: core.keyspace.databases_count(),
-        now_ms: core.keyspace.now_ms(),
-        commands: match wish.present {
-            Present::Replaced => Commands::Refused,
-            Present::Absent | Present::Flushed => Commands::Executed,
-        },
-        absent: super::absent_modules(core),
-    }
+    let commands = match wish.present {
+        Present::Replaced => Commands::Refused,
+        Present::Absent | Present::Flushed => Commands::Executed,
+    };
+    source::Settings::new(core, &wish.path, commands)
 }
 
 /// Reads all of the source and keeps nothing: before data make room for it, it must be whole.
-async fn look_through(settings: source::Settings) -> Result<(), ImportError> {
+pub(super) async fn look_through(settings: source::Settings) -> Result<(), ImportError> {
     let (sender, mut receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
     while receiver.recv().await.is_some() {}
@@ -99,8 +93,7 @@ async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
         let settings = settings(&shared.borrow(), wish);
         look_through(settings).await?;
     }
-    let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
-    let reader = {
+    let settings = {
         let mut core = shared.borrow_mut();
         if core.replication.phase() != Phase::Leading {
             return Err(ImportError::Stopped);
@@ -120,17 +113,11 @@ async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
         }
         // Who leads next begins without it.
         core.keyspace.hides_only = wish.present != Present::Replaced;
-        let settings = settings(&core, wish);
-        tokio::task::spawn_blocking(move || source::read(&settings, &sender))
+        settings(&core, wish)
     };
-    // The first error is what stopped the other side.
-    let executed = execute_all(shared, receiver, wish.present).await;
+    let executed = read_and_execute(shared, settings, wish.present).await;
     shared.borrow_mut().keyspace.hides_only = false;
-    let read = reader.await.unwrap_or(Err(SourceError::Died));
-    let (tally, counts): (Tally, Counts) = match (executed, read) {
-        (Ok(tally), read) => (tally, read?),
-        (Err(error), _) => return Err(error),
-    };
+    let (tally, counts) = executed?;
     if tally.users_left > 0 {
         let users = tally.users_left;
         warn!(
@@ -138,7 +125,6 @@ async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
             "users in the file are not taken into a node that serves"
         );
     }
-    tally.check(&counts)?;
     let (need, term) = {
         let core = shared.borrow();
         let need = core.replication.executed(&core.keyspace);

@@ -25,7 +25,17 @@ pub(super) fn is_call(command: &[&[u8]]) -> bool {
     calls.iter().any(|call| name.eq_ignore_ascii_case(call))
 }
 
-/// Runs it in a session of its own, which may do everything. One that takes long goes on by itself: nothing else is executed
+/// A session without a client, which may do everything.
+pub(super) fn own_session(core: &mut Core) -> Result<Session, ImportError> {
+    let (stream, _nobody) = UnixStream::pair().map_err(ImportError::Session)?;
+    let user = Rc::new(User::unrestricted(&core.registry));
+    let id = core.sessions.next_id();
+    let mut session = Session::new(id, Rc::new(Stream::Unix(stream)), user);
+    session.is_authenticated = true;
+    Ok(session)
+}
+
+/// Runs it in a session of its own. One that takes long goes on by itself: nothing else is executed
 /// meanwhile.
 ///
 /// # Errors
@@ -39,13 +49,9 @@ pub(super) fn run(
     let name = || String::from_utf8_lossy(command.first().copied().unwrap_or_default());
     let found = match registry.find(command) {
         Found::Command(found) if found.spec.arity.accepts(command.len()) => found,
-        _ => return Err(ImportError::Unknown(name().into())),
+        _ => return Err(ImportError::unknown(command)),
     };
-    let (stream, _nobody) = UnixStream::pair().map_err(ImportError::Session)?;
-    let user = Rc::new(User::unrestricted(&registry));
-    let id = core.sessions.next_id();
-    let mut session = Session::new(id, Rc::new(Stream::Unix(stream)), user);
-    session.is_authenticated = true;
+    let mut session = own_session(core)?;
     session.database = database;
     dispatch::call(core, &mut session, found, command, Caller::default());
     let reply = session.out.reply.as_slice();

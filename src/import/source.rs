@@ -22,6 +22,7 @@ use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
 use super::modules::{Absent, Arriving, KEY_METADATA, tell_skipped};
+use crate::core::Core;
 use crate::snapshot::beside::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// Items are handed over in batches of about this size.
@@ -43,6 +44,23 @@ pub(super) struct Settings {
     pub(super) commands: Commands,
     /// What becomes of values of modules that are not here.
     pub(super) absent: Absent,
+}
+
+impl Settings {
+    /// For this node, now.
+    pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
+        Self {
+            path: path.to_owned(),
+            encodings: core.keyspace.encodings,
+            databases_count: core.keyspace.databases_count(),
+            now_ms: core.keyspace.now_ms(),
+            commands,
+            absent: match core.config.transfers.skips_modules {
+                true => Absent::Skipped,
+                false => Absent::Refused,
+            },
+        }
+    }
 }
 
 /// Whether files may hold commands.
@@ -104,6 +122,8 @@ pub struct Counts {
     pub commands: u64,
     /// The digest of the keys of images.
     pub digest: Digest,
+    /// In which a primary's stream goes on behind its image, until it selects another.
+    pub stream_database: i64,
 }
 
 /// Why the files cannot be read.
@@ -443,23 +463,28 @@ impl Reading<'_> {
                     now_ms = 0;
                 }
                 Some(Record::Function(code)) => self.give(Item::Library(code))?,
-                Some(Record::Aux { name, value }) if name == SCRIPT_FIELD => {
-                    self.give(Item::Script(value))?;
-                }
                 Some(Record::Aux { name, value }) if name == USER_FIELD => {
                     let (name, rules) =
                         split_user(&value).ok_or_else(|| not_kept("a user without rules"))?;
                     self.give(Item::User(name.to_vec(), rules.to_vec()))?;
                 }
+                Some(Record::Aux { name, value }) => self.field(&name, value)?,
                 Some(Record::NotKept(what)) => return Err(not_kept(what)),
                 Some(
-                    Record::Aux { .. }
-                    | Record::ResizeDb { .. }
-                    | Record::SlotInfo { .. }
-                    | Record::ModuleAux { .. },
+                    Record::ResizeDb { .. } | Record::SlotInfo { .. } | Record::ModuleAux { .. },
                 ) => {}
             }
         }
+    }
+
+    /// An auxiliary field that says nothing of keys. Most say nothing of the data at all.
+    fn field(&mut self, name: &[u8], value: Vec<u8>) -> Result<(), SourceError> {
+        if name == SCRIPT_FIELD {
+            self.give(Item::Script(value))?;
+        } else if name == b"repl-stream-db" {
+            self.counts.stream_database = holdfast_formats::parse_i64(&value).unwrap_or(0);
+        }
+        Ok(())
     }
 
     fn key(

@@ -2,6 +2,7 @@
 
 use super::Text;
 use crate::core::Core;
+use crate::import::primary::LinkState;
 use crate::replication::Phase;
 use crate::server::Port;
 use crate::session::Session;
@@ -29,20 +30,24 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
 }
 
 fn leader(core: &Core, told: Port, text: &mut Text) {
-    let address = core.leader_address(told);
-    let status = if address.is_some() { "up" } else { "down" };
-    let address = address.unwrap_or_default();
-    let silence = core.replication.raft().leader_silence();
+    let (address, link, silence) = core.followed(told);
+    let status = if link == LinkState::Up { "up" } else { "down" };
     let offset = core.replication_offset();
     text.line("master_host", address.host);
     text.line("master_port", address.port);
     text.line("master_link_status", status);
     text.line("master_last_io_seconds_ago", silence.as_secs());
-    text.line("master_sync_in_progress", 0);
+    text.line(
+        "master_sync_in_progress",
+        u8::from(link == LinkState::Syncing),
+    );
     text.line("slave_read_repl_offset", offset);
     text.line("slave_repl_offset", offset);
     if status == "down" {
         text.line("master_link_down_since_seconds", silence.as_secs());
+    }
+    if let Some(error) = &core.primary.error {
+        text.line("master_link_error", error.replace(char::is_control, " "));
     }
     text.line("slave_priority", 100);
     text.line("slave_read_only", 1);

@@ -1,7 +1,6 @@
 //! The conversation with the server that takes the keys: AUTH and SELECT, then RESTOREs all at once,
 //! then their replies. It runs on a thread of its own, and each step has the client's timeout.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,15 +9,13 @@ use bytes::BytesMut;
 use holdfast_engine::CommandError;
 use holdfast_formats::rdb::Compression;
 use holdfast_resp::{DecimalText, encode_command};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::ClientConfig;
 
 use super::{Name, Order};
+use crate::net::blocking::{self, Connection};
 
 /// Commands are given to the socket in pieces of this size.
 const WRITE_BYTES: usize = 64 * 1024;
-/// Every reply that is expected is one line.
-const LINE_BYTES_MAX: u64 = 64 * 1024;
 
 /// As whom to log in.
 #[derive(Debug)]
@@ -104,13 +101,8 @@ fn restore_all(order: &Order, taken: &mut Vec<Name>) -> Result<(), CommandError>
     result
 }
 
-/// A connection, with or without TLS.
-trait Stream: Read + Write {}
-
-impl<S: Read + Write> Stream for S {}
-
 struct Link {
-    stream: BufReader<Box<dyn Stream>>,
+    stream: Connection,
     output: BytesMut,
 }
 
@@ -124,23 +116,9 @@ impl Link {
         let stream = addresses.into_iter().find_map(connect);
         // So Redis says it, which learns only then that nobody has answered.
         let stream = stream.ok_or(CommandError::MigrateNotWritten)?;
-        Self::over(stream, target).map_err(|_| CommandError::MigrateNoConnection)
-    }
-
-    fn over(stream: TcpStream, target: &Target) -> io::Result<Self> {
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(target.timeout))?;
-        stream.set_write_timeout(Some(target.timeout))?;
-        let stream: Box<dyn Stream> = match &target.tls {
-            None => Box::new(stream),
-            Some(config) => {
-                let name = ServerName::from(stream.peer_addr()?.ip());
-                let tls = ClientConnection::new(Arc::clone(config), name);
-                Box::new(StreamOwned::new(tls.map_err(io::Error::other)?, stream))
-            }
-        };
+        let stream = blocking::over(stream, target.timeout, target.tls.as_ref());
         Ok(Self {
-            stream: BufReader::new(stream),
+            stream: stream.map_err(|_| CommandError::MigrateNoConnection)?,
             output: BytesMut::new(),
         })
     }
@@ -170,22 +148,14 @@ impl Link {
     }
 
     fn flush(&mut self) -> Result<(), CommandError> {
-        let stream = self.stream.get_mut();
-        let written = stream.write_all(&self.output).and_then(|()| stream.flush());
+        let written = blocking::send(&mut self.stream, &self.output);
         self.output.clear();
         written.map_err(|_| CommandError::MigrateNotWritten)
     }
 
     /// Reads one reply, which is a status or an error.
     fn hear(&mut self) -> Result<(), CommandError> {
-        let mut line = Vec::new();
-        let read = (&mut self.stream)
-            .take(LINE_BYTES_MAX)
-            .read_until(b'\n', &mut line);
-        if read.is_err() || !line.ends_with(b"\r\n") {
-            return Err(CommandError::MigrateNotRead);
-        }
-        let line = line.trim_ascii_end();
+        let line = blocking::line(&mut self.stream).map_err(|_| CommandError::MigrateNotRead)?;
         match line.split_first() {
             Some((b'+', _)) => Ok(()),
             Some((b'-', text)) => Err(CommandError::MigrateRefused(

@@ -16,10 +16,10 @@ use super::machine::{Ask, Exchange, Job, Machine, Outcome};
 use super::suspended::Suspended;
 use crate::acl::denials::Place;
 use crate::core::Core;
-use crate::members::TOO_FEW_REPLICAS;
+use crate::import::primary::PRIMARY_DOWN;
 use crate::memory;
 use crate::registry::{Found, Registered, Registry};
-use crate::replication::{DISK_FULL, Phase};
+use crate::replication::Phase;
 use crate::session::{Session, SessionId};
 use crate::{blocked, dispatch, monitor};
 
@@ -175,17 +175,17 @@ pub(crate) fn start(
 
 fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result<(), &'static str> {
     let flags = start.flags;
+    if core.hides_stale_data() && !flags.allow_stale {
+        return Err(PRIMARY_DOWN);
+    }
     if flags.is_plain {
         return Ok(());
     }
     if start.is_read_only && !flags.no_writes {
         return Err("ERR Can not execute a script with write flag using *_ro command.");
     }
-    if !flags.no_writes && core.lacks_replicas() {
-        return Err(TOO_FEW_REPLICAS);
-    }
-    if !flags.no_writes && core.replication.lacks_room() {
-        return Err(DISK_FULL);
+    if !flags.no_writes {
+        core.check_writable()?;
     }
     if is_out_of_memory && !flags.allow_oom && !flags.no_writes {
         return Err(OUT_OF_MEMORY);
@@ -270,12 +270,18 @@ impl Running {
     /// Executes the command in the exchange.
     fn execute(&mut self, core: &mut Core, exchange: &Exchange) {
         let words = exchange.words.borrow();
-        let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
+        let arguments = core
+            .config
+            .acl
+            .renames
+            .translate(&mut named)
+            .unwrap_or_default();
         let mut reply = exchange.reply.borrow_mut();
         trim(&mut reply);
         reply.set_protocol(exchange.protocol.get());
         let registry = Rc::clone(&core.registry);
-        match self.admit(core, &registry, &arguments) {
+        match self.admit(core, &registry, arguments) {
             Ok(command) => {
                 self.wrote |= command.has(Flags::WRITE);
                 let caller = Caller {
@@ -288,7 +294,7 @@ impl Running {
                     core.command_began = Instant::now();
                 }
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let need = dispatch::call(core, &mut self.session, command, &arguments, caller);
+                let need = dispatch::call(core, &mut self.session, command, arguments, caller);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.need = self.need.max(need);
             }
@@ -339,11 +345,11 @@ impl Running {
         if writes && self.is_read_only {
             return Err("ERR Write commands are not allowed from read-only scripts.");
         }
-        if writes && !self.wrote && core.lacks_replicas() {
-            return Err(TOO_FEW_REPLICAS);
+        if writes && !self.wrote {
+            core.check_writable()?;
         }
-        if writes && !self.wrote && core.replication.lacks_room() {
-            return Err(DISK_FULL);
+        if core.hides_stale_data() && !command.has(Flags::STALE) {
+            return Err("ERR Can not execute the command on a stale replica");
         }
         let needs_memory = command.has(Flags::DENY_OOM) && !self.allows_oom;
         if needs_memory && self.is_out_of_memory && !self.wrote {
@@ -370,9 +376,15 @@ impl Running {
     /// Whether the caller's user may run the command in the exchange.
     fn check(&self, core: &Core, exchange: &Exchange) {
         let words = exchange.words.borrow();
-        let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
-        let permission = match core.registry.find(&arguments) {
-            Found::Command(command) => Some(self.session.user.check(command, &arguments).is_ok()),
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
+        let arguments = core
+            .config
+            .acl
+            .renames
+            .translate(&mut named)
+            .unwrap_or_default();
+        let permission = match core.registry.find(arguments) {
+            Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
         exchange.permission.set(permission);

@@ -82,8 +82,7 @@ impl Core {
 
     /// Whether this node may log what no client has asked for.
     pub(crate) fn may_write_unasked(&self) -> bool {
-        // A key that is overdue may get a later deadline from what is still to be imported.
-        let is_importing = self.importing || self.transfers.is_importing();
+        let is_importing = self.importing || self.is_fed();
         self.replication.may_serve()
             && !self.replication.is_full()
             && !is_importing

@@ -23,6 +23,8 @@ const SUFFIX: &str = ".rdb";
 const TEMPORARY: &str = "snapshot.tmp";
 const LINK: &str = "snapshot-link.tmp";
 const IMAGE: &str = "image.tmp";
+/// How the names of images begin that a primary sends.
+pub(crate) const PRIMARY_IMAGE_PREFIX: &str = "primary-image.tmp-";
 
 /// One snapshot of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +72,12 @@ pub fn list(dir: &Path) -> io::Result<Vec<Generation>> {
 pub fn remove_temporaries(dir: &Path) -> io::Result<()> {
     for name in [TEMPORARY, LINK, IMAGE] {
         remove_if_there(&dir.join(name))?;
+    }
+    for entry in fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        if name.to_string_lossy().starts_with(PRIMARY_IMAGE_PREFIX) {
+            remove_if_there(&dir.join(name))?;
+        }
     }
     Ok(())
 }

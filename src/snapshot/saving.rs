@@ -272,7 +272,11 @@ impl Core {
         let written = std::sync::mpsc::sync_channel(1);
         let job = Job {
             dir: self.config.dir.clone(),
-            dump_file: self.config.dump_file.clone(),
+            // Backups copy that name, and must not get a part of an import.
+            dump_file: match self.importing {
+                true => String::new(),
+                false => self.config.dump_file.clone(),
+            },
             compression: if self.config.rdb_compression {
                 Compression::Lzf
             } else {

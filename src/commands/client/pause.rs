@@ -159,7 +159,7 @@ impl Core {
 
     pub(crate) fn end_pause(&mut self) {
         self.pause.active = None;
-        self.keyspace.hides_only = self.transfers.is_importing();
+        self.keyspace.hides_only = self.is_fed();
         self.wake_paused();
     }
 

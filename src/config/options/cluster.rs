@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::super::words as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use crate::members::Address;
 
 const NO_REPLICAS: &str =
     "nodes replicate through Raft; a Redis replica always gets a snapshot file and the stream";
@@ -89,9 +90,26 @@ pub(super) const OPTIONS: &[Definition] = &[
     words("replicaof", readers::replica_of, "")
         .alias("slaveof")
         .at_start()
-        .refused("this node would be writable, while it was meant to follow another server"),
-    text("masteruser", "").kept(NO_REPLICAS),
-    text("masterauth", "").kept(NO_REPLICAS),
+        .sets(
+            "host and port of a server that this node, alone and empty, copies until REPLICAOF NO ONE",
+            |config, value| {
+                if let Some((host, port)) = value.string().split_once(' ') {
+                    let address = Address::of_primary(host.as_bytes(), port.as_bytes());
+                    config.redis_replication.primary = address.map_err(|error| error.to_string())?;
+                } else {
+                    config.redis_replication.primary = None;
+                }
+                Ok(())
+            },
+        ),
+    text("masteruser", "").sets("as whom to log in at the server of `replicaof`", |config, value| {
+        config.redis_replication.user = value.text.to_vec();
+        Ok(())
+    }),
+    text("masterauth", "").sets("the password at the server of `replicaof`", |config, value| {
+        config.redis_replication.password = value.text.to_vec();
+        Ok(())
+    }),
     integer("min-replicas-to-write", 0, INT_MAX, "0")
         .alias("min-slaves-to-write")
         .sets(
@@ -112,15 +130,18 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     yes_no("replica-serve-stale-data", "yes")
         .alias("slave-serve-stale-data")
-        .kept(NO_REPLICAS),
+        .sets("whether reads are answered while the link of `replicaof` is down", |config, value| {
+            config.redis_replication.serves_stale_data = value.is_yes();
+            Ok(())
+        }),
     yes_no("replica-read-only", "yes")
         .alias("slave-read-only")
-        .kept(NO_REPLICAS),
+        .warned("a replica takes no writes: the next image of its primary would undo them"),
     yes_no("replica-ignore-disk-write-errors", "no")
         .warned("a disk that fails a write stops the node: its log cannot be trusted any more"),
     yes_no("replica-ignore-maxmemory", "yes")
         .alias("slave-ignore-maxmemory")
-        .kept(NO_REPLICAS),
+        .warned("a replica evicts nothing: it has the keys that its primary has"),
     integer("replica-priority", 0, INT_MAX, "100")
         .alias("slave-priority")
         .kept(NO_REPLICAS),
@@ -146,11 +167,14 @@ pub(super) const OPTIONS: &[Definition] = &[
         .sets(
             "seconds between two signs of life to a Redis replica",
             |config, value| {
-                config.replica_ping_seconds = value.unsigned(u64::MAX);
+                config.redis_replication.ping_seconds = value.unsigned(u64::MAX);
                 Ok(())
             },
         ),
-    integer("repl-timeout", 1, INT_MAX, "60").kept(NO_REPLICAS),
+    integer("repl-timeout", 1, INT_MAX, "60").sets("seconds for which the server of `replicaof` may be silent", |config, value| {
+        config.redis_replication.timeout = Duration::from_secs(value.unsigned(u64::MAX));
+        Ok(())
+    }),
     memory("repl-backlog-size", 1, LONG_MAX, "1mb").kept(NO_REPLICAS),
     integer("repl-backlog-ttl", 0, LONG_MAX, "3600").kept(NO_REPLICAS),
     choice(
@@ -161,7 +185,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     .kept("an effect that does not apply always stops the node"),
     yes_no("cluster-enabled", "no")
         .at_start()
-        .refused("clients would expect slots; Redis Cluster is not offered yet"),
+        .warned("there are no slots: clients connect as to one server; `cluster` names the other nodes"),
     text("cluster-config-file", "nodes.conf")
         .at_start()
         .kept(NO_SLOTS),

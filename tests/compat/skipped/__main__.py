@@ -5,7 +5,8 @@
                                                                    Redis does not promise, which it skips
 
 Covers the units acl, acl-v2, auth, client-eviction, info, limits, maxmemory, networking, obuf-limits,
-tracking, wait and shutdown, MIGRATE, TLS, what Redis 7.2 added, and a redis-server that follows. Exit status 0 if
+tracking, wait and shutdown, MIGRATE, TLS, what Redis 7.2 added, renamed commands, and a redis-server that
+follows or is followed. Exit status 0 if
 all is as on Redis, 1 if not.
 """
 
@@ -25,6 +26,8 @@ import later  # noqa: E402
 import leaders  # noqa: E402
 import limits  # noqa: E402
 import migrations  # noqa: E402
+import primaries  # noqa: E402
+import renames  # noqa: E402
 import replicas  # noqa: E402
 import running  # noqa: E402
 import secured  # noqa: E402
@@ -41,7 +44,7 @@ def main():
     options = parser.parse_args()
     place = Place(flavour_of(options.server))
     failed = 0
-    families = (access, caching, counters, crowds, later, leaders, limits, migrations, replicas, running, secured, users)
+    families = (access, caching, counters, crowds, later, leaders, limits, migrations, primaries, renames, replicas, running, secured, users)
     for test in [test for family in families for test in family.TESTS]:
         if options.only not in test.__name__:
             continue

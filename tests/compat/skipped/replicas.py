@@ -10,7 +10,7 @@ from servers import flavour_of
 _FOLLOWER = "redis-server"
 
 
-def _write(link, numbers):
+def write_all_kinds(link, numbers):
     """Some of every kind, with deadlines, removals and transactions."""
     for number in numbers:
         name = f"{number % 97}"
@@ -29,7 +29,8 @@ def _write(link, numbers):
         pipe.execute()
 
 
-def _contents(link):
+def contents(link):
+    """All keys of those kinds, with their deadlines."""
     read = {
         "string": link.get,
         "list": lambda key: link.lrange(key, 0, -1),
@@ -50,20 +51,20 @@ def a_redis_server_follows(place):
     draw = random.Random(20)
     with place.server() as (server, link), Place(flavour_of(_FOLLOWER)).server(mode="volatile") as (_, follower):
         link.flushall()
-        _write(link, range(500))
+        write_all_kinds(link, range(500))
         follower.replicaof("127.0.0.1", server.port)
-        _write(link, range(500, 1500))
+        write_all_kinds(link, range(500, 1500))
 
         def is_linked():
             return stat(follower, "replication", "master_link_status") == "up"
 
         expect(wait_for(is_linked, 30), True, "the link is up")
         for _ in range(2):
-            _write(link, [draw.randrange(100_000) for _ in range(300)])
+            write_all_kinds(link, [draw.randrange(100_000) for _ in range(300)])
             link.set("mark", draw.random())
             caught_up = wait_for(lambda: follower.get("mark") == link.get("mark"), 30)
             expect(caught_up, True, "the follower has it all")
-            expect(_contents(follower), _contents(link), "the follower's data")
+            expect(contents(follower), contents(link), "the follower's data")
             follower.client_kill_filter(_type="master")
             expect(wait_for(is_linked, 30), True, "the link is up again")
         expect(stat(link, "replication", "connected_slaves"), "1", "replicas")

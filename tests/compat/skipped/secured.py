@@ -148,6 +148,20 @@ def a_redis_server_follows_over_tls(place):
             expect(follower.strlen("k"), 3_000_000, "a large value")
 
 
+def a_redis_server_is_followed_over_tls(place):
+    """`tls-replication` holds for REPLICAOF, too."""
+    with _secured(place, "--tls-replication", "yes") as (certificates, _, link):
+        port = free_port(_FIRST_PORT, 20)
+        options = ("--tls-port", str(port), "--repl-diskless-sync-delay", "0", *certificates.options())
+        with Place(flavour_of("redis-server")).server(*options, mode="volatile") as (_, primary):
+            link.replicaof("localhost", port)
+            for size in (3_000_000, 2_000_000):
+                primary.set("k", "x" * size)
+                expect(primary.wait(1, 20_000), 1, "replicas that have it")
+                expect(wait_for(lambda: stat(link, "replication", "master_link_status") == "up"), True, "the link is up")
+                expect(link.strlen("k"), size, "a large value")
+
+
 def keys_move_over_tls(place):
     """MIGRATE speaks TLS with `tls-cluster`, and needs nobody's name to be right."""
     with _secured(place, "--tls-cluster", "yes") as (certificates, _, link):
@@ -167,5 +181,6 @@ TESTS = [
     versions_are_chosen,
     tools_of_redis_over_tls,
     a_redis_server_follows_over_tls,
+    a_redis_server_is_followed_over_tls,
     keys_move_over_tls,
 ]

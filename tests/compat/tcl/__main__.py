@@ -152,7 +152,7 @@ def run_unit(options, name, copy, port):
     """One unit against the given server, or against one of its own."""
     began = time.monotonic()
     is_reference = flavour_of(options.server).name != "holdfast" and not options.port
-    apart = () if is_reference else expected.read_expected().get(name, expected.Expected()).apart
+    apart = () if is_reference else expectations(options).get(name, expected.Expected()).apart
     if options.port:
         result = unit_run.run(name, copy, options.host, port, options.limit, options.tags, apart)
     else:
@@ -168,6 +168,11 @@ def run_unit(options, name, copy, port):
             result.messages["(server)"] = str(died)
     result.seconds = time.monotonic() - began
     return result
+
+
+def expectations(options):
+    """What is known to fail, by unit."""
+    return expected.read_expected(expected.EXPECTED, *([expected.IN_CLUSTER] if options.follower else []))
 
 
 def directory(options):
@@ -193,7 +198,7 @@ def follower_of_three(options, port, copy):
 
 def report(results, reference, options):
     """Prints counts by unit, the failures that were not expected, and the total."""
-    lists = expected.read_expected()
+    lists = expectations(options)
     worse, better = [], []
     passed = wanted = 0
     print(f"\n{'unit':34} {'ok':>5} {'fail':>5} {'redis':>6} {'s':>5}  ended")

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 
 HERE = pathlib.Path(__file__).resolve().parent
 EXPECTED = HERE / "expected.tsv"
+IN_CLUSTER = HERE / "expected-in-cluster.tsv"
 REFERENCE = HERE / "reference.tsv"
 NO_REASON = "not looked at yet"
 
@@ -29,10 +30,10 @@ class Expected:
     missing_reason: str = ""
 
 
-def read_expected(path=EXPECTED):
+def read_expected(*paths):
     """The expected list by unit."""
     units = {}
-    for unit, name, state, reason in _rows(path, 4):
+    for unit, name, state, reason in (row for path in paths for row in _rows(path, 4)):
         entry = units.setdefault(unit, Expected())
         if state == "missing":
             entry.missing, entry.missing_reason = int(name.split()[0]), reason

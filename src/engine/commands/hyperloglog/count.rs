@@ -39,7 +39,7 @@ fn pfcount(
     let count = if let [key] = *keys {
         count_one(context, key)?
     } else {
-        let (registers, _) = merged(&context.reading(&keys), &keys)?;
+        let (registers, _) = merged(&context.looking(), &keys)?;
         registers.estimate()
     };
     reply.integer(count.cast_signed());
@@ -48,7 +48,7 @@ fn pfcount(
 
 /// The count of one key: the one that it holds, or a new estimate, which it holds from then on.
 fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, CommandError> {
-    let Some(string) = context.reading(&[key]).string(key)? else {
+    let Some(string) = context.looking().string(key)? else {
         return Ok(0);
     };
     encoding_of(string)?;

@@ -215,7 +215,7 @@ fn xread(
     let mut streams = Vec::new();
     for (key, after) in wanted.streams(context) {
         let found = context
-            .reading(&[key])
+            .looking()
             .get::<StreamValue>(key)
             .map(|found| found.map(|stream| (stream.last_id(), before_last(stream))));
         let found = pass_over(context, found)?;
@@ -256,7 +256,7 @@ fn write_after(
     reply: &mut Reply,
 ) -> bool {
     // Another type was refused, or passed over, before.
-    let Ok(Some(stream)) = context.reading(&[key]).get::<StreamValue>(key) else {
+    let Ok(Some(stream)) = context.looking().get::<StreamValue>(key) else {
         return false;
     };
     let has_more = stream.last().is_some_and(|last| last.id > after);
@@ -320,7 +320,7 @@ fn check_group(
     group: &[u8],
 ) -> Result<(), CommandError> {
     let has_waited = context.caller.has_waited;
-    let found = match context.reading(&[key]).get::<StreamValue>(key) {
+    let found = match context.looking().get::<StreamValue>(key) {
         Ok(None) | Err(CommandError::WrongType) if has_waited => {
             return Err(CommandError::AwaitedStreamGone);
         }

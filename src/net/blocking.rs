@@ -1,0 +1,62 @@
+//! A connection to another server, for a thread that has nothing else to do: MIGRATE and REPLICAOF.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
+
+/// Read at once, at most. While its clients WAIT, a primary's stream is synced after each read.
+const READ_BYTES: usize = 256 << 10;
+/// Of a status or an error.
+const LINE_BYTES_MAX: u64 = 64 * 1024;
+
+/// Bytes both ways, with or without TLS.
+pub(crate) trait Duplex: Read + Write {}
+
+impl<S: Read + Write> Duplex for S {}
+
+/// Reads are buffered, writes are not.
+pub(crate) type Connection = BufReader<Box<dyn Duplex>>;
+
+/// Speaks over `socket`; each read and write may take `timeout`.
+pub(crate) fn over(
+    socket: TcpStream,
+    timeout: Duration,
+    tls: Option<&Arc<ClientConfig>>,
+) -> io::Result<Connection> {
+    socket.set_nodelay(true)?;
+    socket.set_read_timeout(Some(timeout))?;
+    socket.set_write_timeout(Some(timeout))?;
+    let Some(config) = tls else {
+        return Ok(BufReader::with_capacity(READ_BYTES, Box::new(socket)));
+    };
+    let name = ServerName::from(socket.peer_addr()?.ip());
+    let tls = ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
+    Ok(BufReader::with_capacity(
+        READ_BYTES,
+        Box::new(StreamOwned::new(tls, socket)),
+    ))
+}
+
+/// Sends all of it.
+pub(crate) fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> {
+    let stream = connection.get_mut();
+    stream.write_all(bytes)?;
+    stream.flush()
+}
+
+/// The next line, without its end.
+pub(crate) fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
+    let mut line = Vec::new();
+    connection
+        .take(LINE_BYTES_MAX)
+        .read_until(b'\n', &mut line)?;
+    if !line.ends_with(b"\n") {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    line.truncate(line.trim_ascii_end().len());
+    Ok(line)
+}
