@@ -26,11 +26,14 @@ impl Keyspace {
         let mut places: SmallVec<[_; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
         for key in keys.take(KEYS_WARMED_AT_ONCE) {
             let KeyHash { slot, hash } = self.key(key).place;
-            self.dirty.warm(index, hash);
             if let Some(table) = database.table(slot) {
-                prefetch(table);
                 places.push((table, hash));
             }
+        }
+        // Not between two hashes: a prefetch waits for its page's address, and those waits overlap only if they are close.
+        for &(table, hash) in &places {
+            self.dirty.warm(index, hash);
+            prefetch(table);
         }
         for &(table, hash) in &places {
             table.warm(hash);
