@@ -7,11 +7,14 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use mimalloc::MiMalloc;
 
 /// A thread's own count is added to the common one when it is off by this many bytes.
 const STEP_BYTES: isize = 32 * 1024;
+/// Less than mimalloc's `purge_delay`, so that no other thread finds pages that are due.
+const PURGE_INTERVAL: Duration = Duration::from_millis(700);
 
 static USED: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
@@ -23,6 +26,29 @@ thread_local! {
 /// Mimalloc, counted.
 #[derive(Debug)]
 pub struct Counting;
+
+// SAFETY: mimalloc, which is linked, declares them so; any thread may call them at any time.
+unsafe extern "C" {
+    safe fn mi_thread_init();
+    safe fn mi_collect(force: bool);
+}
+
+/// Starts a thread that gives free pages back to the operating system. Mimalloc leaves that to whichever thread passes by a second
+/// after they came free, mostly the core's: after a DEL of a million fields it served nobody for 6 to 10 ms.
+///
+/// # Errors
+/// The thread cannot be started.
+pub fn start_purging() -> std::io::Result<()> {
+    let purge = || {
+        mi_thread_init();
+        loop {
+            std::thread::sleep(PURGE_INTERVAL);
+            mi_collect(true);
+        }
+    };
+    let thread = std::thread::Builder::new().name("purger".to_owned());
+    thread.spawn(purge).map(drop)
+}
 
 /// The bytes that are allocated now, exact to 32 KiB for each thread.
 pub fn used_bytes() -> usize {

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use holdfast::allocator::Counting;
+use holdfast::allocator::{self, Counting};
 use holdfast::config::start::{Start, start};
 use holdfast::config::{Config, descriptors};
 use holdfast::logging;
@@ -57,6 +57,9 @@ fn serve(mut config: Config) -> ExitCode {
             option,
             meaning, "this option does not do what it does in Redis"
         );
+    }
+    if let Err(error) = allocator::start_purging() {
+        warn!(%error, "free memory is given back by the core, as no thread for that can be started");
     }
     descriptors::make_room_at_start(&mut config);
     let pid_file = config.pid_file.clone();

@@ -11,6 +11,8 @@ from servers.wire import load as wire_load
 LIMIT_MS = 5.0
 AS_PEER = "no longer than the peer"
 MEMBERS = 1_000_000
+# Until what was freed has gone back to the system, too.
+_AFTERMATH_S = 2.5
 
 
 class NotDone(Exception):
@@ -70,7 +72,7 @@ def _deletes(kind, command):
         _collection(server.port, kind, b"big", count)
         with probe:
             _once(server.port, command, "big")
-            time.sleep(1)
+            time.sleep(_AFTERMATH_S)
 
     case.__doc__ = f"{command} of a {kind} of 1 M members"
     return case
@@ -82,7 +84,7 @@ def _expires(kind):
         with probe:
             _once(server.port, "PEXPIRE", "big", "300")
             _gone(server.port)
-            time.sleep(1)
+            time.sleep(_AFTERMATH_S)
 
     case.__doc__ = f"a {kind} of 1 M members expires"
     return case
