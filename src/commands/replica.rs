@@ -172,6 +172,8 @@ fn replicaof(
     let address = Address::of_primary(args.next()?, args.next()?)?;
     if address != core.config.redis_replication.primary || core.primary.error.is_some() {
         core.set_primary(address)?;
+        // Who hears OK may take the primary down: what came from it must be durable by then.
+        session.need = core.keyspace.dirty.need_of_all();
     } else if address.is_some() {
         session
             .out

@@ -48,13 +48,13 @@ pub(crate) fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> 
     stream.flush()
 }
 
-/// The next line, without its end.
+/// The next line, without its CRLF. A line feed alone, a primary's sign of life, is an empty one.
 pub(crate) fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     connection
         .take(LINE_BYTES_MAX)
         .read_until(b'\n', &mut line)?;
-    if !line.ends_with(b"\n") {
+    if !line.ends_with(b"\r\n") && line != b"\n" {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     line.truncate(line.trim_ascii_end().len());

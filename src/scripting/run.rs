@@ -247,6 +247,11 @@ pub(crate) fn error(outcome: Outcome) -> CommandError {
     }
 }
 
+/// A script's command under its own name; no words, and so no command, if its name was taken away.
+fn as_meant<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
+    core.config.acl.renames.translate(named).unwrap_or_default()
+}
+
 fn trim(reply: &mut Reply) {
     reply.truncate(0);
     if reply.capacity() > KEPT_REPLY_BYTES_MAX {
@@ -271,12 +276,7 @@ impl Running {
     fn execute(&mut self, core: &mut Core, exchange: &Exchange) {
         let words = exchange.words.borrow();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
-        let arguments = core
-            .config
-            .acl
-            .renames
-            .translate(&mut named)
-            .unwrap_or_default();
+        let arguments = as_meant(core, &mut named);
         let mut reply = exchange.reply.borrow_mut();
         trim(&mut reply);
         reply.set_protocol(exchange.protocol.get());
@@ -377,12 +377,7 @@ impl Running {
     fn check(&self, core: &Core, exchange: &Exchange) {
         let words = exchange.words.borrow();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
-        let arguments = core
-            .config
-            .acl
-            .renames
-            .translate(&mut named)
-            .unwrap_or_default();
+        let arguments = as_meant(core, &mut named);
         let permission = match core.registry.find(arguments) {
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
