@@ -4,13 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_raft::{Change, ChangeError, PeerStatus, Status};
+use holdfast_raft::{Change, ChangeError};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::core::{Core, Shared};
-use crate::members::is_heard;
+use crate::members::answering_voters;
 use crate::replication::Phase;
 use crate::session::SessionId;
 
@@ -81,14 +81,6 @@ impl Core {
         }
     }
 
-    /// The other voter that is furthest, and answers.
-    pub(crate) fn best_successor(&self) -> Option<u64> {
-        let status = self.replication.raft().status();
-        answering_voters(&status)
-            .max_by_key(|peer| (peer.matched_index, std::cmp::Reverse(peer.id)))
-            .map(|peer| peer.id)
-    }
-
     /// Whether everything that was executed is committed and on its way to its client.
     fn is_drained(&mut self) -> bool {
         self.close_turn();
@@ -127,14 +119,6 @@ impl Core {
     }
 }
 
-/// The other voters that have answered of late.
-fn answering_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
-    status
-        .peers
-        .iter()
-        .filter(|peer| is_heard(peer) && status.voters.contains(&peer.id))
-}
-
 /// Carries hand-overs out, one after the other.
 pub(crate) async fn attend(shared: Shared, mut wishes: UnboundedReceiver<Wish>) {
     while let Some(wish) = wishes.recv().await {
@@ -156,7 +140,9 @@ pub(crate) async fn attend(shared: Shared, mut wishes: UnboundedReceiver<Wish>) 
 async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
     let began = Instant::now();
     let refused = |why: &str| ChangeError::Refused(why.to_owned());
-    let to = wish.to.or_else(|| shared.borrow().best_successor());
+    let to = wish
+        .to
+        .or_else(|| shared.borrow().replication.best_successor());
     let to = to.ok_or_else(|| refused("no other voter answers"))?;
     let drain_max = wish.timeout.unwrap_or(DRAIN_MAX);
     while !shared.borrow_mut().is_drained() {
@@ -201,7 +187,8 @@ async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
 pub(crate) async fn before_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if core.replication.phase() != Phase::Leading || core.best_successor().is_none() {
+        if core.replication.phase() != Phase::Leading || core.replication.best_successor().is_none()
+        {
             return;
         }
         core.ask_hand_over(Wish::default());

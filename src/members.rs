@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use holdfast_engine::{CommandError, number};
+use holdfast_raft::{PeerStatus, Status};
 
 use crate::core::Core;
 use crate::import::primary::{LinkState, READ_ONLY};
@@ -73,9 +74,17 @@ pub(crate) struct Replica {
 }
 
 /// Whether a member has answered its leader of late.
-pub(crate) fn is_heard(peer: &holdfast_raft::PeerStatus) -> bool {
+pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
     peer.silence
         .is_some_and(|silence| silence < crate::forward::GRACE)
+}
+
+/// The other voters that have answered of late.
+pub(crate) fn answering_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    status
+        .peers
+        .iter()
+        .filter(|peer| is_heard(peer) && status.voters.contains(&peer.id))
 }
 
 impl Core {

@@ -176,7 +176,7 @@ fn promote(
 
 fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let id = id(args)?;
-    if id != core.replication.raft().id() || core.best_successor().is_none() {
+    if id != core.replication.raft().id() || core.replication.best_successor().is_none() {
         begin(core, session, args, Change::Remove { id });
         return Ok(());
     }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication};
+use crate::members::answering_voters;
 
 /// A leader whose lease has been over for so long is fenced: with the 60 % of a lease that it may use, this is the whole one.
 const FENCE_AFTER: Duration = Duration::from_millis(240);
@@ -41,17 +42,16 @@ impl Replication {
         Some(Change::Frozen)
     }
 
+    /// The other voter that is furthest, and answers.
+    pub(crate) fn best_successor(&self) -> Option<u64> {
+        answering_voters(&self.raft.status())
+            .max_by_key(|peer| (peer.matched_index, std::cmp::Reverse(peer.id)))
+            .map(|peer| peer.id)
+    }
+
     /// This node leads, but has thrown away what it executed: another one must lead (RULES.md 2).
     fn hand_over(&self) {
-        let status = self.raft.status();
-        let is_voter = |id: &u64| status.voters.contains(id);
-        let most_advanced = status
-            .peers
-            .iter()
-            .filter(|peer| is_voter(&peer.id))
-            .max_by_key(|peer| peer.matched_index);
-        if let Some(peer) = most_advanced {
-            let to = peer.id;
+        if let Some(to) = self.best_successor() {
             self.raft
                 .change(holdfast_raft::Change::Transfer { to }, move |outcome| {
                     if let Err(error) = outcome {
