@@ -225,8 +225,11 @@ impl Network {
     pub fn advance(&self, now_ms: u64) {
         let mut state = self.lock();
         state.now_ms = now_ms;
-        let ids: Vec<u64> = state.connections.keys().copied().collect();
-        for id in ids {
+        let busy = state
+            .connections
+            .iter()
+            .filter(|(_, one)| one.carries_any());
+        for id in busy.map(|(id, _)| *id).collect::<Vec<u64>>() {
             for end in 0..2 {
                 while let Some(piece) = state.take_due(id, end) {
                     self.arrive(&mut state, id, 1 - end, piece);
@@ -297,6 +300,10 @@ impl Network {
 }
 
 impl Connection {
+    fn carries_any(&self) -> bool {
+        self.pipes.iter().any(|pipe| !pipe.flying.is_empty())
+    }
+
     fn break_up(&mut self) {
         for end in &mut self.ends {
             if matches!(end, End::Open | End::Calling | End::Uncalled) {

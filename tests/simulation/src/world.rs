@@ -135,6 +135,8 @@ enum Sequel {
     PowerLoss { node: u64 },
     /// The node that both sides of a cut reach begins anew, and then reaches only one of them.
     Turncoat { node: u64, cut_from: u64 },
+    /// The node takes another snapshot: only the second lets it purge what a new or absent node lacks.
+    Save { node: u64 },
 }
 
 fn list_of(nodes: impl IntoIterator<Item = u64>) -> Vec<Listed> {
@@ -157,7 +159,7 @@ impl World {
         let has_skew = run.staged.is_none() && kinds.contains(&Kind::Skew) && chance.percent(60);
         let settings = Settings {
             tail_bytes_max: 1 << chance.between(12, 20),
-            lagging_log_bytes_max: 1 << chance.between(17, 22),
+            lagging_log_bytes_max: 1 << chance.between(14, 21),
             events_bytes_max: 1 << chance.between(12, 22),
         };
         let lag_percent = chance.below(40);

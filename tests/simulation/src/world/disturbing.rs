@@ -31,6 +31,10 @@ impl World {
             let (kind, node, parting) = match sequel {
                 Sequel::PowerLoss { node } => (Kind::PowerLoss, node, Parting::Machine),
                 Sequel::Turncoat { node, .. } => (Kind::Kill, node, Parting::Process),
+                Sequel::Save { node } => {
+                    self.request_save(node);
+                    continue;
+                }
             };
             if !self.up().contains(&node) {
                 continue;
@@ -186,6 +190,12 @@ impl World {
                 let at_ms = now_ms + self.chance.between(30, 900);
                 self.sequels.push((at_ms, Sequel::PowerLoss { node }));
             }
+            (Kind::Snapshot, _) => {
+                for node in self.up().repeat(3) {
+                    let at_ms = now_ms + self.chance.between(1, 6000);
+                    self.sequels.push((at_ms, Sequel::Save { node }));
+                }
+            }
             (Kind::PairCut, None) => {
                 let voters = self.observer.members.voters.iter().flatten();
                 let mut others: Vec<u64> = voters.copied().filter(|id| *id != leader).collect();
@@ -246,9 +256,7 @@ impl World {
                         fault.until_ms = now_ms + 1;
                     }
                     _ => {
-                        if let Some(core) = machine.core() {
-                            core.request_save();
-                        }
+                        self.request_save(node);
                         fault.until_ms = now_ms + 500;
                     }
                 }
@@ -286,5 +294,9 @@ impl World {
         }
     }
 
-    // ---- members -------------------------------------------------------------------------------
+    fn request_save(&mut self, node: u64) {
+        if let Some(core) = self.machines.get_mut(&node).and_then(Machine::core) {
+            core.request_save();
+        }
+    }
 }
