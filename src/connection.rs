@@ -4,7 +4,7 @@
 //! [`POLL_MICROS_MAX`], so that no client keeps the others waiting (RULES.md 7).
 
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -554,6 +554,15 @@ impl Future for Connection {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.step(context) {
             Next::Wait => Poll::Pending,
+            // The runtime looks at the sockets before it comes back. A task that wakes itself would get 61 shares before that.
+            Next::Again if !self.input.is_empty() => {
+                let yielded = pin!(tokio::task::yield_now()).poll(context);
+                debug_assert!(
+                    yielded.is_pending(),
+                    "its first poll only asks for the next"
+                );
+                Poll::Pending
+            }
             Next::Again => {
                 context.waker().wake_by_ref();
                 Poll::Pending
