@@ -392,7 +392,12 @@ impl Core {
             self.late_messages.push((id, message));
             return;
         };
+        let capacity_before = session.out.reply.capacity();
         message.write_to(session);
+        let grown_bytes = session.out.reply.capacity().saturating_sub(capacity_before);
+        if grown_bytes > 0 && need > committed {
+            self.eviction.note_held_message(need, grown_bytes);
+        }
         if session.out.finish_as(Piece::Push, need, committed) {
             self.wait_for(need, id);
         }
@@ -452,6 +457,7 @@ impl Core {
     /// # Errors
     /// The process must stop.
     pub fn learn(&mut self, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
+        crate::memory::count_released_messages(self);
         for event in events.drain(..) {
             let names_leader = matches!(event, Event::LeaderKnown { .. });
             let change = self

@@ -1,5 +1,7 @@
 """How many clients, how much memory, how much output. Caller: `__main__.py`."""
 
+import contextlib
+import pathlib
 import socket
 import time
 
@@ -84,6 +86,75 @@ def output_limits(place):
             expect(wait_for(lambda: link.publish("news", text) == 0, 20), True, "whether the deaf one was cut off")
 
 
+def the_soft_output_limit(place):
+    """It may be passed for a while."""
+    with place.server() as (server, link), socket.create_connection(("127.0.0.1", server.port)) as deaf:
+        link.config_set("client-output-buffer-limit", "pubsub 0 100000 2")
+        deaf.sendall(b"SUBSCRIBE news\r\n")
+        deaf.recv(100)
+        began = time.monotonic()
+        link.publish("news", "x" * 20_000_000)
+        expect(wait_for(lambda: link.publish("news", "x") == 0, 20), True, "whether the deaf one was cut off")
+        expect(time.monotonic() - began > 1.9, True, "whether it had its time")
+
+
+def the_query_buffer_limit(place):
+    """A command that is longer ends its connection."""
+    with place.server("--client-query-buffer-limit", "1mb") as (_, link):
+        expect(link.set("a", "x" * 500_000), True, "a command below the limit")
+        expect_like(error_of(link, "SET", "a", "x" * 5_000_000), "closed*", "one above")
+        expect(link.strlen("a"), 500_000, "the value")
+
+
+def buffers_take_the_room_of_keys(place):
+    """Unfinished commands count against `maxmemory`; with `maxmemory-clients` their clients go instead of keys."""
+    for clients_max in ("0", "2mb"):
+        with place.server("--maxmemory-policy", "allkeys-lru", "--maxmemory-clients", clients_max) as (server, link):
+            for number in range(100):
+                link.setrange(f"key:{number}", 200_000, "x")
+            link.config_set("maxmemory", int(stat(link, "memory", "used_memory")) + 6_000_000)
+            with contextlib.ExitStack() as stack:
+                for _ in range(40):
+                    other = stack.enter_context(socket.create_connection(("127.0.0.1", server.port), timeout=5))
+                    with contextlib.suppress(OSError):
+                        other.sendall(b"*2\r\n$4\r\nECHO\r\n$250000\r\n" + b"x" * 249_000)
+                    link.ping()
+                gone, kept = ("evicted_keys", "evicted_clients") if clients_max == "0" else ("evicted_clients", "evicted_keys")
+                expect(wait_for(lambda: stat(link, "stats", gone) != "0"), True, gone)  # noqa: B023
+                expect(stat(link, "stats", kept), "0", kept)
+
+
+def invalidations_do_not_feed_eviction(place):
+    """Telling clients of evicted keys takes memory, for which no more keys go."""
+    with place.server("--maxmemory-policy", "allkeys-lru") as (server, link), contextlib.ExitStack() as stack:
+        for number in range(300):
+            link.set(f"{number:01000}", "x")
+        for _ in range(10):
+            other = stack.enter_context(socket.create_connection(("127.0.0.1", server.port), timeout=5))
+            for command in (b"HELLO 3\r\n", b"CLIENT TRACKING ON BCAST\r\n"):
+                other.sendall(command)
+                other.recv(1000)
+        used, apart = (int(stat(link, "memory", name)) for name in ("used_memory", "mem_not_counted_for_evict"))
+        link.config_set("maxmemory", used - apart - 40_000)
+        expect(b"invalidate" in other.recv(1000), True, "whether the clients are told")
+        time.sleep(0.5)
+        left = link.dbsize()
+        expect(150 < left < 300, True, f"{left} keys of 300 are left")
+
+
+def keepalive(place):
+    """`tcp-keepalive` sets the system's timer of each new connection."""
+    for seconds, timer in (("0", "00"), ("60", "02")):
+        with place.server("--tcp-keepalive", seconds) as (server, link):
+            link.ping()
+
+            def timers():
+                rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()]
+                return {row[5][:2] for row in rows if row[1].endswith(f":{server.port:04X}") and row[3] == "01"}  # noqa: B023
+
+            expect(wait_for(lambda: timers() == {timer}), True, f"the timer with tcp-keepalive {seconds}")  # noqa: B023
+
+
 def idle_clients(place):
     """`timeout` ends idle connections, but not those of subscribers."""
     with place.server() as (server, link):
@@ -133,4 +204,5 @@ def clients_that_send_no_more(place):
 
 
 TESTS = [too_many_clients, the_memory_limit_holds, nothing_left_to_evict, output_limits, idle_clients, long_words,
-         clients_that_send_no_more]
+         clients_that_send_no_more, the_soft_output_limit, the_query_buffer_limit, buffers_take_the_room_of_keys,
+         invalidations_do_not_feed_eviction, keepalive]
