@@ -1,5 +1,8 @@
 //! Reads on a node that follows which show all that was acknowledged before them. `route` asks here.
 
+use holdfast_engine::Keyspace;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+
 use super::route::reach;
 use super::upstream::What;
 use crate::core::Core;
@@ -16,6 +19,33 @@ pub(super) fn shows_data(command: &Registered, arguments: &[&[u8]]) -> bool {
     };
     command.full_name == "holdfast|export"
         || command.full_name == "debug" && arguments.get(1).is_some_and(looks_at_key)
+}
+
+/// Whether the answer to a read may change by time alone. Only the leader can give it then: here time is that of the last entry.
+pub(super) fn depends_on_time(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    if matches!(command.full_name, "xpending" | "xinfo|consumers") {
+        return true; // they tell idle times
+    }
+    if !keyspace.has_deadlines() {
+        return false;
+    }
+    let may_expire = |at: usize| {
+        let key = arguments.get(at).map(|key| keyspace.key(key));
+        key.and_then(|key| keyspace.stored(database, key))
+            .is_some_and(Entry::has_deadline)
+    };
+    let specs = command.spec.keys;
+    let may_read_any = specs.is_empty() || command.full_name == "sort_ro";
+    may_read_any
+        || specs
+            .iter()
+            .flat_map(|spec| spec.positions(arguments))
+            .any(may_expire)
 }
 
 /// Whether the session has changed something that this node may not have executed yet.

@@ -13,7 +13,7 @@ use super::GRACE;
 use super::consent::{ping, queue, select};
 use super::counts;
 use super::frame::Piece;
-use super::log_end::{has_written, read_at_log_end, read_own_writes, shows_data};
+use super::log_end::{depends_on_time, has_written, read_at_log_end, read_own_writes, shows_data};
 use super::passed::Introduction;
 use super::receiver;
 use super::upstream::{Effect, Retry, Upstream, What};
@@ -84,7 +84,9 @@ pub(crate) fn route(
             core.keyspace.hides_only = true;
             return owes.then_some(Flow::Park);
         }
-        (Reads::Linearizable, Run::Engine(Handler::Read(_))) => {
+        (Reads::Linearizable, Run::Engine(Handler::Read(_)))
+            if !depends_on_time(&core.keyspace, session.database, command, arguments) =>
+        {
             return read_at_log_end(core, session, owes);
         }
         _ => {}

@@ -202,6 +202,23 @@ def reads_of_the_follower(cluster):
         assert one.get("fresh") == "199"
 
 
+def linearizable_reads_know_the_time(cluster):
+    """Though nothing is logged by which the follower could learn it."""
+    with cluster.client(cluster.follower()) as one, cluster.client(cluster.leader()) as other:
+        one.execute_command("READONLY", "LINEARIZABLE")
+        other.set("lock", "mine", ex=100)
+        time.sleep(0.3)
+        assert other.pttl("lock") >= one.pttl("lock") > 0
+        for read in (one.get, one.exists, one.keys) * 5:
+            other.set("lock", "mine", px=10)
+            time.sleep(0.02)
+            assert not read("lock"), read.__name__
+        for number in range(100):
+            other.pipeline().set("lasting", number).set("lock", number, ex=100 if number % 2 else None).execute()
+            assert one.pipeline(transaction=False).get("lock").get("lasting").get("lock").execute() == [str(number)] * 3
+        other.delete("lock")
+
+
 def what_nodes_say_of_themselves(cluster):
     """ROLE, INFO, RAFT STATUS and WAIT."""
     follower, leader = cluster.follower(), cluster.leader()
@@ -298,6 +315,7 @@ CHECKS = [
     scripts_and_big_replies,
     a_busy_leader_refuses_in_its_own_words,
     reads_of_the_follower,
+    linearizable_reads_know_the_time,
     what_nodes_say_of_themselves,
     every_node_keeps_its_own_log_short,
     files_go_out_of_any_node_and_in_at_the_leader,

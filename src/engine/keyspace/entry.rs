@@ -292,6 +292,12 @@ impl Entry {
             .is_some_and(|deadline| deadline <= now_ms)
     }
 
+    /// Whether the key, or a field of it, is to expire.
+    pub fn has_deadline(&self) -> bool {
+        self.expires_at_ms().is_some()
+            || matches!(self.value(), ValueRef::Hash(hash) if hash.has_deadlines())
+    }
+
     /// The value.
     #[inline]
     pub fn value(&self) -> ValueRef<'_> {
