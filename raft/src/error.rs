@@ -60,6 +60,15 @@ pub enum RaftError {
         /// What it was told to be safe here.
         confirmed: u64,
     },
+    /// A cluster knows this node by another data directory, and it was not started to rejoin.
+    #[error(
+        "the data directory of node {node} is empty, and its cluster knows it by another one (dir_id): the disk was lost, or is not \
+         mounted. If it is lost, start the node with --rejoin, and see RAFT REPLACE"
+    )]
+    Wiped {
+        /// This node.
+        node: u64,
+    },
     /// openraft stopped by itself: a broken invariant or a storage error that it met.
     #[error("raft stopped: {0}")]
     Fatal(String),

@@ -119,6 +119,10 @@ def a_node_without_its_log_votes_no_more(cluster):
     cluster.start(node)
     reason = cluster.refuses_to_start(node)
     assert "there is no log" in reason and "--rejoin" in reason, reason
+    shutil.rmtree(cluster.directory / f"node{node}")
+    cluster.start(node)
+    cluster.refuses_to_start(node)
+    assert "its cluster knows it by another one" in cluster.log(node).read_text()
     with cluster.client(cluster.leader()) as client:
         client.set("kept", "by the others")
         cluster.start(node, "--rejoin")

@@ -3,7 +3,7 @@
 //! Nothing is formed before every listed node has said that it is pristine and was started with the same list; then the one
 //! with the lowest id, and no other, writes the first membership. If any of them is in a cluster already, a pristine node
 //! waits until that cluster's leader calls it, which happens only if the membership names this very directory. A node in whose
-//! place a cluster looks for another directory counts as one of that cluster, and so does one that was started to rejoin. So
+//! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
 //! voters that lost their disks never elect an empty cluster.
 
 use std::collections::BTreeMap;
@@ -59,12 +59,17 @@ impl Wait {
 /// Forms the cluster, or waits until one has called. Returns once this node has a membership.
 ///
 /// # Errors
-/// openraft or the data directory failed.
+/// openraft or the data directory failed; or this node has lost its disk, and was not started to rejoin.
 pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> {
     let mut told = Instant::now();
     loop {
         if raft.is_initialized().await.map_err(node::fatal)? {
             return Ok(());
+        }
+        let is_wiped =
+            here.standing.former_cluster().is_some() && here.options.belonging.cluster().is_none();
+        if is_wiped && here.options.may_form {
+            return Err(RaftError::Wiped { node: here.id });
         }
         let waits = match look_around(here).await {
             Ok(members) => return found(here, raft, members).await,

@@ -109,6 +109,8 @@ pub struct Machine {
     dir: tempfile::TempDir,
     disk: SimulatedDisk,
     dir_id: [u8; 16],
+    /// It has its first disk: with another one it is started to rejoin.
+    may_form: bool,
     cluster: Arc<Mutex<Option<ClusterId>>>,
     durable: Durable,
     chance: Chance,
@@ -153,12 +155,13 @@ impl Machine {
             dir: directory(),
             disk: SimulatedDisk::new(Method::Fdatasync),
             dir_id: [0; 16],
+            may_form: true,
             cluster: Arc::default(),
             durable: Durable::default(),
             chance,
             process: None,
         };
-        machine.wipe();
+        machine.name_disk();
         machine
     }
 
@@ -167,10 +170,15 @@ impl Machine {
         assert!(self.process.is_none(), "node {} runs", self.id);
         self.dir = directory();
         self.disk = SimulatedDisk::new(Method::Fdatasync);
-        let (high, low) = (self.chance.number(), self.chance.number());
-        self.dir_id = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
+        self.name_disk();
+        self.may_form = false;
         self.cluster = Arc::default();
         self.durable = Durable::default();
+    }
+
+    fn name_disk(&mut self) {
+        let (high, low) = (self.chance.number(), self.chance.number());
+        self.dir_id = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
     }
 
     /// Whether its process is there, stopped or not.
@@ -317,7 +325,7 @@ impl Machine {
         };
         options.peers = Some(PeerOptions {
             list: self.list.clone(),
-            may_form: true,
+            may_form: self.may_form,
             secret: b"simulated".to_vec(),
             belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
             accept: Some(Arc::new(SimulatedAccept {

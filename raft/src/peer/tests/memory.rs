@@ -48,21 +48,7 @@ fn a_node_on_an_older_copy_of_its_directory_stops_and_says_why() {
     copy(kept.path(), dir);
 
     cluster.start(follower);
-    let began = Instant::now();
-    let mut learned = Vec::new();
-    let node = cluster.nodes.get_mut(&follower).expect("it runs");
-    let reason = loop {
-        assert!(began.elapsed() < PATIENCE, "it goes on");
-        node.events.drain(&mut learned);
-        let failed = learned.drain(..).find_map(|event| match event {
-            Event::Failed(error) => Some(error),
-            _ => None,
-        });
-        match failed {
-            Some(reason) => break reason,
-            None => std::thread::sleep(Duration::from_millis(2)),
-        }
-    };
+    let reason = cluster.failure_of(follower);
     assert!(
         matches!(reason, RaftError::Forgotten { .. }),
         "another reason: {reason}"
@@ -80,4 +66,53 @@ fn a_node_whose_directory_was_copied_while_it_was_down_goes_on() {
     cluster.start(follower);
     cluster.write("behind the copy", &[1, 2, 3]);
     cluster.assert_equal_histories();
+}
+
+#[test]
+fn voters_that_lost_their_disks_never_elect_an_empty_cluster() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("precious", &[1, 2, 3]);
+    for id in [1, 2] {
+        cluster.stop(id);
+        cluster
+            .disks
+            .insert(id, Disk::new(u8::try_from(100 + id).expect("small")));
+        cluster.start(id);
+    }
+    std::thread::sleep(Duration::from_millis(2500));
+    cluster.nodes.get_mut(&3).expect("it runs").learn();
+    for id in [1, 2] {
+        assert!(matches!(cluster.failure_of(id), RaftError::Wiped { .. }));
+        assert!(
+            cluster.nodes[&id].raft.membership().nodes.is_empty(),
+            "node {id} has a membership"
+        );
+    }
+    assert!(
+        leader_of(&cluster.nodes).is_none(),
+        "one of three is no majority"
+    );
+    assert_eq!(
+        cluster.nodes[&3].payloads,
+        [Bytes::from_static(b"precious")]
+    );
+}
+
+impl Cluster {
+    /// Waits until a node cannot go on.
+    fn failure_of(&mut self, id: u64) -> RaftError {
+        let began = Instant::now();
+        let node = self.nodes.get_mut(&id).expect("it runs");
+        loop {
+            assert!(began.elapsed() < PATIENCE, "it goes on");
+            let mut learned = Vec::new();
+            node.events.drain(&mut learned);
+            for event in learned {
+                if let Event::Failed(error) = event {
+                    return error;
+                }
+            }
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
 }
