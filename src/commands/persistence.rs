@@ -9,7 +9,7 @@ use super::ServerHandler;
 use crate::blocked;
 use crate::core::Core;
 use crate::session::Session;
-use crate::snapshot::saving::Purpose;
+use crate::snapshot::saving::{AfterSave, Purpose};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
@@ -74,11 +74,21 @@ fn save(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     if core.snapshots.underway_for() == Some(Purpose::Save) {
         return Err(CommandError::SaveInProgress);
     }
+    block_for_save(core, session, args, AfterSave::Answer);
+    Ok(())
+}
+
+/// Begins a save, and lets the session wait for it.
+pub(super) fn block_for_save(
+    core: &mut Core,
+    session: &mut Session,
+    args: &Args<'_>,
+    after: AfterSave,
+) {
     let ends_at = core.request_save(Purpose::Save);
-    core.await_save(ends_at, session.id);
+    core.await_save(ends_at, session.id, after);
     // It waits for no key: the end of the save unblocks it.
     blocked::block_for_work(core, session, args.all());
-    Ok(())
 }
 
 fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {

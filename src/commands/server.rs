@@ -16,7 +16,9 @@ use super::{ANYTIME, ServerHandler};
 use crate::blocked;
 use crate::core::Core;
 use crate::import::primary::LinkState;
+use crate::replication::Phase;
 use crate::session::{Closing, Session};
+use crate::snapshot::saving::AfterSave;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -202,27 +204,29 @@ fn monitor(
     Ok(())
 }
 
-/// There is nothing to save: what was executed is committed before the process ends, in any case.
+/// What was executed is committed before the process ends, in any case; SAVE asks for a snapshot besides.
 fn shutdown(
     core: &mut Core,
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let (mut save, mut other, mut abort) = (None, false, false);
+    let (mut save, mut now, mut force, mut abort) = (None, false, false, false);
     while !args.is_done() {
         if args.accept("SAVE") && save.is_none_or(|save| save) {
             save = Some(true);
         } else if args.accept("NOSAVE") && save.is_none_or(|save| !save) {
             save = Some(false);
-        } else if args.accept("NOW") || args.accept("FORCE") {
-            other = true;
+        } else if args.accept("NOW") {
+            now = true;
+        } else if args.accept("FORCE") {
+            force = true;
         } else if args.accept("ABORT") {
             abort = true;
         } else {
             return Err(CommandError::Syntax);
         }
     }
-    if abort && (other || save.is_some()) {
+    if abort && (now || force || save.is_some()) {
         return Err(CommandError::Syntax);
     }
     if abort {
@@ -232,6 +236,12 @@ fn shutdown(
         && save != Some(false)
     {
         return Err(CommandError::Busy(kind.name()));
+    }
+    let can_save =
+        matches!(core.replication.phase(), Phase::Leading | Phase::Following) && !core.importing;
+    if save == Some(true) && !force && can_save {
+        super::persistence::block_for_save(core, session, args, AfterSave::Shutdown);
+        return Ok(());
     }
     core.saves_at_end = save == Some(true);
     core.request_shutdown(0, "SHUTDOWN");

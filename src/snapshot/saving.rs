@@ -47,6 +47,15 @@ pub enum Purpose {
     Rewrite,
 }
 
+/// What a session waits for a save for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum AfterSave {
+    /// To be told of it.
+    Answer,
+    /// To end the process, if it succeeds.
+    Shutdown,
+}
+
 /// What INFO and LASTSAVE say of saves.
 #[derive(Clone, Debug)]
 pub struct SaveFacts {
@@ -92,8 +101,8 @@ pub struct Snapshots {
     /// One is to be begun at the next batch boundary.
     is_requested: bool,
     pub(super) underway: Option<Underway>,
-    /// Sessions whose SAVE waits until so many saves have ended.
-    waiting: Vec<(u64, SessionId)>,
+    /// Sessions that wait until so many saves have ended.
+    waiting: Vec<(u64, SessionId, AfterSave)>,
     /// Those that were verified or loaded by this process, oldest first.
     pub(super) generations: VecDeque<Generation>,
     /// What the newest of them took.
@@ -134,6 +143,8 @@ enum Pace {
 
 /// What a SAVE answers that failed: the log says more.
 const FAILED: &str = "ERR the snapshot could not be saved, see the server's log";
+/// The same of SHUTDOWN SAVE.
+const SHUTDOWN_FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
 impl Default for Snapshots {
     fn default() -> Self {
@@ -242,8 +253,8 @@ impl Core {
     }
 
     /// Lets a session wait until so many saves have ended.
-    pub(crate) fn await_save(&mut self, ended_count: u64, id: SessionId) {
-        self.snapshots.waiting.push((ended_count, id));
+    pub(crate) fn await_save(&mut self, ended_count: u64, id: SessionId, after: AfterSave) {
+        self.snapshots.waiting.push((ended_count, id, after));
     }
 
     /// Begins a save that was asked for, if no batch is half filled: what the keyspace holds is then
@@ -450,7 +461,9 @@ impl Core {
             .get(id)
             .and_then(|session| session.blocked.as_ref());
         let name = blocked.and_then(|blocked| blocked.command.first());
-        name.is_some_and(|name| name.eq_ignore_ascii_case(b"save"))
+        name.is_some_and(|name| {
+            name.eq_ignore_ascii_case(b"save") || name.eq_ignore_ascii_case(b"shutdown")
+        })
     }
 
     /// Returns the snapshot's file and the replicas that it is to be sent to.
@@ -494,19 +507,10 @@ impl Core {
         let waiting = std::mem::take(&mut self.snapshots.waiting);
         let (due, rest) = waiting
             .into_iter()
-            .partition::<Vec<_>, _>(|(ends_at, _)| *ends_at <= ended_count);
+            .partition::<Vec<_>, _>(|(ends_at, ..)| *ends_at <= ended_count);
         self.snapshots.waiting = rest;
-        for (_, id) in due {
-            if !self.waits_for_save(id) {
-                continue;
-            }
-            self.unblock_with(id, |reply| {
-                if is_saved {
-                    reply.ok();
-                } else {
-                    reply.error(FAILED);
-                }
-            });
+        for (_, id, after) in due {
+            self.follow_save(id, after);
         }
         let replicas = self.replicas_to_send(is_saved);
         self.flush_others();
@@ -514,6 +518,26 @@ impl Core {
             self.request_save(purpose);
         }
         (path, replicas)
+    }
+
+    /// The save that a session waited for has ended.
+    fn follow_save(&mut self, id: SessionId, after: AfterSave) {
+        let error = match (after, self.snapshots.facts.last_succeeded) {
+            (AfterSave::Shutdown, true) => {
+                // Others have been served meanwhile.
+                self.saves_at_end =
+                    self.keyspace.changes_count != self.snapshots.facts.changes_saved;
+                return self.request_shutdown(0, "SHUTDOWN");
+            }
+            (AfterSave::Shutdown, false) => Some(SHUTDOWN_FAILED),
+            (AfterSave::Answer, is_saved) => (!is_saved).then_some(FAILED),
+        };
+        if self.waits_for_save(id) {
+            self.unblock_with(id, |reply| match error {
+                None => reply.ok(),
+                Some(error) => reply.error(error),
+            });
+        }
     }
 
     /// A snapshot counts: the log may forget what it, or an older one, contains.

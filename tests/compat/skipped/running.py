@@ -1,7 +1,10 @@
 """Ports, waiting for replicas, and orderly ends. Caller: `__main__.py`."""
 
+import json
 import os
+import select
 import signal
+import socket
 import time
 
 import redis
@@ -66,16 +69,74 @@ def monitors_leave_keys_alone(place):
 
 def shutdown_command(place):
     """SHUTDOWN ends the process in order; what was written is there afterwards."""
-    for words in (("SHUTDOWN",), ("SHUTDOWN", "NOSAVE"), ("SHUTDOWN", "SAVE", "NOW", "FORCE")):
+    for words in (("SHUTDOWN",), ("SHUTDOWN", "NOSAVE"), ("SHUTDOWN", "SAVE"), ("SHUTDOWN", "SAVE", "NOW", "FORCE")):
         with place.server() as (server, link):
             link.set("a", "b")
             expect_like(error_of(link, "SHUTDOWN", "NOSUCH"), "*syntax error*", "SHUTDOWN with a word too many")
             expect_like(error_of(link, "SHUTDOWN", "ABORT"), "*No shutdown in progress*", "SHUTDOWN ABORT")
-            error_of(link, *words)
+            expect_like(error_of(link, *words), "closed*", f"the reply to {words}")
             expect(wait_for(lambda: not server.alive(), 20), True, f"whether {words} ends the process")
             expect(server.process.returncode, 0, f"the exit status after {words}")
             server.start()
             expect(place.client(server).get("a"), "b", f"the value after {words}")
+
+
+def shutdown_whose_save_fails(place):
+    """The server stays, unless it is forced to go."""
+    with place.server() as (server, link):
+        link.set("a", "b")
+        moved = server.directory.rename(server.directory.with_suffix(".moved"))
+        try:
+            (moved / "dump.rdb").mkdir()  # Redis follows its directory
+            expect_like(error_of(link, "SHUTDOWN", "SAVE"), "*Errors trying to SHUTDOWN*", "SHUTDOWN SAVE")
+            expect(link.get("a"), "b", "a read after that")
+            error_of(link, "SHUTDOWN", "SAVE", "FORCE")
+            expect(wait_for(lambda: not server.alive(), 20), True, "whether FORCE ends the process")
+        finally:
+            moved.rename(server.directory)
+
+
+def shutdown_amid_a_save(place):
+    """Nothing of the unfinished snapshot is left once the server is back."""
+    with place.server("--enable-debug-command", "yes") as (server, link):
+
+        def unfinished():
+            return [*server.directory.glob("temp-*"), *server.directory.glob("*.tmp")]
+
+        def is_saving():
+            error_of(link, "BGSAVE")
+            return unfinished()
+
+        link.execute_command("DEBUG", "POPULATE", 500_000)
+        link.set("a", "b")
+        expect(wait_for(is_saving), True, "whether a save has begun")
+        error_of(link, "SHUTDOWN", "NOSAVE")
+        expect(wait_for(lambda: not server.alive(), 20), True, "whether the process ends")
+        server.start()
+        expect((unfinished(), place.client(server).get("a")), ([], "b"), "files, and the value")
+
+
+def a_pipeline_lets_others_in(place):
+    """Other clients are served between the slow commands of one pipeline."""
+    if place.flavour.name != "holdfast":
+        return  # Redis runs all that it has read
+    with place.server("--enable-debug-command", "yes") as (server, link):
+        link.ping()
+        with socket.create_connection(("127.0.0.1", server.port)) as busy:
+            busy.sendall(b"CLIENT REPLY OFF\r\n" + b"DEBUG SLEEP 0.03\r\n" * 50 + b"CLIENT REPLY ON\r\n")
+            served = 0
+            while not select.select([busy], [], [], 0.01)[0]:
+                served += link.ping()
+        expect(served >= 5, True, f"{served} replies to another client")
+
+
+def logs_as_json(place):
+    """Each line is one object."""
+    if place.flavour.name != "holdfast":
+        return  # Redis 7.0 has none
+    with place.server("--log-format", "json") as (server, _):
+        expect(wait_for(server.log_path.read_text), True, "whether anything is logged")
+        expect({type(json.loads(line)) for line in server.log_path.read_text().split("\n")[:-1]}, {dict}, "the lines")
 
 
 def signals(place):
@@ -118,4 +179,5 @@ def scripts_across_slots(place):
             expect(link.execute_command("FCALL", "f", 0), "done", f"a function with {flags!r}")
 
 
-TESTS = [wait_alone, another_port, another_address, monitors_leave_keys_alone, shutdown_command, signals, a_unix_socket, scripts_across_slots]
+TESTS = [wait_alone, another_port, another_address, monitors_leave_keys_alone, shutdown_command, shutdown_whose_save_fails,
+         shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots]
