@@ -18,13 +18,13 @@ use crate::snapshot;
 use crate::tls::{Handshakes, TlsAccept, TlsDial};
 
 /// Peers listen so many ports above the clients' unless `peer-port` says otherwise.
-const PEER_PORT_OFFSET: u16 = 10_000;
+const PEER_PORT_OFFSET: i32 = 10_000;
 
-/// Reads one `id=host:port[:peer-port][/tls-port]` of `cluster`.
+/// Reads one `id=host:port[:peer-port][/tls-port]` of `cluster`. A peer port that is not named lies `offset` above the other.
 ///
 /// # Errors
 /// It is written differently; the text says how.
-pub(crate) fn parse_listed(word: &str) -> Result<Listed, String> {
+pub(crate) fn parse_listed(word: &str, offset: i32) -> Result<Listed, String> {
     let wrong = || format!("'{word}' is not id=host:port[:peer-port][/tls-port]");
     let (id, address) = word.split_once('=').ok_or_else(wrong)?;
     let (address, tls_port) = match address.split_once('/') {
@@ -41,9 +41,8 @@ pub(crate) fn parse_listed(word: &str) -> Result<Listed, String> {
     let port = ports.next().and_then(read_port).ok_or_else(wrong)?;
     let peer_port = match ports.next() {
         Some(peer_port) => read_port(peer_port).ok_or_else(wrong)?,
-        None => port.checked_add(PEER_PORT_OFFSET).ok_or_else(|| {
-            format!("'{word}' needs a peer port: {port} + {PEER_PORT_OFFSET} is none")
-        })?,
+        None => u16::try_from(i32::from(port) + offset)
+            .map_err(|_| format!("'{word}' needs a peer port: {port} + {offset} is none"))?,
     };
     if host.is_empty() || ports.next().is_some() {
         return Err(wrong());
@@ -67,9 +66,13 @@ fn read_port(text: &str) -> Option<u16> {
 /// # Errors
 /// A word is no node, or two have one id.
 pub(crate) fn parse_list(text: &str) -> Result<Vec<Listed>, String> {
+    parse_list_by(text, PEER_PORT_OFFSET)
+}
+
+fn parse_list_by(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
     let list: Vec<Listed> = text
         .split_whitespace()
-        .map(parse_listed)
+        .map(|word| parse_listed(word, offset))
         .collect::<Result<_, _>>()?;
     for (at, listed) in list.iter().enumerate() {
         if list.iter().skip(at + 1).any(|other| other.id == listed.id) {
@@ -89,7 +92,36 @@ fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
     if config.peer_port > 0 {
         return Some(config.peer_port);
     }
-    own.peer_address.rsplit(':').next()?.parse().ok()
+    listed_peer_port(own)
+}
+
+fn listed_peer_port(listed: &Listed) -> Option<u16> {
+    read_port(listed.peer_address.rsplit(':').next()?)
+}
+
+fn list_by(config: &Config, offset: i32) -> Result<Vec<Listed>, String> {
+    let text = config.settings.text("cluster").unwrap_or_default();
+    parse_list_by(&String::from_utf8_lossy(text), offset)
+}
+
+/// How far above the clients' port a peer port lies that is not named. Where the entry of this node, `id`, names none, its
+/// `peer-port` says that for all.
+pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
+    let own_port_by = |offset| {
+        listed_peer_port(
+            list_by(config, offset)
+                .ok()?
+                .iter()
+                .find(|listed| listed.id == id)?,
+        )
+    };
+    let is_named = own_port_by(0) == own_port_by(PEER_PORT_OFFSET);
+    match own_port_by(0) {
+        Some(port) if config.peer_port > 0 && !is_named => {
+            i32::from(config.peer_port) - i32::from(port)
+        }
+        _ => PEER_PORT_OFFSET,
+    }
 }
 
 /// What `raft/` is told of the other nodes; `None` if the options name none.
@@ -100,8 +132,8 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     if config.cluster.is_empty() {
         return Ok(None);
     }
-    let own = config
-        .cluster
+    let mut list = list_by(config, peer_port_offset(config, identity.node_id))?;
+    let own = list
         .iter()
         .find(|listed| listed.id == identity.node_id)
         .ok_or_else(|| {
@@ -124,7 +156,6 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
              set the same secret on all nodes"
         );
     }
-    let mut list = config.cluster.clone();
     if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
         own.client_address = announced(config, &own.client_address);
         check_announced(config, &own.client_address);

@@ -141,15 +141,17 @@ fn id(args: &mut Args<'_>) -> Result<u64, CommandError> {
     id.ok_or(CommandError::NodeId)
 }
 
-fn id_and_address(args: &mut Args<'_>) -> Result<(u64, String), CommandError> {
+fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), CommandError> {
     let id = id(args)?;
     let word = format!("{id}={}", String::from_utf8_lossy(args.next()?));
-    let listed = cluster::parse_listed(&word).map_err(|error| CommandError::Raft(error.into()))?;
+    let offset = cluster::peer_port_offset(&core.config, core.replication.raft().id());
+    let listed =
+        cluster::parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
     Ok((id, listed.peer_address))
 }
 
 fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let (id, peer_address) = id_and_address(args)?;
+    let (id, peer_address) = id_and_address(core, args)?;
     begin(core, session, args, Change::Add { id, peer_address });
     Ok(())
 }
@@ -159,7 +161,7 @@ fn replace(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let (id, peer_address) = id_and_address(args)?;
+    let (id, peer_address) = id_and_address(core, args)?;
     begin(core, session, args, Change::Replace { id, peer_address });
     Ok(())
 }

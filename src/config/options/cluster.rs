@@ -28,7 +28,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("peer-port", 0, 65_535, "0").at_start_unlike_redis().sets(
-        "port for other nodes; 0 for the one in `cluster`, which is the clients' + 10000 unless it says so",
+        "port for other nodes; 0 for the one in `cluster`, which is the clients' + 10000 unless it says so; where it names none, all nodes' are as far from their clients' as this one",
         |config, value| {
             config.peer_port = value.unsigned(u64::from(u16::MAX)) as u16;
             Ok(())
