@@ -150,19 +150,15 @@ impl Link {
     }
 
     /// Takes what has arrived, and notes how long each answered command took, in microseconds.
-    fn receive(&mut self, took: &mut Vec<u32>) -> Result<(), Box<dyn Error>> {
-        let before = self.input.len();
-        self.input.resize(before + READ_BYTES, 0);
-        let read = self
-            .stream
-            .read(self.input.get_mut(before..).unwrap_or_default());
-        let count = match read {
+    fn receive(&mut self, room: &mut [u8], took: &mut Vec<u32>) -> Result<(), Box<dyn Error>> {
+        let count = match self.stream.read(room) {
             Ok(0) => return Err("the server closed a connection".into()),
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
             Err(error) => return Err(error.into()),
         };
-        self.input.truncate(before + count);
+        self.input
+            .extend_from_slice(room.get(..count).unwrap_or_default());
         let now = Instant::now();
         let mut at = 0;
         while let Some(bytes) = reply_bytes(self.input.get(at..).unwrap_or_default())? {
@@ -203,6 +199,8 @@ struct Load<'o> {
     value: String,
     links: Vec<Link>,
     sent_count: u64,
+    /// What all of them read into.
+    room: Vec<u8>,
 }
 
 impl<'o> Load<'o> {
@@ -213,6 +211,7 @@ impl<'o> Load<'o> {
             value: "v".repeat(options.value_bytes),
             links: links.collect::<Result<_, _>>()?,
             sent_count: 0,
+            room: vec![0; READ_BYTES],
         })
     }
 
@@ -306,7 +305,7 @@ impl<'o> Load<'o> {
             .map(|one| !one.revents().is_empty())
             .collect();
         for (link, _) in self.links.iter_mut().zip(ready).filter(|(_, ready)| *ready) {
-            link.receive(took)?;
+            link.receive(&mut self.room, took)?;
         }
         Ok(())
     }

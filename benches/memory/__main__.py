@@ -61,7 +61,7 @@ class Run:
                 self.turns_of(case, limit)
 
     def turns_of(self, case, limit):
-        """One case on each server. Ours is judged by its own counter; a peer has none, so its worst wait stands for it."""
+        """One case on each server. Ours is judged by its own counter, and by the worst wait: many short turns may be a long one."""
         name, peer_worst = turns.name_of(case), None
         for flavour in self.flavours:
             try:
@@ -70,7 +70,7 @@ class Run:
                 print(f"{name:54} {flavour.name:9} {reason}  {self.judge(flavour, name, False)}", flush=True)
                 continue
             limit_ms = peer_worst if limit == turns.AS_PEER else limit
-            verdict = self.judge(flavour, name, own is not None and own <= limit_ms) if limit_ms else ""
+            verdict = self.judge(flavour, name, own is not None and max(own, worst) <= limit_ms) if limit_ms else ""
             shown = f"{own:8.2f}" if own is not None else f"{'-':>8}"
             print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {shown}     {verdict}", flush=True)
             peer_worst = worst

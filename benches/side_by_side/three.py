@@ -2,7 +2,7 @@
 
 Redis's clients ask `WAIT 1 0` behind their writes, so that another server has them: it promises less than a
 majority that has synced. Loads come from `pace` (benches/pace.rs), which can do that. Both sides' servers are
-started afresh for each round of writes, and never run at the same time.
+started afresh for each round; while one side is written to, the other is not there.
 """
 
 import contextlib
@@ -18,9 +18,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "
 from load import Figures  # noqa: E402
 from measure import Side, info  # noqa: E402
 from nodes import Cluster  # noqa: E402
+from report import rates  # noqa: E402
 from servers import Server, repository_root, target_directory  # noqa: E402
 
 _KEYS = 100_000
+_SLICE_SECONDS = 0.5
 _FOLLOWS_WITHIN_SECONDS = 30
 
 
@@ -33,6 +35,10 @@ class ThreeRow:
     pipeline: int
     required: float
     writes: int = 100
+
+    def load(self):
+        """In the words of `pace`."""
+        return "--connections", self.clients, "--pipeline", self.pipeline, "--writes", self.writes
 
 
 ROWS = [
@@ -48,20 +54,36 @@ def row(which, peer, ours, rounds, scale):
     """Alternates both trios; returns the two sides."""
     pace = _pace()
     sides = Side(), Side()
-    seconds = max(1.0, 8 * scale)
-    # Reads are compared with a Redis that persists nothing.
-    mode = "durable" if which.writes else "volatile"
+    one_round = _write if which.writes else _read
     for _ in range(rounds):
-        for trio, side, is_peer in ((_redis(peer, mode), sides[0], True), (_holdfast(ours), sides[1], False)):
-            with trio as port:
-                _run(pace, port, "--part", "fill", "--pipeline", 16, "--connections", 8)
-                wait_every = which.pipeline if is_peer and which.writes else 0
-                load = ("--connections", which.clients, "--pipeline", which.pipeline, "--writes", which.writes, "--wait-every", wait_every)
-                _run(pace, port, *load, "--seconds", seconds / 8)
-                side.figures.append(_run(pace, port, *load, "--seconds", seconds))
-        latest = [f"{side.figures[-1].rps:,.0f}" for side in sides]
-        print(f"  {which.name}: {latest[0]} | {latest[1]}", file=sys.stderr, flush=True)
+        one_round(pace, which, (peer, ours), sides, max(1.0, 8 * scale))
+        so_far = [f"{rates(side):,.0f}" for side in sides]
+        print(f"  {which.name}, medians so far: {so_far[0]} | {so_far[1]}", file=sys.stderr, flush=True)
     return sides
+
+
+def _write(pace, which, flavours, sides, seconds):
+    trios = _redis(flavours[0], "durable"), _holdfast(flavours[1])
+    for trio, side, wait_every in zip(trios, sides, (which.pipeline, 0), strict=True):
+        with trio as port:
+            load = (*which.load(), "--wait-every", wait_every)
+            _warm(pace, port, load, seconds)
+            side.figures.append(_run(pace, port, *load, "--seconds", seconds))
+
+
+def _read(pace, which, flavours, sides, seconds):
+    """Compared with a Redis that persists nothing. The two differ by less than the machine does within seconds: so they take short turns."""
+    with _redis(flavours[0], "volatile") as theirs, _holdfast(flavours[1]) as ours:
+        for port in (theirs, ours):
+            _warm(pace, port, which.load(), seconds)
+        for _ in range(round(seconds / _SLICE_SECONDS)):
+            for port, side in zip((theirs, ours), sides, strict=True):
+                side.figures.append(_run(pace, port, *which.load(), "--seconds", _SLICE_SECONDS))
+
+
+def _warm(pace, port, load, seconds):
+    _run(pace, port, "--part", "fill", "--pipeline", 16, "--connections", 8)
+    _run(pace, port, *load, "--seconds", seconds / 8)
 
 
 def _pace():
