@@ -1,7 +1,7 @@
 """Real writers, sudden deaths, and an audit of every acknowledged operation.
 
     python3 tests/audit --mode fast                 CI: kills, power cuts and the check of the check, 90 s
-    python3 tests/audit --mode kill --minutes 5     kill -9 at random moments
+    python3 tests/audit --mode kill --minutes 5     kill -9 at random moments; each start within 100 ms plus its load time
     python3 tests/audit --mode cut --minutes 5      power cuts that lose and tear what was not synced
     python3 tests/audit --mode long                 200 power cuts and a million acknowledged writes, at 10,000 a second
                                                     or more; each start within 100 ms plus its load time
@@ -10,7 +10,7 @@
     python3 tests/audit --mode nosync               syncs that lie: the audit must fail
     python3 tests/audit --mode slow                 syncs of 50 ms: does anything leave before its sync?
 
-Exit status: 0 all is well, 1 something was lost, doubled or wrong (`long`: or slow), 2 a tool is missing.
+Exit status: 0 all is well, 1 something was lost, doubled or wrong (`kill`, `long`: or slow), 2 a tool is missing.
 """
 
 import argparse
@@ -32,7 +32,7 @@ _NOSYNC_CUTS_MAX = 10
 _LONG_CUTS = 200
 _LONG_ACKS = 1_000_000
 _LONG_RATE_MIN = 10_000
-_LONG_BEYOND_LOADING_S = 0.1
+_BEYOND_LOADING_S = 0.1
 
 
 def main():
@@ -116,7 +116,10 @@ def audit(flavour, options, name, syncs, enough, images=None):
         f"{1000 * serve[-1]:.0f} ms at most"
     )
     passed = findings.clean() and not tally.refused
-    if options.mode == "long" and not fast_enough(rate, tally):
+    if options.mode in ("kill", "long") and not is_back_soon(tally):
+        passed = False
+    if options.mode == "long" and rate < _LONG_RATE_MIN:
+        print(f"  !!! fewer than {_LONG_RATE_MIN:,} writes a second flowed")
         passed = False
     if images and not images.verdict(rounds.server):
         passed = False
@@ -129,15 +132,13 @@ def audit(flavour, options, name, syncs, enough, images=None):
     return passed
 
 
-def fast_enough(rate, tally):
-    """Whether writes flowed and the server came back as fast as is promised. It needs a machine that does nothing else."""
+def is_back_soon(tally):
+    """Whether the server came back as fast as is promised. It needs a machine that does nothing else."""
     beyond = max(tally.seconds_beyond_loading, default=0.0)
     print(f"  to serve again, beyond the load time: {1000 * beyond:.0f} ms at most")
-    if beyond > _LONG_BEYOND_LOADING_S:
-        print(f"  !!! that is more than {1000 * _LONG_BEYOND_LOADING_S:.0f} ms")
-    if rate < _LONG_RATE_MIN:
-        print(f"  !!! fewer than {_LONG_RATE_MIN:,} writes a second flowed")
-    return rate >= _LONG_RATE_MIN and beyond <= _LONG_BEYOND_LOADING_S
+    if beyond > _BEYOND_LOADING_S:
+        print(f"  !!! that is more than {1000 * _BEYOND_LOADING_S:.0f} ms")
+    return beyond <= _BEYOND_LOADING_S
 
 
 def lie(flavour, options):

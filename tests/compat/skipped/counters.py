@@ -69,6 +69,23 @@ def errors_of_memory(place):
         link.config_set("maxmemory", 0)
 
 
+def errors_by_their_codes(place):
+    """Those of scripts and groups count as failed calls, those of permissions as rejected ones."""
+    with place.server() as (server, link):
+        link.xadd("stream", {"a": "b"})
+        link.execute_command("ACL", "SETUSER", "reader", "on", ">word", "~*", "+get")
+        reader = place.client(server, username="reader", password="word")
+        for client, words, code, name, counts in (
+            (link, ("EVALSHA", "0" * 40, 0), "NOSCRIPT", "evalsha", "rejected_calls=0,failed_calls=1"),
+            (link, ("XGROUP", "CREATECONSUMER", "stream", "none", "me"), "NOGROUP", "xgroup|createconsumer", "rejected_calls=0,failed_calls=1"),
+            (reader, ("SET", "a", "b"), "NOPERM", "set", "rejected_calls=1,failed_calls=0"),
+        ):
+            link.config_resetstat()
+            error_of(client, *words)
+            expect((_error(link, code), _errors(link)), ("count=1", 1), code)
+            expect_like(_command(link, name), f"*,{counts}", name)
+
+
 def errors_of_blocked_clients(place):
     """A blocked client that is unblocked with an error counts as one failed call."""
     with place.server() as (server, link):
@@ -137,4 +154,4 @@ def sections(place):
         expect("redis_version" in both and "connected_clients" in both and "used_memory" not in both, True, "two sections")
 
 
-TESTS = [failed_and_rejected_calls, errors_in_transactions, errors_of_memory, errors_of_blocked_clients, latencies, sections]
+TESTS = [failed_and_rejected_calls, errors_in_transactions, errors_of_memory, errors_by_their_codes, errors_of_blocked_clients, latencies, sections]
