@@ -87,7 +87,7 @@ const HELP: Command<ServerHandler> = command("help", help)
     .flags(Flags::LOADING.with(Flags::STALE))
     .doc("4.0.0", "O(1)", "Explains the subcommands.", &[]);
 
-/// Bytes below which a report on fragmentation would be about noise.
+/// Bytes of growth since the start below which a report on fragmentation would be about noise.
 const REPORT_BYTES_MIN: usize = 5 << 20;
 /// Resident over used memory, from which on a report speaks of it.
 const FRAGMENTATION_MAX: f64 = 1.4;
@@ -255,7 +255,7 @@ fn doctor(
 ) -> Result<(), CommandError> {
     let picture = Picture::of(core);
     let mut text = String::new();
-    if picture.used < REPORT_BYTES_MIN {
+    if picture.used.saturating_sub(picture.at_start) < REPORT_BYTES_MIN {
         text.push_str("So little memory is in use that there is nothing to report.\n");
     } else {
         if ratio(picture.peak, picture.used) > PEAK_MAX {

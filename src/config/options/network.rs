@@ -139,7 +139,8 @@ pub(super) const OPTIONS: &[Definition] = &[
     choice("enable-module-command", PERMISSIONS, "no")
         .at_start()
         .kept("there are no modules"),
-    text("bind-source-addr", "").kept("there are no replicas of Redis's kind to connect to"),
+    text("bind-source-addr", "")
+        .warned("the system chooses the address that connections leave from"),
     integer("io-threads", 1, 128, "1")
         .at_start()
         .warned("sockets are served by the thread of the commands"),
