@@ -4,14 +4,12 @@
 //! - `selector` what a set of rules allows · `rights` all that is said of one user · `rule` their errors
 //! - `check` a command line against them · `users` all users, as sessions share them
 //! - `seeds` definitions in configuration files · `denials` what ACL LOG tells
-//! - `marker` says, before the log has been replayed, that there are users
 //!
 //! What always holds: a session sees its user as the users are now; rules that cannot be parsed allow
 //! nothing; passwords are kept as their SHA-256 only.
 
 pub(crate) mod check;
 pub(crate) mod denials;
-pub(crate) mod marker;
 pub(crate) mod rights;
 pub(crate) mod rule;
 pub(crate) mod seeds;

@@ -201,8 +201,9 @@ impl Identity {
     /// Leaves the cluster: the next one will be a new one.
     ///
     /// # Errors
-    /// The operating system refused; then nothing has changed.
+    /// The directory is in use, or the operating system refused; then nothing has changed.
     pub(crate) fn leave_cluster(&mut self, dir: &Path) -> Result<(), IdentityError> {
+        refuse_if_in_use(dir)?;
         let left = Self {
             cluster_id: None,
             former_cluster_id: self.cluster_id.or(self.former_cluster_id),
@@ -292,10 +293,7 @@ pub(crate) fn set_aside(dir: &Path) -> Result<Option<PathBuf>, IdentityError> {
     if !dir.join(FILE).exists() && !dir.join("wal").exists() {
         return Ok(None);
     }
-    let wal = dir.join("wal");
-    if holdfast_wal::is_in_use(&wal).map_err(failed("look into", &wal))? {
-        return Err(IdentityError::InUse(dir.to_owned()));
-    }
+    refuse_if_in_use(dir)?;
     let aside = dir.join(format!("{SET_ASIDE}{}", crate::clock::wall_ms()));
     fs::create_dir(&aside).map_err(failed("create", &aside))?;
     for entry in fs::read_dir(dir).map_err(failed("list", dir))? {
@@ -310,6 +308,14 @@ pub(crate) fn set_aside(dir: &Path) -> Result<Option<PathBuf>, IdentityError> {
     Ok(Some(aside))
 }
 
+fn refuse_if_in_use(dir: &Path) -> Result<(), IdentityError> {
+    let wal = dir.join("wal");
+    if holdfast_wal::is_in_use(&wal).map_err(failed("look into", &wal))? {
+        return Err(IdentityError::InUse(dir.to_owned()));
+    }
+    Ok(())
+}
+
 /// Whether a file of the data directory is what an earlier `--rejoin` has put aside.
 fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
@@ -321,7 +327,7 @@ pub(crate) fn parse_hex(text: &str) -> Option<[u8; 16]> {
     number.map(u128::to_be_bytes)
 }
 
-fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IdentityError {
+pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IdentityError {
     let path = path.to_owned();
     move |source| IdentityError::Io {
         doing,

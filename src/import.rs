@@ -7,7 +7,6 @@
 //! the import, it is never left out silently.
 
 mod executing;
-mod mark;
 mod modules;
 pub(crate) mod primary;
 mod running;
@@ -25,6 +24,7 @@ use thiserror::Error;
 use tracing::{error, info};
 
 use crate::core::{Core, Shared};
+use crate::mark::Mark;
 use crate::snapshot::reload;
 use crate::snapshot::saving::Purpose;
 
@@ -32,7 +32,6 @@ pub use running::{Imported, Present, Wish, run};
 pub use source::{Counts, Item, SourceError};
 
 use executing::{Tally, read_and_execute};
-use mark::Mark;
 use source::Commands;
 
 /// How often the log tells how far it is.

@@ -1,6 +1,6 @@
 //! The Holdfast server. `src/ARCHITECTURE.md` shows the path of a write and of a read through it.
 //!
-//! - `server` puts a node together · `config` · `logging` · `identity` · `net`, `connection` sockets and tasks · `tls` certificates
+//! - `server` puts a node together · `config` · `logging` · `identity`, `mark` · `net`, `connection` sockets and tasks · `tls` certificates
 //! - `core` what the one thread of commands works on · `session`, `sessions`, `outgoing`
 //! - `registry`, `dispatch`, `commands/` from a command line to its reply
 //! - `cluster` the other nodes, as the options name them · `members` as clients are told of them · `sentinel`
@@ -35,6 +35,7 @@ pub mod info;
 pub mod latency;
 pub mod loading;
 pub mod logging;
+mod mark;
 mod members;
 pub mod memory;
 pub mod migration;

@@ -23,7 +23,6 @@ use thiserror::Error;
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::{error, info, warn};
 
-use crate::acl::marker;
 use crate::acl::seeds::{SeedError, Seeds};
 use crate::commands::raft::answer_changes;
 use crate::config::Config;
@@ -31,6 +30,7 @@ use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
 use crate::identity::{self, Identity, IdentityError};
 use crate::import::primary;
+use crate::mark::Mark;
 use crate::reaper::Reaper;
 use crate::replication::{Replication, ReplicationError};
 use crate::scripting::suspended;
@@ -121,7 +121,7 @@ pub enum ServerError {
 ///
 /// # Errors
 /// The node could not start; nothing was served.
-pub fn run(config: Config) -> Result<i32, ServerError> {
+pub fn run(mut config: Config) -> Result<i32, ServerError> {
     refuse_huge_pages();
     if let Some(loaded) = config.tls.read(&config.settings)? {
         config.tls.credentials.replace(loaded);
@@ -136,9 +136,7 @@ pub fn run(config: Config) -> Result<i32, ServerError> {
         return Err(ServerError::NothingToExport(config.dir));
     }
     let mut identity = Identity::load_or_create(&config.dir, config.node_id)?;
-    if config.once.force_new_cluster {
-        identity.leave_cluster(&config.dir)?;
-    }
+    force_once(&mut config, &mut identity)?;
     let peers = cluster::peers(&config, &identity).map_err(ServerError::Cluster)?;
     if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
         let reason = "--export is for a node alone: what of a cluster's log counts, others decide; ask the running leader with HOLDFAST EXPORT";
@@ -198,6 +196,28 @@ fn set_aside(config: &Config) -> Result<(), ServerError> {
         );
     }
     Ok(())
+}
+
+/// Follows `--force-new-cluster`, unless it is left over from the last start: the cluster that it made then may have other
+/// members by now, and would be split.
+fn force_once(config: &mut Config, identity: &mut Identity) -> Result<(), IdentityError> {
+    let dir = &config.dir;
+    let marked = match (config.once.force_new_cluster, Mark::FORCED.is_set(dir)) {
+        (false, false) => Ok(()),
+        (false, true) => Mark::FORCED.remove(dir),
+        (true, true) if identity.cluster_id.is_some() => {
+            warn!(
+                "--force-new-cluster is ignored, as the last start had it, too; to force another cluster, start once without it"
+            );
+            config.once.force_new_cluster = false;
+            Ok(())
+        }
+        (true, _) => {
+            identity.leave_cluster(dir)?;
+            Mark::FORCED.set(dir)
+        }
+    };
+    marked.map_err(identity::failed("write into", dir))
 }
 
 /// What Raft and its log need to know of the configuration.
@@ -302,7 +322,7 @@ fn run_from(
     let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.log_bytes_at_start = segments as u64 * segment_bytes;
     core.snapshots.facts.last_error = passed_over;
-    core.users.is_unknown = marker::is_set(&config.dir);
+    core.users.is_unknown = Mark::USERS.is_set(&config.dir);
     core.users.seeds = Seeds::read(config, &core.registry)?;
     core.take_effect();
     let shared = Rc::new(RefCell::new(core));

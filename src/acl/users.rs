@@ -12,12 +12,12 @@ use tracing::error;
 use super::DEFAULT_USER;
 use super::check::Denied;
 use super::denials::Denials;
-use super::marker;
 use super::rights::{ChannelDefault, Rights};
 use super::rule::PasswordHash;
 use super::seeds::Seeds;
 use crate::config::Config;
 use crate::core::Core;
+use crate::mark::Mark;
 use crate::registry::{Registered, Registry};
 use crate::replication::Phase;
 use crate::session::{Closing, Session};
@@ -264,7 +264,7 @@ impl Core {
             return;
         }
         self.users.is_marked = true;
-        if let Err(error) = marker::set(&self.config.dir) {
+        if let Err(error) = Mark::USERS.set(&self.config.dir) {
             error!(%error, "ALARM: until its log is replayed, the next start will not know that there are users");
         }
     }

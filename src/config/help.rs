@@ -23,7 +23,8 @@ holdfast: a Redis-protocol database that syncs every write before it answers
             content aside and begin afresh; RAFT REPLACE then gives the node its place back
     --force-new-cluster
             for this start only, when the majority of the nodes is lost for good: this node alone
-            becomes a new cluster, with the data that it has; what only others had is lost
+            becomes a new cluster, with the data that it has; what only others had is lost;
+            ignored if the start before had it, too
     --accept-data-loss
             for this start only, of a node alone that refuses its damaged log: go on without what is
             behind the damage, or without the log if that is all, from the newest whole snapshot;

@@ -20,8 +20,8 @@ use holdfast_engine::CommandError;
 use tokio::sync::Notify;
 use tracing::{error, info};
 
-use super::mark::Mark;
 use crate::core::{Core, Shared};
+use crate::mark::Mark;
 use crate::members::Address;
 
 /// What writers are told.

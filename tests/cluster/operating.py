@@ -3,6 +3,7 @@
 import contextlib
 import os
 import random
+import re
 import shutil
 import subprocess
 import time
@@ -13,6 +14,8 @@ from nodes import FIRST_PORT, Cluster, eventually
 from servers import repository_root, temporary_directory
 
 _SECONDS_MAX = 30
+_SNAPSHOT_BYTES = 6_000_000
+_SENT_PER_SECOND = 1_500_000
 
 
 def a_survivor_is_forced_to_be_a_new_cluster(binary):
@@ -43,23 +46,84 @@ def a_survivor_is_forced_to_be_a_new_cluster(binary):
         assert cluster.client(cluster.leader()).mget("kept", "starts") == ["before", "2"]
 
 
-def a_snapshot_is_sent_no_faster_than_allowed(binary):
-    """Four seconds' worth of it. Only a lower bound is asked, which no slow machine can break."""
-    rate, value_bytes, count = 500_000, 5000, 400
-    options = ("--holdfast-transfer-rate-limit", str(rate), "--holdfast-lagging-log-bytes-max", "0")
+def a_forgotten_option_forces_no_second_cluster(binary):
+    """A service manager starts the survivor as before, when the others have long joined it."""
+    with Cluster(binary) as cluster:
+        survivor = cluster.leader()
+        for node in cluster.ports:
+            cluster.kill(node)
+        cluster.start(survivor, "--force-new-cluster")
+        for node in cluster.ports.keys() - {survivor}:
+            cluster.start(node, "--rejoin")
+            cluster.take_in(node, cluster.client(cluster.leader(among=[survivor])))
+        cluster.kill(survivor)
+        cluster.client(cluster.leader()).set("written", "meanwhile")
+        cluster.start(survivor, "--force-new-cluster")
+        eventually(lambda: _answer(cluster.ports[survivor], ["GET", "written"]) == b"meanwhile")
+
+
+def peer_ports_need_not_be_listed(binary):
+    """`--peer-port` on each node says them."""
+    with Cluster(binary) as cluster:
+        listed = " ".join(f"{node}=127.0.0.1:{port}" for node, port in cluster.ports.items())
+        for node in cluster.ports:
+            cluster.kill(node)
+            shutil.rmtree(cluster.directory / f"node{node}")
+        for node, port in cluster.peers.items():
+            cluster.start(node, "--cluster", listed, "--peer-port", str(port))
+        cluster.all_follow()
+
+
+def a_follower_that_cannot_stay_equal_stops(binary):
+    """It lacks the database that is written to. The others go on."""
+    with Cluster(binary) as cluster:
+        node = cluster.follower()
+        cluster.kill(node)
+        cluster.start(node, "--databases", "2")
+        cluster.all_follow()
+        leader = cluster.client(cluster.leader(), db=5)
+        leader.incr("far")
+        assert cluster.processes.pop(node).wait(_SECONDS_MAX) != 0
+        assert "this node has diverged" in cluster.log(node).read_text()
+        assert leader.incr("far") == 2
+
+
+@contextlib.contextmanager
+def _follower_behind_the_log(binary):
+    """A cluster, and a node of it that is down and needs a snapshot; which it must have in the end."""
+    options = ("--holdfast-transfer-rate-limit", str(_SENT_PER_SECOND), "--holdfast-lagging-log-bytes-max", "0")
+    count = 400
     with Cluster(binary, options=(*options, "--holdfast-snapshot-generations", "1")) as cluster:
         follower, leader = cluster.follower(), cluster.client(cluster.leader())
         cluster.kill(follower)
         for number in range(count):
-            leader.set(f"value{number}", random.randbytes(value_bytes))
+            leader.set(f"value{number}", random.randbytes(_SNAPSHOT_BYTES // count))
         leader.save()
         eventually(lambda: leader.info("raft")["raft_purged_index"] > count / 2)
+        yield cluster, follower
+        last = ["STRLEN", f"value{count - 1}"]
+        eventually(lambda: _answer(cluster.ports[follower], ["READONLY"], last) == _SNAPSHOT_BYTES // count, _SECONDS_MAX)
+
+
+def a_snapshot_is_sent_no_faster_than_allowed(binary):
+    """Only a lower bound is asked, which no slow machine can break."""
+    with _follower_behind_the_log(binary) as (cluster, follower):
         began = time.monotonic()
         cluster.start(follower)
         eventually(lambda: "snapshot loaded" in cluster.log(follower).read_text(), _SECONDS_MAX)
         took = time.monotonic() - began
-        assert took >= 0.8 * count * value_bytes / rate, f"it was there after {took:.1f} s"
-        eventually(lambda: _answer(cluster.ports[follower], ["READONLY"], ["STRLEN", f"value{count - 1}"]) == value_bytes)
+        assert took >= 0.8 * _SNAPSHOT_BYTES / _SENT_PER_SECOND, f"it was there after {took:.1f} s"
+
+
+def a_transfer_goes_on_where_it_broke(binary):
+    """The follower is killed when it has half of the snapshot."""
+    with _follower_behind_the_log(binary) as (cluster, follower):
+        cluster.start(follower)
+        directory = cluster.directory / f"node{follower}"
+        eventually(lambda: any(file.stat().st_size > _SNAPSHOT_BYTES / 2 for file in directory.glob("incoming-*")), _SECONDS_MAX)
+        cluster.kill(follower)
+        cluster.start(follower)
+        eventually(lambda: re.search(r"receiving a snapshot.* there=[1-9]", cluster.log(follower).read_text()), _SECONDS_MAX)
 
 
 def the_script_starts_three_nodes_and_ends_them(binary):
@@ -89,6 +153,10 @@ def _answer(port, *commands):
 
 CHECKS = [
     a_survivor_is_forced_to_be_a_new_cluster,
+    a_forgotten_option_forces_no_second_cluster,
+    peer_ports_need_not_be_listed,
+    a_follower_that_cannot_stay_equal_stops,
     a_snapshot_is_sent_no_faster_than_allowed,
+    a_transfer_goes_on_where_it_broke,
     the_script_starts_three_nodes_and_ends_them,
 ]

@@ -22,10 +22,10 @@ use super::stream::Unit;
 use crate::core::{Core, Shared};
 use crate::dispatch;
 use crate::import::executing::{TURN_MAX, read_and_execute};
-use crate::import::mark::Mark;
 use crate::import::running::{Present, look_through};
 use crate::import::source::{self, Commands};
 use crate::import::{BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
+use crate::mark::Mark;
 use crate::registry::{Found, Registered, Run};
 use crate::session::Session;
 
