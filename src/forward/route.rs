@@ -84,8 +84,10 @@ pub(crate) fn route(
             core.keyspace.hides_only = true;
             return owes.then_some(Flow::Park);
         }
+        // What was passed on once is passed on again: here it would wait for the commands behind it.
         (Reads::Linearizable, Run::Engine(Handler::Read(_)))
-            if !depends_on_time(&core.keyspace, session.database, command, arguments) =>
+            if !session.is_retrying
+                && !depends_on_time(&core.keyspace, session.database, command, arguments) =>
         {
             return read_at_log_end(core, session, owes);
         }
