@@ -63,6 +63,7 @@ impl Core {
             self.wake_waiting();
         }
         self.give_way_if_unfit();
+        self.shut_down_if_cut_off();
         self.expire_due();
         memory::look_after(self);
         self.flush_others();

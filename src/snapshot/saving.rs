@@ -27,6 +27,7 @@ use super::room::{Amount, Measure};
 use super::writing::{self, Job, Message, Progress, Published, SaveError};
 use crate::core::{Core, Shared};
 use crate::replica_link;
+use crate::replication::Phase;
 use crate::session::SessionId;
 
 /// For how long the walk goes on before others have their turn.
@@ -518,6 +519,27 @@ impl Core {
             self.request_save(purpose);
         }
         (path, replicas)
+    }
+
+    /// Ends the process without the save of a SHUTDOWN SAVE if that waits for a majority, which may be gone for long.
+    pub(crate) fn shut_down_if_cut_off(&mut self) {
+        let is_asked = self
+            .snapshots
+            .waiting
+            .iter()
+            .any(|(.., after)| matches!(after, AfterSave::Shutdown));
+        let is_cut_off = match self.replication.phase() {
+            Phase::Frozen => true,
+            Phase::Following => {
+                self.snapshots.is_requested
+                    && self.replication.leader_now().is_none()
+                    && !self.replication.is_at_boundary()
+            }
+            Phase::Leading | Phase::Loading => false,
+        };
+        if is_asked && is_cut_off {
+            self.request_shutdown(0, "SHUTDOWN, without a snapshot, as no majority answers");
+        }
     }
 
     /// The save that a session waited for has ended.

@@ -5,6 +5,7 @@ import os
 import random
 import re
 import shutil
+import socket
 import subprocess
 import time
 
@@ -88,6 +89,18 @@ def a_follower_that_cannot_stay_equal_stops(binary):
         assert leader.incr("far") == 2
 
 
+def shutdown_save_waits_for_no_majority(binary):
+    """The last of three nodes to go still holds a write."""
+    with Cluster(binary) as cluster:
+        leader = cluster.leader()
+        for node in cluster.ports.keys() - {leader}:
+            cluster.pause(node)
+        with socket.create_connection(("127.0.0.1", cluster.ports[leader])) as writer:
+            writer.sendall(b"SET held 1\r\n")
+            _answer(cluster.ports[leader], ["SHUTDOWN", "SAVE"])
+            assert cluster.processes[leader].wait(_SECONDS_MAX) == 0
+
+
 @contextlib.contextmanager
 def _follower_behind_the_log(binary):
     """A cluster, and a node of it that is down and needs a snapshot; which it must have in the end."""
@@ -156,6 +169,7 @@ CHECKS = [
     a_forgotten_option_forces_no_second_cluster,
     peer_ports_need_not_be_listed,
     a_follower_that_cannot_stay_equal_stops,
+    shutdown_save_waits_for_no_majority,
     a_snapshot_is_sent_no_faster_than_allowed,
     a_transfer_goes_on_where_it_broke,
     the_script_starts_three_nodes_and_ends_them,
