@@ -18,8 +18,10 @@ const PURGE_INTERVAL: Duration = Duration::from_millis(700);
 
 static USED: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
+static EXEMPT: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
+    static COUNTED: Cell<isize> = const { Cell::new(0) };
     static UNCOUNTED: Cell<isize> = const { Cell::new(0) };
 }
 
@@ -70,6 +72,41 @@ pub fn resident_bytes() -> Option<usize> {
     pages.checked_mul(rustix::param::page_size())
 }
 
+/// What this thread has allocated less what it has freed, exactly.
+pub(crate) fn own_bytes() -> isize {
+    COUNTED.get().wrapping_add(own_uncounted())
+}
+
+/// The sum of all [`Exemption`]s.
+pub(crate) fn exempt_bytes() -> usize {
+    EXEMPT.load(Ordering::Relaxed)
+}
+
+/// Bytes in use that do not count against `maxmemory` until this is ended or dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Exemption(usize);
+
+impl Exemption {
+    /// Covers what this thread has allocated since [`own_bytes`] was `bytes_before`, too.
+    pub(crate) fn extend_since(&mut self, bytes_before: isize) {
+        if let Ok(bytes @ 1..) = usize::try_from(own_bytes().wrapping_sub(bytes_before)) {
+            self.0 += bytes;
+            EXEMPT.fetch_add(bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// Covers nothing any more.
+    pub(crate) fn end(&mut self) {
+        EXEMPT.fetch_sub(std::mem::take(&mut self.0), Ordering::Relaxed);
+    }
+}
+
+impl Drop for Exemption {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
 fn own_uncounted() -> isize {
     UNCOUNTED.try_with(Cell::get).unwrap_or(0)
 }
@@ -85,6 +122,7 @@ fn count(change: isize) {
     let add = left.unwrap_or(change);
     if add != 0 {
         USED.fetch_add(add, Ordering::Relaxed);
+        let _ = COUNTED.try_with(|counted| counted.set(counted.get().wrapping_add(add)));
     }
 }
 

@@ -392,13 +392,13 @@ impl Core {
             self.late_messages.push((id, message));
             return;
         };
-        let capacity_before = session.out.reply.capacity();
+        let bytes_before = crate::allocator::own_bytes();
         message.write_to(session);
-        let grown_bytes = session.out.reply.capacity().saturating_sub(capacity_before);
-        if grown_bytes > 0 && need > committed {
-            self.eviction.note_held_message(need, grown_bytes);
+        let begins_waiting = session.out.finish_as(Piece::Push, need, committed);
+        if need > committed {
+            session.out.message_room.extend_since(bytes_before);
         }
-        if session.out.finish_as(Piece::Push, need, committed) {
+        if begins_waiting {
             self.wait_for(need, id);
         }
         self.to_flush.push(id);
@@ -457,7 +457,6 @@ impl Core {
     /// # Errors
     /// The process must stop.
     pub fn learn(&mut self, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
-        crate::memory::count_released_messages(self);
         for event in events.drain(..) {
             let names_leader = matches!(event, Event::LeaderKnown { .. });
             let change = self

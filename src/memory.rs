@@ -45,30 +45,6 @@ pub(crate) struct Eviction {
     /// To reach a limit that was lowered by much takes seconds, for which writes do not wait. They keep below this many bytes
     /// instead, which fall towards the limit.
     interim_bytes_max: usize,
-    /// By batch, how many bytes clients' buffers have grown for messages that wait for it.
-    held_messages: Vec<(u64, usize)>,
-}
-
-impl Eviction {
-    /// A buffer has grown for a message that waits for `batch`. That does not count: each evicted key may cause messages that
-    /// are larger than it was, for which all other keys would go.
-    pub(crate) fn note_held_message(&mut self, batch: u64, grown_bytes: usize) {
-        match self.held_messages.last_mut() {
-            Some((last, bytes)) if *last == batch => *bytes += grown_bytes,
-            _ => self.held_messages.push((batch, grown_bytes)),
-        }
-    }
-}
-
-/// Messages count if they are still there a while after their commit. Called before the next commit is learned, and by each tick.
-pub(crate) fn count_released_messages(core: &mut Core) {
-    let (leads, committed) = (
-        core.replication.phase() == Phase::Leading,
-        core.replication.committed(),
-    );
-    core.eviction
-        .held_messages
-        .retain(|(batch, _)| leads && *batch > committed);
 }
 
 /// Makes room before a command, as far as that is quickly done.
@@ -95,8 +71,7 @@ pub(crate) fn follow_new_limit(core: &mut Core) {
 }
 
 /// Lets memory fall below the limit though no command comes. Called by each tick.
-pub(crate) fn look_after(core: &mut Core) {
-    count_released_messages(core);
+pub(crate) fn look_after(core: &Core) {
     if must_evict(core) {
         core.eviction.backlog_begins.notify_one();
     }
@@ -238,17 +213,11 @@ pub(crate) fn counted_bytes(core: &Core) -> usize {
     crate::allocator::used_bytes().saturating_sub(uncounted)
 }
 
-/// What does not count, as evicting keys would not make it smaller: the log's copies of recent entries, messages that
+/// What does not count, as evicting keys would not make it smaller: the log's copies of recent entries, room for messages that
 /// wait for them, and a snapshot's copies of keys that wait to be written (a fork's do not count in Redis, either).
 /// All have bounds of their own.
 pub(crate) fn uncounted_bytes(core: &Core) -> usize {
-    let messages_bytes: usize = core
-        .eviction
-        .held_messages
-        .iter()
-        .map(|(_, bytes)| bytes)
-        .sum();
-    log_bytes(core) + messages_bytes + core.snapshot_backlog_bytes()
+    log_bytes(core) + crate::allocator::exempt_bytes() + core.snapshot_backlog_bytes()
 }
 
 /// Bytes of the log in memory. The batches in flight and the log's tail are both an end of the same

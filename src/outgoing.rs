@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
+use crate::allocator::Exemption;
 use crate::core::UNKNOWN_OUTCOME;
 use crate::dispatch::Refusal;
 use crate::forward::frame::{self, Piece};
@@ -18,6 +19,9 @@ const KEPT_BYTES_MAX: usize = 16 * 1024;
 pub struct Outgoing {
     /// Where replies are written, in the session's protocol.
     pub reply: Reply,
+    /// By how much that has grown for messages that were held. An evicted key may cause messages that are larger than it was,
+    /// for which all other keys would go: so this counts against `maxmemory` only once the client fails to take them.
+    pub(crate) message_room: Exemption,
     /// Bytes that were sent before the buffer's first byte.
     sent: u64,
     /// Up to here everything may leave.
@@ -55,6 +59,7 @@ impl Outgoing {
     pub fn new(protocol: Protocol) -> Self {
         Self {
             reply: Reply::new(protocol),
+            message_room: Exemption::default(),
             sent: 0,
             released: 0,
             held: VecDeque::new(),
@@ -162,6 +167,9 @@ impl Outgoing {
         self.sent += count as u64;
         self.reply.advance(count);
         self.reply.shrink(KEPT_BYTES_MAX);
+        if self.reply.capacity() == 0 {
+            self.message_room.end();
+        }
     }
 
     /// Whether replies wait for a commit.

@@ -387,7 +387,10 @@ impl Session {
                     self.was_sent_to = true;
                     self.out.advance(count);
                 }
-                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return Ok(false),
+                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
+                    self.out.message_room.end();
+                    return Ok(false);
+                }
                 Err(error) => return Err(error),
             }
         }

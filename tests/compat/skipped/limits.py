@@ -127,19 +127,29 @@ def buffers_take_the_room_of_keys(place):
 def invalidations_do_not_feed_eviction(place):
     """Telling clients of evicted keys takes memory, for which no more keys go."""
     with place.server("--maxmemory-policy", "allkeys-lru") as (server, link), contextlib.ExitStack() as stack:
-        for number in range(300):
-            link.set(f"{number:01000}", "x")
+        for first in range(0, 1000, 10):
+            link.mset({f"{first + number:01000}": "x" * 3000 for number in range(10)})
         for _ in range(10):
             other = stack.enter_context(socket.create_connection(("127.0.0.1", server.port), timeout=5))
             for command in (b"HELLO 3\r\n", b"CLIENT TRACKING ON BCAST\r\n"):
                 other.sendall(command)
                 other.recv(1000)
         used, apart = (int(stat(link, "memory", name)) for name in ("used_memory", "mem_not_counted_for_evict"))
-        link.config_set("maxmemory", used - apart - 40_000)
+        link.config_set("maxmemory", used - apart - 1_000_000)
         expect(b"invalidate" in other.recv(1000), True, "whether the clients are told")
         time.sleep(0.5)
         left = link.dbsize()
-        expect(150 < left < 300, True, f"{left} keys of 300 are left")
+        # 250 must go, and some more for the buffers that their DELs pass through.
+        expect(550 < left < 850, True, f"{left} keys of 1000 are left")
+
+
+def unread_messages_count(place):
+    """Messages that wait for their subscriber, not for the log, count against `maxmemory`."""
+    with place.server() as (server, link), socket.create_connection(("127.0.0.1", server.port)) as deaf:
+        deaf.sendall(b"SUBSCRIBE news\r\n")
+        deaf.recv(100)
+        link.pipeline().set("a", 1).publish("news", "x" * 20_000_000).execute()
+        expect(wait_for(lambda: int(stat(link, "memory", "mem_not_counted_for_evict")) < 1_000_000), True, "whether they count")
 
 
 def keepalive(place):
@@ -205,4 +215,4 @@ def clients_that_send_no_more(place):
 
 TESTS = [too_many_clients, the_memory_limit_holds, nothing_left_to_evict, output_limits, idle_clients, long_words,
          clients_that_send_no_more, the_soft_output_limit, the_query_buffer_limit, buffers_take_the_room_of_keys,
-         invalidations_do_not_feed_eviction, keepalive]
+         invalidations_do_not_feed_eviction, unread_messages_count, keepalive]
