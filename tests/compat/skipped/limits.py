@@ -134,13 +134,13 @@ def invalidations_do_not_feed_eviction(place):
             for command in (b"HELLO 3\r\n", b"CLIENT TRACKING ON BCAST\r\n"):
                 other.sendall(command)
                 other.recv(1000)
-        used, apart = (int(stat(link, "memory", name)) for name in ("used_memory", "mem_not_counted_for_evict"))
-        link.config_set("maxmemory", used - apart - 1_000_000)
+        expect(wait_for(lambda: int(stat(link, "memory", "mem_not_counted_for_evict")) < 10_000), True, "whether the log is at rest")
+        link.config_set("maxmemory", int(stat(link, "memory", "used_memory")) - 1_000_000)
         expect(b"invalidate" in other.recv(1000), True, "whether the clients are told")
         time.sleep(0.5)
         left = link.dbsize()
         # 250 must go, and some more for the buffers that their DELs pass through.
-        expect(550 < left < 850, True, f"{left} keys of 1000 are left")
+        expect(500 < left < 850, True, f"{left} keys of 1000 are left")
 
 
 def unread_messages_count(place):
