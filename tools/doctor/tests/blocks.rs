@@ -205,6 +205,24 @@ fn a_mark_that_cannot_be_read_costs_no_key() {
     }
 }
 
+/// The value's new bytes look like any, and the damage shows only in the record behind it.
+#[test]
+fn a_value_that_is_changed_beside_damage_is_not_called_good() {
+    let snapshot = &*SNAPSHOT;
+    let name = b"kind1:586";
+    let mut windows = snapshot.bytes.windows(name.len());
+    let at = windows.position(|window| window == name).expect("written");
+    let mut bad = snapshot.bytes.clone();
+    // Before a name stand its type and length.
+    bad[at - 200..at - 2].fill(b'x');
+    bad[at + name.len()] = 0xff;
+    let (good, suspects, _) = repaired(&bad);
+    for (name, value) in &good {
+        assert_eq!(snapshot.keys.get(name), Some(value), "{name:?}");
+    }
+    assert!(suspects.keys().any(|name| name.key == b"kind0:585"));
+}
+
 /// The one digit is all that says where the first keys behind the damage belong.
 #[test]
 fn a_wrong_database_in_a_mark_moves_no_key() {

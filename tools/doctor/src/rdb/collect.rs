@@ -121,8 +121,13 @@ impl Collector<'_> {
             let doubt = doubt::spread(&mut findings, self.is_sum_wrong);
             return Ok((findings, doubt));
         }
-        // Without a mark, its loss is the damage; with one, the damage is somewhere among the keys.
-        doubt::spread(&mut findings, known.keys.is_some());
+        // A cut changes no byte before it. Other damage may reach further than it shows, in any key of its block.
+        let is_cut = known.part.end == self.size && !findings.has_end_mark;
+        if is_cut {
+            doubt::spread(&mut findings, false);
+        } else {
+            doubt::suspect_all(&mut findings);
+        }
         Ok((findings, None))
     }
 

@@ -34,11 +34,7 @@ pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<Stri
     let keys: u64 = findings.pieces.iter().map(|piece| piece.keys).sum();
     let is_unseen = is_sum_wrong && places == 0;
     if is_unseen || places >= PLACES_MIN && places.saturating_mul(KEYS_PER_WRONG_KEY_MIN) > keys {
-        for piece in &mut findings.pieces {
-            if piece.keys > 0 {
-                piece.trust = Trust::Suspect;
-            }
-        }
+        suspect_all(findings);
         if is_unseen {
             return Some(
                 "the checksum is wrong, and nothing shows where: any value may be another".into(),
@@ -52,6 +48,13 @@ pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<Stri
         make_suspect(&mut findings.pieces, piece);
     }
     None
+}
+
+/// Makes every key suspect.
+pub(crate) fn suspect_all(findings: &mut Findings) {
+    for piece in findings.pieces.iter_mut().filter(|piece| piece.keys > 0) {
+        piece.trust = Trust::Suspect;
+    }
 }
 
 /// Makes one record of a row suspect.
