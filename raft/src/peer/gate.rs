@@ -1,5 +1,6 @@
 //! Who may speak to this node, decided once for each connection; and what this node may not do yet.
 
+use std::io;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -7,10 +8,14 @@ use tokio::time::Instant;
 
 use crate::RaftError;
 use crate::node::OpenRaft;
+use crate::peer::frame::malformed;
 use crate::peer::hello::Caller;
 use crate::peer::standing::MembershipAt;
 use crate::peer::{Here, Purpose};
 use crate::store::LogStore;
+
+/// A century of elections, one a second, does not take a cluster so many terms ahead of a node.
+const TERM_LEAP_MAX: u64 = 1 << 32;
 
 /// See the module.
 #[derive(Clone)]
@@ -36,6 +41,14 @@ impl Gate {
     /// Whether this node may take part in an election.
     pub(crate) fn may_vote(&self) -> bool {
         Instant::now() >= self.votes_from
+    }
+
+    /// Refuses a term that no cluster has come to. Terms never go back: behind the last one nobody could be elected again.
+    pub(crate) fn check_term(&self, term: u64) -> io::Result<()> {
+        if term <= TERM_LEAP_MAX || term - TERM_LEAP_MAX <= self.store.voted_in() {
+            return Ok(());
+        }
+        Err(malformed(format!("term {term} is too far ahead")))
     }
 
     /// Lets a caller in, or says why not. May make the directory a part of the caller's cluster.

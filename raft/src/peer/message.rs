@@ -166,7 +166,7 @@ pub(crate) fn put_append(out: &mut BytesMut, request: &AppendEntriesRequest<Type
 /// Reads [`put_append`]'s bytes; payloads share them.
 ///
 /// # Errors
-/// Any other bytes, or entries that do not follow one another.
+/// Any other bytes, entries that do not follow one another, or what no elected leader would say.
 pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeConfig>> {
     let mut fields = Fields(body);
     let vote = fields.vote()?;
@@ -189,12 +189,31 @@ pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeCo
         entries.push(entry);
     }
     fields.end()?;
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote,
         prev_log_id,
         entries,
         leader_commit,
-    })
+    };
+    check_terms(&request).map(|()| request)
+}
+
+/// openraft takes these for granted: only who was elected appends, and terms never fall along its log, up to its own.
+fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
+    if !request.vote.committed {
+        return Err(malformed("entries of a node that was not elected"));
+    }
+    let own = request.vote.leader_id.term;
+    let of_entries = request.entries.iter().map(|entry| &entry.log_id);
+    let positions = request.prev_log_id.iter().chain(of_entries);
+    let terms = positions.map(|position| position.leader_id.term);
+    let committed = request.leader_commit.map_or(0, |last| last.leader_id.term);
+    if !terms.chain([own]).is_sorted() || committed > own {
+        return Err(malformed(format!(
+            "terms that fall, or lie beyond the leader's {own}"
+        )));
+    }
+    Ok(())
 }
 
 /// The kind and body that answer an append.
@@ -313,129 +332,4 @@ pub(crate) fn take_vote_alone(body: Bytes) -> io::Result<Vote> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::{EntryPayload, Payload};
-
-    fn vote(term: u64) -> Vote {
-        Vote {
-            leader_id: LeaderId { term, voted_for: 3 },
-            committed: term.is_multiple_of(2),
-        }
-    }
-
-    fn log_id(term: u64, index: u64) -> LogId {
-        LogId::new(term.into(), index)
-    }
-
-    fn bytes_of(put: impl FnOnce(&mut BytesMut)) -> Bytes {
-        let mut out = BytesMut::new();
-        put(&mut out);
-        out.freeze()
-    }
-
-    /// What each cut of the bytes gives must be an error.
-    fn refuses_cuts<T>(bytes: &Bytes, take: impl Fn(Bytes) -> io::Result<T>) {
-        for cut in 0..bytes.len() {
-            assert!(
-                take(bytes.slice(..cut)).is_err(),
-                "{cut} of {} bytes",
-                bytes.len()
-            );
-        }
-        let mut longer = BytesMut::from(&bytes[..]);
-        longer.put_u8(0);
-        assert!(take(longer.freeze()).is_err(), "a byte too many");
-    }
-
-    #[test]
-    fn an_append_survives_its_bytes() {
-        let entry = |index, payload| LogEntry {
-            log_id: log_id(7, index),
-            payload,
-        };
-        let request = AppendEntriesRequest {
-            vote: vote(8),
-            prev_log_id: Some(log_id(7, 11)),
-            entries: vec![
-                entry(12, EntryPayload::Blank { leader: 3 }),
-                entry(
-                    13,
-                    EntryPayload::Normal(Payload(Bytes::from_static(b"effects"))),
-                ),
-            ],
-            leader_commit: None,
-        };
-        let bytes = bytes_of(|out| put_append(out, &request));
-        let back = take_append(bytes.clone()).expect("our own bytes");
-        assert_eq!(
-            (
-                back.vote,
-                back.prev_log_id,
-                back.entries,
-                back.leader_commit
-            ),
-            (
-                request.vote,
-                request.prev_log_id,
-                request.entries,
-                request.leader_commit
-            )
-        );
-        refuses_cuts(&bytes, take_append);
-    }
-
-    #[test]
-    fn entries_that_do_not_follow_one_another_are_refused() {
-        let request = AppendEntriesRequest {
-            vote: vote(8),
-            prev_log_id: Some(log_id(7, 11)),
-            entries: vec![LogEntry {
-                log_id: log_id(7, 13),
-                payload: EntryPayload::Blank { leader: 3 },
-            }],
-            leader_commit: None,
-        };
-        assert!(take_append(bytes_of(|out| put_append(out, &request))).is_err());
-    }
-
-    #[test]
-    fn answers_and_votes_survive_their_bytes() {
-        for result in [
-            Ok(None),
-            Ok(Some(log_id(1, 2))),
-            Err(StreamAppendError::Conflict(log_id(3, 4))),
-            Err(StreamAppendError::HigherVote(vote(9))),
-        ] {
-            let bytes = bytes_of(|out| put_append_result(out, &result));
-            let kind = append_result_kind(&result);
-            assert_eq!(
-                take_append_result(kind, bytes.clone()).expect("our own bytes"),
-                result
-            );
-            refuses_cuts(&bytes, |bytes| take_append_result(kind, bytes));
-        }
-        let mut request = VoteRequest::new(vote(5), Some(log_id(1, 2)));
-        request.leadership_transfer = true;
-        let bytes = bytes_of(|out| put_vote_request(out, &request));
-        assert_eq!(
-            take_vote_request(bytes.clone()).expect("our own bytes"),
-            request
-        );
-        refuses_cuts(&bytes, take_vote_request);
-        let response = VoteResponse::new(vote(5), None, true);
-        let bytes = bytes_of(|out| put_vote_response(out, &response));
-        assert_eq!(
-            take_vote_response(bytes.clone()).expect("our own bytes"),
-            response
-        );
-        refuses_cuts(&bytes, take_vote_response);
-        let transfer = TransferLeaderRequest::new(vote(5), 2, Some(log_id(1, 2)));
-        let bytes = bytes_of(|out| put_transfer(out, &transfer));
-        assert_eq!(
-            take_transfer(bytes.clone()).expect("our own bytes"),
-            transfer
-        );
-        refuses_cuts(&bytes, take_transfer);
-    }
-}
+mod tests;

@@ -38,6 +38,8 @@ impl Refusals {
         if !self.is_news(side, node, reason) {
             return;
         }
+        // Strangers have a say in it, and a line end would begin a line of theirs.
+        let reason = reason.replace(char::is_control, " ");
         match side {
             Side::Here => tracing::warn!(node, "refused a peer: {reason}"),
             Side::There => tracing::warn!(node, "a peer does not take this node in: {reason}"),

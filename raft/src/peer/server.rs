@@ -145,7 +145,8 @@ impl Service {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
             };
             let received =
-                snapshot::receive(&mut link, offered, &self.here, &self.raft, from).await;
+                snapshot::receive(&mut link, offered, &self.here, &self.raft, &self.gate, from)
+                    .await;
             if let Err(error) = received {
                 return Err(unavailable(&mut link, 0, &error.to_string()).await);
             }
@@ -202,6 +203,7 @@ impl Service {
         match frame.kind {
             kind::APPEND => {
                 let request = message::take_append(frame.body)?;
+                self.gate.check_term(request.vote.leader_id.term)?;
                 if !request.entries.is_empty() && self.wal.is_exhausted() {
                     return Err(full(link, frame.seq).await);
                 }
@@ -230,6 +232,7 @@ impl Service {
 
     async fn vote(&self, link: &mut Link, frame: Frame) -> io::Result<()> {
         let request = message::take_vote_request(frame.body)?;
+        self.gate.check_term(request.vote.leader_id.term)?;
         if !self.gate.may_vote() {
             let reason = b"this node has just started and may have promised its vote";
             return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));

@@ -20,6 +20,7 @@ use crate::SnapshotPosition;
 use crate::machine::{self, SnapshotFile};
 use crate::node::OpenRaft;
 use crate::peer::frame::{Frame, Link, malformed};
+use crate::peer::gate::Gate;
 use crate::peer::message::{self, kind};
 use crate::peer::{Here, SILENCE_MAX};
 use crate::runtime::beside;
@@ -255,6 +256,7 @@ pub(crate) async fn receive(
     offered: Frame,
     here: &Here,
     raft: &OpenRaft,
+    gate: &Gate,
     from: [u8; 16],
 ) -> io::Result<()> {
     if offered.kind != kind::SNAPSHOT_OFFER {
@@ -265,6 +267,7 @@ pub(crate) async fn receive(
     }
     let offer: Offer =
         serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))?;
+    gate.check_term(offer.term)?;
     check(&offer, raft)?;
     let (dir, name, size) = (here.options.dir.clone(), offer.file_name(&from), offer.size);
     let mut incoming = beside(move || Incoming::open(&dir, &name, size)).await?;
