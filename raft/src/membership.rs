@@ -323,6 +323,11 @@ async fn replace(
     id: u64,
     address: String,
 ) -> Result<bool, ChangeError> {
+    if *raft.node_id() == id {
+        return Err(refused(format!(
+            "node {id} leads, and only another leader can replace it"
+        )));
+    }
     let lost = member(raft, id)?;
     let (voters, _) = members(raft);
     let was_voter = voters.contains(&id);

@@ -162,7 +162,13 @@ fn replace(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let (id, peer_address) = id_and_address(core, args)?;
-    begin(core, session, args, Change::Replace { id, peer_address });
+    take_out(
+        core,
+        session,
+        args,
+        id,
+        Change::Replace { id, peer_address },
+    );
     Ok(())
 }
 
@@ -178,18 +184,21 @@ fn promote(
 
 fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let id = id(args)?;
+    take_out(core, session, args, id, Change::Remove { id });
+    Ok(())
+}
+
+/// Begins a change that removes node `id`. If that is this one, the next leader does it: so no command of a client is cut off.
+fn take_out(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
     if id != core.replication.raft().id() || core.replication.best_successor().is_none() {
-        begin(core, session, args, Change::Remove { id });
-        return Ok(());
+        return begin(core, session, args, change);
     }
-    // The next leader removes this one: so no command of a client is cut off.
     wait(core, session, args);
     core.ask_hand_over(Wish {
         asker: Some(session.id),
         moves_asker: true,
         ..Wish::default()
     });
-    Ok(())
 }
 
 fn transfer(
