@@ -5,7 +5,8 @@
 pub const REDACTED: &[u8] = b"(redacted)";
 
 /// Options whose values are secrets, as `CONFIG SET` names them.
-const SECRET_OPTIONS: [&[u8]; 5] = [
+const SECRET_OPTIONS: [&[u8]; 6] = [
+    b"cluster-secret",
     b"masterauth",
     b"masteruser",
     b"requirepass",
@@ -70,6 +71,7 @@ mod tests {
                 "config set port 1 requirepass s",
                 "config set port 1 requirepass ?",
             ),
+            ("config set cluster-secret s", "config set cluster-secret ?"),
             ("config set masterauth", "config set masterauth"),
             ("acl setuser a >b", "acl setuser ? ?"),
             ("acl list", "acl list"),

@@ -10,7 +10,11 @@ use crate::session::Session;
 /// Channels on which a Sentinel speaks.
 const SWITCH: &[u8] = b"+switch-master";
 /// What else its clients subscribe to along with that; this one says nothing there.
-const OTHERS: [&[u8]; 9] = [
+const OTHERS: [&[u8]; 13] = [
+    b"+slave",
+    b"+sentinel",
+    b"+convert-to-slave",
+    b"+failover-end-for-timeout",
     b"+reboot",
     b"+sdown",
     b"-sdown",

@@ -95,6 +95,8 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     let may_wait = args.accept("SCHEDULE");
     args.finish()?;
     let answer = match core.snapshots.underway_for() {
+        // Inside a transaction it begins behind that.
+        None if !session.may_block => "Background saving scheduled",
         None => "Background saving started",
         Some(Purpose::Save) => return Err(CommandError::SaveInProgress),
         Some(Purpose::Rewrite) if may_wait => "Background saving scheduled",
@@ -111,8 +113,8 @@ fn bgrewriteaof(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let answer = match core.snapshots.underway_for() {
-        None => "Background append only file rewriting started",
-        Some(Purpose::Save) => "Background append only file rewriting scheduled",
+        None if session.may_block => "Background append only file rewriting started",
+        None | Some(Purpose::Save) => "Background append only file rewriting scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::RewriteInProgress),
     };
     core.request_save(Purpose::Rewrite);

@@ -138,6 +138,15 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
+/// What replicas and tools say of themselves by REPLCONF.
+const REPLICA_OPTIONS: [&str; 5] = [
+    "listening-port",
+    "ip-address",
+    "capa",
+    "rdb-only",
+    "rdb-filter-only",
+];
+
 fn replconf(
     _core: &mut Core,
     session: &mut Session,
@@ -158,6 +167,11 @@ fn replconf(
         }
         if name.eq_ignore_ascii_case(b"getack") {
             return Ok(());
+        }
+        let is_named = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
+        if !REPLICA_OPTIONS.iter().any(is_named) {
+            let name = String::from_utf8_lossy(name);
+            return Err(CommandError::ReplicationOption(name.into()));
         }
     }
     session.out.reply.ok();

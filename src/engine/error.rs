@@ -589,6 +589,10 @@ pub enum CommandError {
     MonitorInTransaction,
     #[error("ERR Invalid command specified")]
     InvalidCommand,
+    #[error("ERR Invalid arguments specified for command")]
+    InvalidCommandArguments,
+    #[error("ERR Unrecognized REPLCONF option: {0}")]
+    ReplicationOption(Box<str>),
     #[error("ERR Invalid number of arguments specified for command")]
     InvalidCommandArity,
     #[error("ERR The command has no key arguments")]

@@ -30,7 +30,7 @@ pub enum ReplayError {
         name: String,
     },
     /// The database does not exist here.
-    #[error("the effect is for database {0}, and this node has fewer")]
+    #[error("the effect is for database {0}, and this node has fewer: raise `databases`")]
     Database(u32),
     /// This node's keys are not the leader's.
     #[error("this node's keys differ from the leader's: {0}")]

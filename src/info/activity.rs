@@ -77,11 +77,32 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("aof_last_cow_size", 0);
     text.line("module_fork_in_progress", 0);
     text.line("module_fork_last_cow_size", 0);
+    if aof_enabled {
+        log_as_aof(core, text);
+    }
     snapshots(core, text);
     transfers(core, text);
     if is_loading {
         loading(core, text);
     }
+}
+
+/// The newest snapshot stands for the base of an AOF, the log behind it for the rest.
+fn log_as_aof(core: &Core, text: &mut Text) {
+    let saves = &core.snapshots.facts;
+    let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
+    let is_scheduled = saves.scheduled == Some(Purpose::Rewrite);
+    text.line("aof_current_size", base + log_bytes_since_snapshot(core));
+    text.line("aof_base_size", base);
+    text.line("aof_pending_rewrite", u8::from(is_scheduled));
+    text.line("aof_buffer_length", core.replication.uncommitted_bytes());
+    text.line("aof_pending_bio_fsync", 0);
+    text.line("aof_delayed_fsync", 0);
+}
+
+fn log_bytes_since_snapshot(core: &Core) -> u64 {
+    let saved = core.snapshots.facts.log_bytes_saved;
+    core.log_written_bytes().saturating_sub(saved)
 }
 
 /// What Redis has no words for: the snapshots, and the log that they let go.
@@ -123,10 +144,7 @@ fn snapshots(core: &Core, text: &mut Text) {
     text.line("log_purged_index", index(log.purged_index));
     text.line("log_last_index", index(log.last_log_index));
     text.line("log_disk_bytes", log.wal.disk_bytes);
-    let since = core
-        .log_written_bytes()
-        .saturating_sub(saves.log_bytes_saved);
-    text.line("log_bytes_since_snapshot", since);
+    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(core));
     let Some(archive) = log.wal.archive else {
         return;
     };

@@ -30,7 +30,7 @@ pub(super) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'
         .filter_map(|(at, access)| Some((*words.get(at)?, words_of(access))))
         .collect();
     if found.is_empty() && !command.has(Flags::NO_MANDATORY_KEYS) {
-        return Err(CommandError::InvalidCommand);
+        return Err(CommandError::InvalidCommandArguments);
     }
     Ok(found)
 }
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(keys("get"), Err(CommandError::InvalidCommandArity));
         assert_eq!(
             keys("migrate h 1 a 0 5 keys b"),
-            Err(CommandError::InvalidCommand)
+            Err(CommandError::InvalidCommandArguments)
         );
         assert_eq!(keys("nosuch a"), Err(CommandError::InvalidCommand));
     }

@@ -33,7 +33,11 @@ fn score_bound(text: &[u8]) -> Result<ScoreBound, CommandError> {
         Some(text) => (text, true),
         None => (text, false),
     };
-    let score = parse_f64(text).ok_or(CommandError::ScoreBound)?;
+    // Redis is more lenient with a bound than with a score: blanks may lead, and no number is zero.
+    let score = match text {
+        [] => 0.0,
+        _ => parse_f64(text.trim_ascii_start()).ok_or(CommandError::ScoreBound)?,
+    };
     Ok(if is_exclusive {
         ScoreBound::Exclusive(score)
     } else {
