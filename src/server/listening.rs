@@ -190,7 +190,10 @@ fn listen_tcp(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() {
         TcpSocket::new_v4()?
     } else {
-        TcpSocket::new_v6()?
+        let socket = TcpSocket::new_v6()?;
+        // Otherwise `::` would take the port of `0.0.0.0` as well.
+        rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
+        socket
     };
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
