@@ -154,6 +154,8 @@ pub struct Replication {
     /// The first batch that was proposed once only: word of an earlier one may be of an attempt that is void.
     proposed_once_from: u64,
     applied_index: Option<u64>,
+    /// The index behind the last entry that the log held when this process began.
+    log_end_at_start: u64,
     log_time_ms: i64,
     /// How often the queue has been proposed: answers to older attempts mean nothing.
     attempt: u64,
@@ -175,6 +177,7 @@ impl Replication {
     pub fn new(raft: Raft, limits: Limits, dir: PathBuf, owner: Owner) -> Self {
         Self {
             lease: raft.lease(),
+            log_end_at_start: raft.log_end(),
             raft,
             phase: Phase::Loading,
             term: 0,
@@ -275,10 +278,22 @@ impl Replication {
         self.applied_index
     }
 
+    /// How many entries the keyspace contains.
+    pub(crate) fn applied_end(&self) -> u64 {
+        self.applied_index.map_or(0, |index| index + 1)
+    }
+
+    /// Whether the keyspace holds all that it may have held before this process began. A node that follows knows only from a leader
+    /// which of its entries count; those that do not, it has cut off by then.
+    pub(crate) fn has_replayed_log(&self) -> bool {
+        let end = self.applied_end();
+        end > 0 && (end >= self.log_end_at_start || end >= self.raft.log_end())
+    }
+
     /// The index behind the last entry that clients may have been told of. Whoever asks wants a follower to have them.
     pub(crate) fn acknowledged_end(&self) -> u64 {
         self.raft.hurry();
-        let applied_end = self.applied_index.map_or(0, |index| index + 1);
+        let applied_end = self.applied_end();
         if self.decided_seq > self.committed_seq {
             // Known to be decided, and not where: it is in the log.
             return applied_end.max(self.raft.log_end());

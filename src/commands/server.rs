@@ -237,8 +237,9 @@ fn shutdown(
     {
         return Err(CommandError::Busy(kind.name()));
     }
-    let can_save =
-        matches!(core.replication.phase(), Phase::Leading | Phase::Following) && !core.importing;
+    let can_save = matches!(core.replication.phase(), Phase::Leading | Phase::Following)
+        && core.replication.has_replayed_log()
+        && !core.importing;
     if save == Some(true) && !force && can_save {
         super::persistence::block_for_save(core, session, args, AfterSave::Shutdown);
         return Ok(());

@@ -3,10 +3,11 @@
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
+use super::GRACE;
 use super::route::reach;
 use super::upstream::What;
 use crate::core::Core;
-use crate::dispatch::{self, Flow};
+use crate::dispatch::{self, Flow, Refusal};
 use crate::registry::Registered;
 use crate::session::Session;
 
@@ -56,6 +57,7 @@ pub(super) fn has_written(session: &Session) -> bool {
 
 /// For commands about this node that depend on what the client has changed itself. They are answered without a leader, too.
 pub(super) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
+    give_up_without_leader(core, session);
     if let Some(upstream) = &mut session.upstream
         && matches!(upstream.log_end, Some(Err(_)))
     {
@@ -75,13 +77,13 @@ pub(super) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool
 /// A read that is to see all that was acknowledged before it: asks the leader where its log ends, and runs here once this node
 /// has executed that far.
 pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
-    let applied = core.replication.applied_index();
+    give_up_without_leader(core, session);
     let end = session
         .upstream
         .as_mut()
         .and_then(|upstream| upstream.log_end.take().filter(|_| upstream.awaits_log_end));
     match end {
-        Some(Ok(end)) if applied.map_or(0, |index| index + 1) >= end => {
+        Some(Ok(end)) if core.replication.applied_end() >= end => {
             core.keyspace.hides_only = true;
             return None;
         }
@@ -115,4 +117,16 @@ pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
         session.upstream = Some(upstream);
     }
     Some(Flow::Park)
+}
+
+/// The entries that a read waits for do not come once their leader has gone, and no other follows.
+fn give_up_without_leader(core: &Core, session: &mut Session) {
+    if let Some(upstream) = &mut session.upstream
+        && let Some(Ok(end)) = upstream.log_end
+        && core.replication.applied_end() < end
+        && core.replication.leaderless_for() >= GRACE
+    {
+        let error = format!("-{}\r\n", Refusal::NoLeader);
+        upstream.log_end = Some(Err(error.into_bytes()));
+    }
 }

@@ -80,6 +80,16 @@ pub(crate) fn route(
     match (session.reads, command.run) {
         // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that.
         _ if watches => {}
+        (Reads::Stale, Run::Engine(Handler::Read(_))) if !core.replication.has_replayed_log() => {
+            let refusal = match core.replication.leader_now() {
+                Some(_) => Refusal::Loading,
+                None => Refusal::NoLeader,
+            };
+            return Some(match owes {
+                true => Flow::Park,
+                false => dispatch::refuse_as(core, session, &refusal),
+            });
+        }
         (Reads::Stale, Run::Engine(Handler::Read(_))) => {
             core.keyspace.hides_only = true;
             return owes.then_some(Flow::Park);
@@ -516,6 +526,9 @@ impl Core {
         for id in self.take_parked() {
             self.flush_later(id);
         }
+        for (_, id) in std::mem::take(&mut self.applied_waiters) {
+            self.flush_later(id);
+        }
         for session in self.sessions.iter() {
             if session.upstream.as_ref().is_some_and(|one| one.owes()) {
                 session.wake();
@@ -534,10 +547,7 @@ impl Core {
         if self.applied_waiters.is_empty() {
             return;
         }
-        let applied = self
-            .replication
-            .applied_index()
-            .map_or(0, |index| index + 1);
+        let applied = self.replication.applied_end();
         let sessions = &self.sessions;
         self.applied_waiters.retain(|(end, id)| {
             let waits = *end > applied;

@@ -12,6 +12,8 @@ use crate::snapshot::saving::Purpose;
 
 /// How long the end of the process waits for replies to leave.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it waits for clients alone, while none of them takes a byte.
+const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// Waits for a signal, for SHUTDOWN, or for a failure.
 pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
@@ -59,7 +61,7 @@ pub(super) async fn end_in_order(shared: &Shared) {
 async fn save_at_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if !core.saves_at_end || !core.replication.may_serve() {
+        if !core.saves_at_end || !can_save(&core) {
             return;
         }
         core.request_save(Purpose::Save);
@@ -67,8 +69,7 @@ async fn save_at_end(shared: &Shared) {
     loop {
         {
             let core = shared.borrow();
-            let is_leading = core.replication.phase() == Phase::Leading;
-            if !core.snapshots.is_busy() || !is_leading {
+            if !core.snapshots.is_busy() || !can_save(&core) {
                 return;
             }
         }
@@ -76,18 +77,41 @@ async fn save_at_end(shared: &Shared) {
     }
 }
 
+/// Whether a snapshot can come to its end: one of a leader whose majority is gone does so once that is fenced.
+fn can_save(core: &Core) -> bool {
+    let replication = &core.replication;
+    match replication.phase() {
+        Phase::Leading => true,
+        Phase::Following => {
+            replication.has_replayed_log()
+                && (replication.is_at_boundary() || replication.leader_now().is_some())
+        }
+        Phase::Loading | Phase::Frozen => false,
+    }
+}
+
+/// Whether a session has replies that this node, or the leader, has still to let go.
 fn has_replies_to_come(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
-    !session.out.is_empty() || upstream.is_some_and(|upstream| upstream.owes_soon())
+    session.out.is_holding() || upstream.is_some_and(|upstream| upstream.owes_soon())
 }
 
 /// Lets what was executed be committed and its replies leave.
 async fn drain(shared: &Shared) {
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     info!("shutting down: waiting for the last writes to be committed");
+    let (mut sent_bytes, mut sent_at) = (0, Instant::now());
     loop {
         {
             let mut core = shared.borrow_mut();
+            if core.stats.traffic.sent_bytes != sent_bytes {
+                (sent_bytes, sent_at) = (core.stats.traffic.sent_bytes, Instant::now());
+            }
+            let is_sending = sent_at.elapsed() < STALL_MAX;
+            let is_owed = |session: &Session| match session.out.sendable() {
+                [] => has_replies_to_come(session),
+                _ => is_sending,
+            };
             if core.scripts.is_busy() {
                 // What the script did so far is in no batch: the log will hold nothing of it.
                 core.replication.effects.take();
@@ -96,7 +120,7 @@ async fn drain(shared: &Shared) {
             // Who does not lead has told its clients that the outcome is open, and may never learn it itself.
             let is_leading = core.replication.phase() == Phase::Leading;
             let is_busy = is_leading && core.replication.uncommitted_bytes() > 0
-                || !core.scripts.is_busy() && core.sessions.iter().any(has_replies_to_come);
+                || !core.scripts.is_busy() && core.sessions.iter().any(is_owed);
             if !is_busy || Instant::now() >= deadline {
                 return;
             }
