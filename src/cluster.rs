@@ -20,6 +20,9 @@ use crate::tls::{Handshakes, TlsAccept, TlsDial};
 /// Peers listen so many ports above the clients' unless `peer-port` says otherwise.
 const PEER_PORT_OFFSET: i32 = 10_000;
 
+/// What is wrong with a password in a cluster that [`is_open_to_peers`].
+pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but whoever reaches the peer port would need none: set `cluster-secret`, the same on all nodes";
+
 /// Reads one `id=host:port[:peer-port][/tls-port]` of `cluster`. A peer port that is not named lies `offset` above the other.
 ///
 /// # Errors
@@ -61,15 +64,11 @@ fn read_port(text: &str) -> Option<u16> {
     text.parse().ok().filter(|port| *port > 0)
 }
 
-/// Reads all of `cluster`.
+/// Reads all of `cluster`, with the `offset` of [`parse_listed`].
 ///
 /// # Errors
 /// A word is no node, or two have one id.
-pub(crate) fn parse_list(text: &str) -> Result<Vec<Listed>, String> {
-    parse_list_by(text, PEER_PORT_OFFSET)
-}
-
-fn parse_list_by(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
+pub(crate) fn parse_list(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
     let list: Vec<Listed> = text
         .split_whitespace()
         .map(|word| parse_listed(word, offset))
@@ -80,6 +79,11 @@ fn parse_list_by(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
         }
     }
     Ok(list)
+}
+
+/// Whether anybody who reaches the peer port is taken for a node, and may name any user.
+pub(crate) fn is_open_to_peers(config: &Config) -> bool {
+    !config.cluster.is_empty() && config.cluster_secret.is_empty() && !config.tls.is_between_nodes()
 }
 
 /// Whether the options ask clients for a password.
@@ -101,7 +105,7 @@ fn listed_peer_port(listed: &Listed) -> Option<u16> {
 
 fn list_by(config: &Config, offset: i32) -> Result<Vec<Listed>, String> {
     let text = config.settings.text("cluster").unwrap_or_default();
-    parse_list_by(&String::from_utf8_lossy(text), offset)
+    parse_list(&String::from_utf8_lossy(text), offset)
 }
 
 /// How far above the clients' port a peer port lies that is not named. Where the entry of this node, `id`, names none, its
@@ -115,7 +119,7 @@ pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
                 .find(|listed| listed.id == id)?,
         )
     };
-    let is_named = own_port_by(0) == own_port_by(PEER_PORT_OFFSET);
+    let is_named = own_port_by(0) == own_port_by(-1);
     match own_port_by(0) {
         Some(port) if config.peer_port > 0 && !is_named => {
             i32::from(config.peer_port) - i32::from(port)
@@ -143,11 +147,8 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
             )
         })?;
     let port = peer_port(config, own).ok_or("this node's peer port is unknown; set `peer-port`")?;
-    if config.cluster_secret.is_empty() && !config.tls.is_between_nodes() && has_password(config) {
-        return Err(
-            "clients need a password, but whoever reaches the peer port would need none: set `cluster-secret`, the same on all nodes"
-                .to_owned(),
-        );
+    if is_open_to_peers(config) && has_password(config) {
+        return Err(OPEN_TO_PEERS.to_owned());
     }
     let listener = listen(config, port)?;
     if config.cluster_secret.is_empty() && !listener_is_local(&listener) {
@@ -281,17 +282,23 @@ mod tests {
 
     #[test]
     fn the_list_of_nodes_is_read_as_written() {
-        let list = parse_list("1=10.0.0.1:7001  2=[::1]:7002:9002").expect("two nodes");
+        let list =
+            parse_list("1=10.0.0.1:7001  2=[::1]:7002:9002", PEER_PORT_OFFSET).expect("two nodes");
         assert_eq!(list[0].client_address, "10.0.0.1:7001");
         assert_eq!(list[0].peer_address, "10.0.0.1:17001");
         assert_eq!(list[1].client_address, "[::1]:7002");
         assert_eq!(list[1].peer_address, "[::1]:9002");
-        let list = parse_list("1=h:7001/7101 2=h:7002:9002/7102").expect("two nodes");
+        let list =
+            parse_list("1=h:7001/7101 2=h:7002:9002/7102", PEER_PORT_OFFSET).expect("two nodes");
         assert_eq!(list[0].client_address, "h:7001/7101");
         assert_eq!(list[0].peer_address, "h:17001");
         assert_eq!(list[1].client_address, "h:7002/7102");
         assert_eq!(list[1].peer_address, "h:9002");
-        assert!(parse_list("").expect("no node").is_empty());
+        assert!(
+            parse_list("", PEER_PORT_OFFSET)
+                .expect("no node")
+                .is_empty()
+        );
         for wrong in [
             "1",
             "1=h",
@@ -306,7 +313,7 @@ mod tests {
             "1=h:1/2/3",
             "1=h:1 1=h:2",
         ] {
-            assert!(parse_list(wrong).is_err(), "{wrong}");
+            assert!(parse_list(wrong, PEER_PORT_OFFSET).is_err(), "{wrong}");
         }
     }
 }

@@ -31,12 +31,12 @@ use renames::Renames;
 
 use crate::acl::rights::ChannelDefault;
 use crate::client_memory::ClientsBound;
-use crate::connection::OutputLimits;
 use crate::dispatch::Refusal;
 use crate::export;
 use crate::logging::LevelControl;
 use crate::members::Address;
 use crate::net::Stream;
+use crate::output_limits::OutputLimits;
 use crate::replication::Limits;
 use crate::server::Port;
 use crate::tls::Tls;
@@ -140,8 +140,10 @@ pub struct ForThisStart {
     pub rejoin: bool,
     /// Make a new cluster of this node alone.
     pub force_new_cluster: bool,
-    /// There is a line `loadmodule`.
-    pub names_modules: bool,
+    /// That was asked for, be it in vain.
+    pub names_force: bool,
+    /// Lines that ask for what is not done, each with what is done instead.
+    pub unfollowed: Vec<(&'static str, &'static str)>,
     /// What to import.
     pub import: Option<PathBuf>,
     /// Where to export to, before the process ends.
@@ -188,6 +190,15 @@ pub struct Announced {
     pub port: u16,
     /// `announce-tls-port`; 0 for the one in `cluster`.
     pub tls_port: u16,
+}
+
+/// What one transaction may take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransactionLimits {
+    /// `holdfast-transaction-bytes-max`: bytes of the commands that it queues.
+    pub queued_bytes_max: usize,
+    /// `holdfast-transaction-effects-max`: bytes of effects, beyond which it begins no further write.
+    pub effects_bytes_max: usize,
 }
 
 /// What one script may take.
@@ -300,8 +311,8 @@ pub struct Config {
     pub output_limits: OutputLimits,
     /// Replies held for one client before it is not read any more, in bytes.
     pub held_bytes_max: usize,
-    /// Commands queued in one transaction, in bytes.
-    pub transaction_bytes_max: usize,
+    /// What one transaction may take.
+    pub transactions: TransactionLimits,
     /// The log's files.
     pub log_files: LogFiles,
     /// What comes from other servers, and goes to them.
@@ -364,8 +375,8 @@ pub struct Config {
     pub(crate) redis_replication: RedisReplication,
     /// `node-id`; none for what the data directory says.
     pub node_id: Option<u64>,
-    /// `cluster`: all nodes at the cluster's first start; none for a node that stays alone.
-    pub cluster: Vec<holdfast_raft::Listed>,
+    /// `cluster`: the ids of all nodes at the cluster's first start; none for a node that stays alone.
+    pub cluster: Vec<u64>,
     /// `cluster-secret`.
     pub cluster_secret: String,
     /// `peer-port`; 0 for the one in `cluster`.
@@ -435,7 +446,7 @@ impl Config {
             query_buffer_bytes_max: 0,
             output_limits: OutputLimits::default(),
             held_bytes_max: 0,
-            transaction_bytes_max: 0,
+            transactions: TransactionLimits::default(),
             log_files: LogFiles::default(),
             transfers: TransferOptions::default(),
             log_archive: LogArchive::default(),
@@ -521,10 +532,6 @@ impl Config {
 
     /// What those should know who set options that do something else here than in Redis.
     pub fn warnings(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let modules = (
-            "loadmodule",
-            "no module is loaded; Bloom filters and time series are built in",
-        );
         self.settings
             .iter()
             .filter_map(|(definition, value)| match definition.meaning {
@@ -533,7 +540,7 @@ impl Config {
                 }
                 _ => None,
             })
-            .chain(self.once.names_modules.then_some(modules))
+            .chain(self.once.unfollowed.iter().copied())
     }
 
     /// The port of clients: the one for TLS if there is no other.

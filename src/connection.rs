@@ -7,7 +7,7 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::{Buf, BytesMut};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError, Stage};
@@ -121,7 +121,13 @@ impl Connection {
         let was_over_bounds = self.is_over_bounds(core, session);
         let mut read = self.read(core, session, context);
         let count_before = session.commands_count;
+        let limit = core.config.output_limits.of(session);
+        session.out.reply.set_bytes_max(limit.bytes_max());
         let ran = self.run_commands(core, session);
+        session.out.reply.set_bytes_max(usize::MAX);
+        if session.out.reply.has_overflowed() {
+            return close_for_output(session);
+        }
         let has_run = session.commands_count != count_before;
         if session.upstream.is_some() && upstream::drive(core, session, context) {
             read = Next::Again; // commands may go on that waited for replies
@@ -152,11 +158,7 @@ impl Connection {
             return Next::Again;
         }
         if core.config.output_limits.is_exceeded(session) {
-            warn!(
-                id = session.id.0,
-                "connection closed: it does not read its replies fast enough"
-            );
-            return Next::End;
+            return close_for_output(session);
         }
         if read == Next::Again || ran == Next::Again {
             Next::Again
@@ -181,7 +183,8 @@ impl Connection {
     /// Whether nothing is left to do for a session that is ending.
     fn may_end(&self, session: &Session) -> bool {
         let is_owed = session.upstream.as_ref().is_some_and(|one| one.owes_soon());
-        let is_done = session.has_hung_up && !self.has_backlog && !is_owed;
+        let has_work = self.has_backlog && !session.waits_for_keys();
+        let is_done = session.has_hung_up && !has_work && !is_owed;
         let wants_to = session.closing != Closing::No || is_done;
         wants_to && !session.out.is_holding() || session.closing == Closing::Now
     }
@@ -244,7 +247,8 @@ impl Connection {
     /// Beyond its own bounds only this connection stops being read.
     fn is_over_bounds(&self, core: &Core, session: &Session) -> bool {
         let has_enough = session.blocked.is_some() || self.has_backlog;
-        let waits = has_enough && self.input.len() >= READ_BYTES;
+        // The end of the input stands behind all of it, and who has gone must not be given an element.
+        let waits = has_enough && self.input.len() >= READ_BYTES && !session.waits_for_keys();
         waits
             || self.input.len() >= core.config.query_buffer_bytes_max
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
@@ -502,6 +506,15 @@ impl Turn {
     }
 }
 
+fn close_for_output(session: &mut Session) -> Next {
+    warn!(
+        id = session.id.0,
+        "connection closed: client-output-buffer-limit reached"
+    );
+    session.closing = Closing::Now;
+    Next::End
+}
+
 /// Whether replies of the leader wait until the client has taken others.
 fn is_held_back(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
@@ -511,7 +524,7 @@ fn is_held_back(session: &Session) -> bool {
 fn limits_of(core: &Core, session: &Session) -> Limits {
     Limits {
         bulk_bytes_max: core.config.bulk_bytes_max,
-        stage: if session.is_authenticated {
+        stage: if session.is_known() {
             Stage::Authenticated
         } else {
             Stage::Unauthenticated
@@ -579,73 +592,5 @@ impl Drop for Connection {
         if let Ok(mut core) = self.core.try_borrow_mut() {
             core.remove_session(self.id);
         }
-    }
-}
-
-/// What a client that nobody knows may leave unread, beside what its socket holds.
-const UNAUTHENTICATED_OUTPUT_BYTES_MAX: usize = 1024;
-
-/// Limits on what a client may leave unread: hard at once, soft after a time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OutputLimit {
-    /// Bytes; 0 for none.
-    pub hard_bytes: usize,
-    /// Bytes; 0 for none.
-    pub soft_bytes: usize,
-    /// How long the soft limit may be exceeded.
-    pub soft_seconds: u64,
-}
-
-/// `client-output-buffer-limit` by class of client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OutputLimits {
-    /// Ordinary clients.
-    pub normal: OutputLimit,
-    /// Redis replicas.
-    pub replica: OutputLimit,
-    /// Subscribers.
-    pub pubsub: OutputLimit,
-}
-
-impl Default for OutputLimits {
-    fn default() -> Self {
-        let limit = |hard_mib: usize, soft_mib: usize, soft_seconds| OutputLimit {
-            hard_bytes: hard_mib << 20,
-            soft_bytes: soft_mib << 20,
-            soft_seconds,
-        };
-        Self {
-            normal: limit(0, 0, 0),
-            replica: limit(256, 64, 60),
-            pubsub: limit(32, 8, 60),
-        }
-    }
-}
-
-impl OutputLimits {
-    /// Whether a session's output has grown beyond what its class allows.
-    pub fn is_exceeded(&self, session: &mut Session) -> bool {
-        if !session.is_authenticated && session.out.len() > UNAUTHENTICATED_OUTPUT_BYTES_MAX {
-            return true;
-        }
-        let limit = if session.replica.is_some() {
-            self.replica
-        } else if session.subscriptions.is_empty() {
-            self.normal
-        } else {
-            self.pubsub
-        };
-        let bytes = session.out.len();
-        if limit.soft_bytes == 0 || bytes < limit.soft_bytes {
-            session.over_soft_limit_since = None;
-        } else {
-            let since = *session
-                .over_soft_limit_since
-                .get_or_insert_with(Instant::now);
-            if since.elapsed() > Duration::from_secs(limit.soft_seconds) {
-                return true;
-            }
-        }
-        limit.hard_bytes != 0 && bytes >= limit.hard_bytes
     }
 }

@@ -252,6 +252,9 @@ pub(crate) fn finish(
     }
     core.settle(session, need);
     core.flush_others();
+    if session.out.reply.has_overflowed() {
+        session.closing = Closing::Now;
+    }
     if session.blocked.is_some() || session.closing != Closing::No {
         Flow::Stop
     } else {
@@ -334,8 +337,7 @@ fn check(
     if !command.spec.arity.accepts(arguments.len()) {
         return Err(Refusal::Arity(command.full_name));
     }
-    let is_known = session.is_authenticated || session.user.is_open();
-    if !is_known && !command.has(Flags::NO_AUTH) {
+    if !session.is_known() && !command.has(Flags::NO_AUTH) {
         return Err(if core.users.is_unknown {
             // Whether a password is needed stands in what is being loaded.
             Refusal::Loading
@@ -489,15 +491,18 @@ fn must_wait_for_room(
     if !core.replication.is_full() {
         return false;
     }
-    let writes = command.has(Flags::WRITE)
-        || command.spec.name == "exec"
-        || scripting::may_write(core, command, arguments);
+    let writes = command.spec.name == "exec" || may_write(core, command, arguments);
     let is_queued = session.transaction.is_some() && command.spec.name != "exec";
     if writes && !is_queued {
         core.park(session.id);
         return true;
     }
     false
+}
+
+/// Whether a command may change keys, itself or by a script.
+pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    command.has(Flags::WRITE) || scripting::may_write(core, command, arguments)
 }
 
 /// Whether the data may be larger after a command.
@@ -518,7 +523,7 @@ pub(crate) fn queue(
     command: &Registered,
     arguments: &[&[u8]],
 ) {
-    let bytes_max = core.config.transaction_bytes_max;
+    let bytes_max = core.config.transactions.queued_bytes_max;
     let Some(transaction) = &mut session.transaction else {
         return;
     };

@@ -158,15 +158,20 @@ impl Identity {
     /// Reads the identity of a data directory; makes one for a new directory. `node_id` is what the options say, if anything.
     ///
     /// # Errors
-    /// See [`IdentityError`]; nothing was changed, except that the directory may have been made.
+    /// See [`IdentityError`]; nothing was changed.
     pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
-        fs::create_dir_all(dir).map_err(failed("create", dir))?;
+        match Self::load(dir, node_id)? {
+            Some(identity) => Ok(identity),
+            None => Self::create(dir, node_id.unwrap_or(1)),
+        }
+    }
+
+    /// The same, but `None` for a directory that has none.
+    pub(crate) fn load(dir: &Path, node_id: Option<u64>) -> Result<Option<Self>, IdentityError> {
         let path = dir.join(FILE);
         let identity = match fs::read_to_string(&path) {
             Ok(text) => Self::parse(&text, &path)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Self::create(dir, node_id.unwrap_or(1));
-            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(failed("read", &path)(error)),
         };
         match node_id {
@@ -175,7 +180,7 @@ impl Identity {
                 expected,
                 found: identity.node_id,
             }),
-            _ => Ok(identity),
+            _ => Ok(Some(identity)),
         }
     }
 
@@ -198,20 +203,9 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Leaves the cluster: the next one will be a new one.
-    ///
-    /// # Errors
-    /// The directory is in use, or the operating system refused; then nothing has changed.
-    pub(crate) fn leave_cluster(&mut self, dir: &Path) -> Result<(), IdentityError> {
-        refuse_if_in_use(dir)?;
-        let left = Self {
-            cluster_id: None,
-            former_cluster_id: self.cluster_id.or(self.former_cluster_id),
-            ..self.clone()
-        };
-        left.store(dir)?;
-        *self = left;
-        Ok(())
+    /// Leaves the cluster: once this is stored, the next one will be a new one.
+    pub(crate) fn leave_cluster(&mut self) {
+        self.former_cluster_id = self.cluster_id.take().or(self.former_cluster_id);
     }
 
     /// Makes this the directory's identity, durably.
@@ -293,7 +287,6 @@ pub(crate) fn set_aside(dir: &Path) -> Result<Option<PathBuf>, IdentityError> {
     if !dir.join(FILE).exists() && !dir.join("wal").exists() {
         return Ok(None);
     }
-    refuse_if_in_use(dir)?;
     let aside = dir.join(format!("{SET_ASIDE}{}", crate::clock::wall_ms()));
     fs::create_dir(&aside).map_err(failed("create", &aside))?;
     for entry in fs::read_dir(dir).map_err(failed("list", dir))? {
@@ -306,14 +299,6 @@ pub(crate) fn set_aside(dir: &Path) -> Result<Option<PathBuf>, IdentityError> {
     sync_directory(&aside).map_err(failed("sync", &aside))?;
     sync_directory(dir).map_err(failed("sync", dir))?;
     Ok(Some(aside))
-}
-
-fn refuse_if_in_use(dir: &Path) -> Result<(), IdentityError> {
-    let wal = dir.join("wal");
-    if holdfast_wal::is_in_use(&wal).map_err(failed("look into", &wal))? {
-        return Err(IdentityError::InUse(dir.to_owned()));
-    }
-    Ok(())
 }
 
 /// Whether a file of the data directory is what an earlier `--rejoin` has put aside.
@@ -447,7 +432,8 @@ mod tests {
         let mut identity = Identity::load_or_create(dir.path(), None).expect("made");
         identity.cluster_id = Some([1; 16]);
         identity.store(dir.path()).expect("written");
-        identity.leave_cluster(dir.path()).expect("written");
+        identity.leave_cluster();
+        identity.store(dir.path()).expect("written");
         let read = Identity::load_or_create(dir.path(), None).expect("read");
         assert_eq!(read, identity);
         let joined = Identity {

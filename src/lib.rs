@@ -1,7 +1,7 @@
 //! The Holdfast server. `src/ARCHITECTURE.md` shows the path of a write and of a read through it.
 //!
 //! - `server` puts a node together · `config` · `logging` · `identity`, `mark` · `net`, `connection` sockets and tasks · `tls` certificates
-//! - `core` what the one thread of commands works on · `session`, `sessions`, `outgoing`
+//! - `core` what the one thread of commands works on · `session`, `sessions`, `outgoing`, `output_limits`
 //! - `registry`, `dispatch`, `commands/` from a command line to its reply
 //! - `cluster` the other nodes, as the options name them · `members` as clients are told of them · `sentinel`
 //! - `forward/` the clients of a node that follows · `hand_over` leadership · `waiting` WAIT
@@ -42,6 +42,7 @@ pub mod migration;
 pub mod monitor;
 pub mod net;
 pub mod outgoing;
+pub mod output_limits;
 pub mod pubsub;
 pub mod rates;
 pub mod reaper;

@@ -62,18 +62,7 @@ fn serve(mut config: Config) -> ExitCode {
         warn!(%error, "free memory is given back by the core, as no thread for that can be started");
     }
     descriptors::make_room_at_start(&mut config);
-    let pid_file = config.pid_file.clone();
-    if let Some(path) = &pid_file
-        && let Err(error) = std::fs::write(path, format!("{}\n", std::process::id()))
-    {
-        warn!(path = %path.display(), %error, "cannot write the file with the process id");
-    }
-    let result = holdfast::server::run(config);
-    if let Some(path) = &pid_file {
-        // Best effort: a file that is left over names a process that is gone.
-        let _ = std::fs::remove_file(path);
-    }
-    let code = match result {
+    let code = match holdfast::server::run(config) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(1)),
         Err(error) => {
             error!(%error, "cannot start");

@@ -2,10 +2,12 @@
 //! end, and ends in order.
 
 mod damaged;
+mod directory;
 mod ending;
 mod first_log;
 mod idle;
 mod listening;
+mod own_files;
 mod periodic;
 mod timed;
 
@@ -28,7 +30,7 @@ use crate::commands::raft::answer_changes;
 use crate::config::Config;
 use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
-use crate::identity::{self, Identity, IdentityError};
+use crate::identity::{Identity, IdentityError};
 use crate::import::primary;
 use crate::mark::Mark;
 use crate::reaper::Reaper;
@@ -38,11 +40,12 @@ use crate::snapshot::files::{self, Generation};
 use crate::snapshot::{InstallError, saving};
 use crate::tls::TlsError;
 use crate::{
-    cluster, expiry, export, hand_over, import, loading, memory, migration, transfers, turns,
-    waiting,
+    expiry, export, hand_over, import, loading, memory, migration, transfers, turns, waiting,
 };
+use directory::Claim;
 pub(crate) use listening::{Listening, Port, listen};
 use listening::{accept, accept_at, listen_unix};
+use own_files::OwnFiles;
 
 /// How many ready tasks run before sockets and other threads are looked at again.
 const TASKS_PER_POLL: u32 = 61;
@@ -126,31 +129,16 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
     if let Some(loaded) = config.tls.read(&config.settings)? {
         config.tls.credentials.replace(loaded);
     }
-    if config.once.rejoin {
-        set_aside(&config)?;
-    }
-    if config.once.import.is_none() {
-        identity::refuse_foreign_data(&config.dir)?;
-    }
-    if config.once.export.is_some() && !Identity::exists(&config.dir) {
-        return Err(ServerError::NothingToExport(config.dir));
-    }
-    let mut identity = Identity::load_or_create(&config.dir, config.node_id)?;
-    force_once(&mut config, &mut identity)?;
-    let peers = cluster::peers(&config, &identity).map_err(ServerError::Cluster)?;
-    if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
-        let reason = "--export is for a node alone: what of a cluster's log counts, others decide; ask the running leader with HOLDFAST EXPORT";
-        return Err(ServerError::Cluster(reason.to_owned()));
-    }
+    let claim = Claim::of(&mut config)?;
+    let (identity, peers) = (&claim.identity, &claim.peers);
     let failed = |source| ServerError::Snapshots {
         path: config.dir.clone(),
         source,
     };
-    check_origin_of_data(&config)?;
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_first_name(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |beginning: Beginning| run_from(&config, &identity, &peers, beginning);
+    let start = |beginning: Beginning| run_from(&config, identity, peers, beginning);
     let result = start(Beginning::with(generations.first(), Loss::Nothing));
     let result = match result {
         // The log was kept from the older snapshot on, for this.
@@ -164,60 +152,6 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
         }
         result => result,
     }
-}
-
-/// A part of an import is only begun anew, and data come from one place.
-fn check_origin_of_data(config: &Config) -> Result<(), ServerError> {
-    let imports = config.once.import.is_some();
-    if config.redis_replication.primary.is_some() {
-        if imports || config.once.export.is_some() || !config.cluster.is_empty() {
-            let reason = "`replicaof` is for a node alone that serves: it does not go with `cluster`, --import or --export";
-            return Err(ServerError::Cluster(reason.to_owned()));
-        }
-        return Ok(());
-    }
-    if !imports && import::is_unfinished(&config.dir) {
-        return Err(ServerError::Unfinished(config.dir.clone()));
-    }
-    Ok(())
-}
-
-/// Lets a node whose disk was damaged begin afresh: the cluster has its data.
-fn set_aside(config: &Config) -> Result<(), ServerError> {
-    if config.cluster.len() < 2 {
-        let reason = "--rejoin needs `cluster` with the other nodes: this one's data would be gone";
-        return Err(ServerError::Cluster(reason.to_owned()));
-    }
-    if let Some(aside) = identity::set_aside(&config.dir)? {
-        let id = config.node_id.unwrap_or(1);
-        warn!(
-            aside = %aside.display(),
-            "the data directory's content was put aside; tell the cluster with RAFT REPLACE {id} and this node's address, or with RAFT ADD if it was removed"
-        );
-    }
-    Ok(())
-}
-
-/// Follows `--force-new-cluster`, unless it is left over from the last start: the cluster that it made then may have other
-/// members by now, and would be split.
-fn force_once(config: &mut Config, identity: &mut Identity) -> Result<(), IdentityError> {
-    let dir = &config.dir;
-    let marked = match (config.once.force_new_cluster, Mark::FORCED.is_set(dir)) {
-        (false, false) => Ok(()),
-        (false, true) => Mark::FORCED.remove(dir),
-        (true, true) if identity.cluster_id.is_some() => {
-            warn!(
-                "--force-new-cluster is ignored, as the last start had it, too; to force another cluster, start once without it"
-            );
-            config.once.force_new_cluster = false;
-            Ok(())
-        }
-        (true, _) => {
-            identity.leave_cluster(dir)?;
-            Mark::FORCED.set(dir)
-        }
-    };
-    marked.map_err(identity::failed("write into", dir))
 }
 
 /// What Raft and its log need to know of the configuration.
@@ -331,11 +265,10 @@ fn run_from(
     local.spawn_local(answer_changes(Rc::clone(&shared), answers));
     local.spawn_local(passed::welcome_all(Rc::clone(&shared), passed));
     local.spawn_local(waiting::attend(Rc::clone(&shared)));
-    let result = local.block_on(&runtime, serve(&shared, events, generation));
+    let mut own_files = OwnFiles::default();
+    let result = local.block_on(&runtime, serve(&shared, events, generation, &mut own_files));
     raft.shutdown();
-    if let Some(path) = &config.unix_socket {
-        drop(std::fs::remove_file(path)); // nobody listens there any more
-    }
+    drop(own_files);
     result.map(|shutdown| {
         info!(reason = shutdown.reason, "stopped");
         shutdown.exit_code
@@ -381,6 +314,7 @@ async fn serve(
     shared: &Shared,
     events: Events,
     generation: Option<Generation>,
+    own_files: &mut OwnFiles,
 ) -> Result<Shutdown, ServerError> {
     let config = shared.borrow().config.clone();
     let plain = listen(&config, Port::Plain)?;
@@ -390,6 +324,8 @@ async fn serve(
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);
     }
+    own_files.take_over(&config);
+    directory::note_start(&config)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::make_data_own(&config.dir).map_err(ServerError::Directory)?;
     }

@@ -364,6 +364,18 @@ impl Session {
         self.replica.is_some() || upstream.is_some_and(|one| one.replica().is_some())
     }
 
+    /// Whether it may run commands: it has authenticated, or need not any more.
+    pub(crate) fn is_known(&self) -> bool {
+        self.is_authenticated || self.user.is_open()
+    }
+
+    /// Whether its command waits for another client to change a key, here or at the leader.
+    pub(crate) fn waits_for_keys(&self) -> bool {
+        let blocked = self.blocked.as_ref();
+        blocked.is_some_and(|blocked| !blocked.keys.is_empty())
+            || self.upstream.as_ref().is_some_and(|one| one.waits())
+    }
+
     /// In RESP2, a session with subscriptions may only change them.
     pub fn is_in_subscriber_mode(&self) -> bool {
         self.out.reply.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()

@@ -15,6 +15,7 @@ use super::denials::Denials;
 use super::rights::{ChannelDefault, Rights};
 use super::rule::PasswordHash;
 use super::seeds::Seeds;
+use crate::cluster;
 use crate::config::Config;
 use crate::core::Core;
 use crate::mark::Mark;
@@ -242,6 +243,9 @@ impl Core {
             .follow(&self.keyspace.users, &self.registry, &self.config);
         if changed.is_empty() {
             return;
+        }
+        if cluster::is_open_to_peers(&self.config) && !self.users.default_user().is_open() {
+            error!("ALARM: {}", cluster::OPEN_TO_PEERS);
         }
         for session in self.sessions.iter_mut() {
             if must_close(session, &changed) {

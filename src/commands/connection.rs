@@ -256,7 +256,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             return Err(CommandError::HelloOption(option));
         }
     }
-    if !session.is_authenticated && !session.user.is_open() {
+    if !session.is_known() {
         return Err(CommandError::HelloNotAuthenticated);
     }
     if let Some(protocol) = protocol {

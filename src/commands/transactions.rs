@@ -8,7 +8,6 @@ use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::ServerHandler;
-use crate::acl::Denied;
 use crate::acl::denials::Place;
 use crate::core::Core;
 use crate::dispatch;
@@ -17,6 +16,9 @@ use crate::session::{OwnedCommand, Session, Transaction};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];
+
+const TOO_LARGE: &str =
+    "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
 
 const FLAGS: Flags = Flags::NO_SCRIPT
     .with(Flags::LOADING)
@@ -141,6 +143,7 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let rest = Rest {
         commands: transaction.commands,
         next: 0,
+        effects_bytes_before: core.replication.effects.bytes(),
         need: 0,
         partial: Vec::new(),
     };
@@ -153,6 +156,8 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
 pub(crate) struct Rest {
     commands: Vec<OwnedCommand>,
     next: usize,
+    /// What the batch held when the transaction began.
+    effects_bytes_before: usize,
     /// The batch that its reply depends on.
     pub(crate) need: u64,
     /// The part of its reply that is made.
@@ -171,8 +176,8 @@ pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, repl
         let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
         // It was found when it was queued.
         if let Found::Command(found) = registry.find(&arguments) {
-            if let Err(denied) = session.user.check(found, &arguments) {
-                refuse(core, session, found, &arguments, denied);
+            if let Err(text) = check(core, session, &rest, found, &arguments) {
+                refuse(core, session, found, &text);
                 rest.next += 1;
                 continue;
             }
@@ -191,21 +196,36 @@ pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, repl
     session.need = rest.need;
 }
 
-/// Answers for a queued command that its user may not run any more.
-fn refuse(
+/// Whether a queued command may still run; if not, the text of its error.
+fn check(
     core: &mut Core,
-    session: &mut Session,
+    session: &Session,
+    rest: &Rest,
     command: &Registered,
     arguments: &[&[u8]],
-    denied: Denied,
-) {
-    core.note_denied_in(Place::Multi, session, command, arguments, denied);
-    let text = format!(
-        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
-         This command is no longer allowed for the following reason: {}",
-        denied.text_at_exec()
-    );
-    core.stats.count_error_for(session, &text);
+) -> Result<(), String> {
+    if let Err(denied) = session.user.check(command, arguments) {
+        core.note_denied_in(Place::Multi, session, command, arguments, denied);
+        return Err(format!(
+            "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
+             This command is no longer allowed for the following reason: {}",
+            denied.text_at_exec()
+        ));
+    }
+    // What is logged as it is given was bounded when it was queued; SORT, SPOP or a script may log far more.
+    let in_batch = core.replication.effects.bytes();
+    let written = in_batch.saturating_sub(rest.effects_bytes_before);
+    if written > core.config.transactions.effects_bytes_max
+        && dispatch::may_write(core, command, arguments)
+    {
+        return Err(TOO_LARGE.to_owned());
+    }
+    Ok(())
+}
+
+/// Answers for a queued command that does not run.
+fn refuse(core: &mut Core, session: &mut Session, command: &Registered, text: &str) {
+    core.stats.count_error_for(session, text);
     command.calls.reject();
     if let Some(passed) = &session.passed {
         passed.note_rejected(command);

@@ -40,6 +40,8 @@ pub enum Changes {
     Protected,
 }
 
+pub(crate) use durability::LOG;
+
 /// What an option does here.
 #[derive(Clone, Copy, Debug)]
 pub enum Meaning {

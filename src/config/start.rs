@@ -84,6 +84,7 @@ pub fn start(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, Sta
         config.port = 0;
         config.tls.port = 0;
         config.unix_socket = None;
+        config.pid_file = None;
     }
     if let Ok(dir) = std::path::absolute(&config.dir) {
         set_dir(&mut config, &dir)?;
@@ -203,13 +204,16 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let refused = |why: &str| SetError::Refused(why.to_owned());
         // Some lines are no options: CONFIG knows nothing of them.
-        let set = match name.to_ascii_lowercase().as_slice() {
+        let lower = name.to_ascii_lowercase();
+        config.once.unfollowed.extend(unfollowed(&lower, &words));
+        let set = match lower.as_slice() {
             b"user" => {
                 config.acl.user_lines.push(line.clone());
                 Ok(())
             }
-            b"loadmodule" => {
-                config.once.names_modules = true;
+            b"loadmodule" => Ok(()),
+            // Redis 7.0 still takes these of older versions, and does nothing with them.
+            b"list-max-ziplist-entries" | b"list-max-ziplist-value" | b"lua-replicate-commands" => {
                 Ok(())
             }
             b"rename-command" => config.acl.renames.add(&words).map_err(refused),
@@ -223,6 +227,20 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
         })?;
     }
     Ok(())
+}
+
+/// The option of a line that asks for what is not done, be it Redis's default, and what is done instead.
+fn unfollowed(name: &[u8], words: &[&[u8]]) -> Option<(&'static str, &'static str)> {
+    let says = |value: &[u8]| matches!(words, [word] if word.eq_ignore_ascii_case(value));
+    match name {
+        b"appendonly" if says(b"no") => Some(("appendonly", options::LOG)),
+        b"appendfsync" if !says(b"always") => Some(("appendfsync", options::LOG)),
+        b"loadmodule" => Some((
+            "loadmodule",
+            "no module is loaded; Bloom filters and time series are built in",
+        )),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -306,6 +324,14 @@ mod tests {
         let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
         let warned: Vec<_> = config.warnings().map(|(name, _)| name).collect();
         assert_eq!(warned, ["cluster-enabled", "loadmodule"]);
+        for (arguments, count) in [
+            (["--appendonly", "no", "--appendfsync", "everysec"], 2),
+            (["--appendonly", "yes", "--appendfsync", "always"], 0),
+            (["--lua-replicate-commands", "yes", "--port", "7"], 0),
+        ] {
+            let config = serve(&arguments).expect("valid");
+            assert_eq!(config.warnings().count(), count, "{arguments:?}");
+        }
     }
 
     #[test]

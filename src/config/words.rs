@@ -4,7 +4,7 @@
 use holdfast_engine::notify::NotifyClasses;
 
 use super::kind::{Origin, integer, memory, one_of, quoted};
-use crate::connection::{OutputLimit, OutputLimits};
+use crate::output_limits::{OutputLimit, OutputLimits};
 
 /// Addresses one may listen on.
 const ADDRESSES_MAX: usize = 16;

@@ -22,10 +22,18 @@ pub enum Protocol {
 }
 
 /// Replies that were written and not yet sent, in order.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Reply {
     out: BytesMut,
     protocol: Protocol,
+    bytes_max: usize,
+    has_overflowed: bool,
+}
+
+impl Default for Reply {
+    fn default() -> Self {
+        Self::new(Protocol::default())
+    }
 }
 
 impl Reply {
@@ -35,7 +43,23 @@ impl Reply {
         Self {
             out: BytesMut::new(),
             protocol,
+            bytes_max: usize::MAX,
+            has_overflowed: false,
         }
+    }
+
+    /// From now on a string is left out if the buffer would hold more bytes than this with it: a
+    /// short command may ask for one large value again and again.
+    #[inline]
+    pub const fn set_bytes_max(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max;
+    }
+
+    /// Whether a string was ever left out. Then nothing of the buffer may be sent any more.
+    #[must_use]
+    #[inline]
+    pub const fn has_overflowed(&self) -> bool {
+        self.has_overflowed
     }
 
     /// The protocol in which the next element is written.
@@ -79,6 +103,10 @@ impl Reply {
     /// A string of any bytes.
     #[inline]
     pub fn bulk(&mut self, bytes: &[u8]) {
+        if self.out.len().saturating_add(bytes.len()) > self.bytes_max {
+            self.has_overflowed = true;
+            return;
+        }
         let mut room = HeaderText::new();
         let header = room.format_len(b'$', bytes.len());
         // One reservation for all three parts: each part's own check then finds room.

@@ -40,6 +40,20 @@ fn a_large_transaction_is_one_batch_whatever_it_calls() {
 }
 
 #[test]
+fn a_transaction_begins_no_write_beyond_its_limit() {
+    let node = Node::start_with(&["--holdfast-transaction-effects-max", "1mb"]);
+    let mut client = node.client();
+    expect(&mut client, &[("MULTI", "OK")]);
+    let [a, b, c] = ["a", "b", "c"].map(|key| large_write(key, 600_000));
+    for line in [&a, &b, &c, "SET d 1", "EXISTS a b c d"] {
+        assert_eq!(client.ask(line), "QUEUED");
+    }
+    let refused = "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
+    assert_eq!(client.ask("EXEC"), format!("[OK OK {refused} {refused} 2]"));
+    expect(&mut client, &[("SET d 1", "OK")]);
+}
+
+#[test]
 fn no_write_begins_while_too_much_is_uncommitted() {
     const ROUNDS: usize = 10;
     let node = Node::start_with(&["--holdfast-uncommitted-bytes-max", "1mb"]);

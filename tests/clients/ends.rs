@@ -1,4 +1,4 @@
-//! When the server ends a connection: with its process, and after `timeout`.
+//! When the server ends a connection: with its process, after `timeout`, beyond a limit, and once its client has gone.
 
 use crate::expect;
 use crate::node::{Node, eventually};
@@ -40,4 +40,57 @@ fn whose_command_waits_is_not_idle() {
         &mut node.client(),
         &[("CLIENT PAUSE 4000 WRITE", "OK"), ("SET a 1", "OK")],
     );
+}
+
+#[test]
+fn who_has_gone_is_given_no_element_whatever_it_sent_last() {
+    let node = Node::start();
+    let [mut client, mut waiter] = [node.client(), node.client()];
+    waiter.tell("BRPOP jobs 0");
+    eventually("it waits", || client.info("blocked_clients") == 1);
+    waiter.tell(&"PING\r\n".repeat(10_000));
+    drop(waiter);
+    eventually("it is missed", || client.info("blocked_clients") == 0);
+    expect(&mut client, &[("LPUSH jobs one", "1"), ("LLEN jobs", "1")]);
+}
+
+#[test]
+fn a_reply_beyond_the_limit_is_not_made() {
+    const VALUE_BYTES: usize = 600_000;
+    let node = Node::start_with(&["--client-output-buffer-limit", "normal 1mb 0 0"]);
+    let [mut client, mut greedy] = [node.client(), node.client()];
+    client.ask(&format!("SETRANGE large {} x", VALUE_BYTES - 1));
+    assert_eq!(client.ask("GET large").len(), VALUE_BYTES);
+    greedy.tell(&format!("MGET{}", " large".repeat(300)));
+    assert_eq!(greedy.rest(), b"");
+}
+
+#[test]
+fn who_needs_no_password_any_more_has_no_limits_of_a_stranger() {
+    let node = Node::start();
+    let mut owner = node.client();
+    expect(&mut owner, &[("CONFIG SET requirepass secret", "OK")]);
+    let mut stranger = node.client();
+    assert!(stranger.ask("PING").starts_with("NOAUTH"));
+    expect(&mut owner, &[("CONFIG SET requirepass \"\"", "OK")]);
+    let words = "$1\r\nk\r\n".repeat(20);
+    assert_eq!(
+        stranger.ask(&format!("*21\r\n$6\r\nEXISTS\r\n{words}")),
+        "0"
+    );
+}
+
+#[test]
+fn a_second_process_takes_nothing_from_the_first() {
+    let elsewhere = tempfile::tempdir().expect("a folder");
+    let pid_file = elsewhere.path().join("pid");
+    let options = ["--pidfile", pid_file.to_str().expect("a plain name")];
+    let node = Node::start_with(&options);
+    let pid = std::fs::read(&pid_file).expect("it is written");
+    let unfinished = node.directory().join("snapshot.tmp");
+    std::fs::write(&unfinished, "REDIS").expect("a file");
+    assert!(node.start_beside(&options).contains("in use"));
+    assert!(unfinished.exists());
+    assert_eq!(std::fs::read(&pid_file).ok(), Some(pid));
+    expect(&mut node.client(), &[("PING", "PONG")]);
 }

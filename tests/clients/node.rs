@@ -2,12 +2,14 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+const DATA: &str = "data";
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Long enough for the server to fill the socket meanwhile.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -39,16 +41,7 @@ impl Node {
     }
 
     fn start_on(folder: TempDir, options: &[&str]) -> Self {
-        let process = Command::new(env!("CARGO_BIN_EXE_holdfast"))
-            .args(["--port", "0", "--save", "", "--wal-segment-bytes", "1mb"])
-            .args(["--enable-debug-command", "yes"])
-            .args(options)
-            .arg("--unixsocket")
-            .arg(folder.path().join("socket"))
-            .arg("--dir")
-            .arg(folder.path().join("data"))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
+        let process = command(folder.path(), options)
             .stderr(Stdio::null())
             .spawn()
             .expect("the server starts");
@@ -68,6 +61,19 @@ impl Node {
         status
     }
 
+    /// Its data directory.
+    pub(crate) fn directory(&self) -> PathBuf {
+        self.folder.path().join(DATA)
+    }
+
+    /// Runs another process on the same directory and socket, which must fail. Returns its log.
+    pub(crate) fn start_beside(&self, options: &[&str]) -> String {
+        let output = command(self.folder.path(), options).output();
+        let output = output.expect("the server starts");
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+
     /// Sends SIGTERM.
     pub(crate) fn terminate(&self) {
         kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it is this one's child");
@@ -84,6 +90,21 @@ impl Node {
         stream.set_write_timeout(Some(PATIENCE)).expect("a socket");
         Some(Client(BufReader::new(stream)))
     }
+}
+
+fn command(folder: &Path, options: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+    command
+        .args(["--port", "0", "--save", "", "--wal-segment-bytes", "1mb"])
+        .args(["--enable-debug-command", "yes"])
+        .args(options)
+        .arg("--unixsocket")
+        .arg(folder.join("socket"))
+        .arg("--dir")
+        .arg(folder.join(DATA))
+        .stdin(Stdio::null())
+        .stdout(Stdio::null());
+    command
 }
 
 /// One connection.
@@ -125,6 +146,13 @@ impl Client {
             scope.spawn(move || while stream.write_all(text.as_bytes()).is_ok() {});
             self.0.lines().map_while(Result::ok).count()
         })
+    }
+
+    /// All that comes until the connection ends.
+    pub(crate) fn rest(mut self) -> Vec<u8> {
+        let mut rest = Vec::new();
+        self.0.read_to_end(&mut rest).expect("the server ends it");
+        rest
     }
 
     /// Reads so many bytes, whatever they are, and pauses.

@@ -59,8 +59,60 @@ def a_forgotten_option_forces_no_second_cluster(binary):
             cluster.take_in(node, cluster.client(cluster.leader(among=[survivor])))
         cluster.kill(survivor)
         cluster.client(cluster.leader()).set("written", "meanwhile")
+        cluster.start(survivor, "--export", str(cluster.directory / "refused.rdb"))
+        cluster.refuses_to_start(survivor)
         cluster.start(survivor, "--force-new-cluster")
         eventually(lambda: _answer(cluster.ports[survivor], ["GET", "written"]) == b"meanwhile")
+
+
+def a_start_that_is_refused_changes_nothing(binary):
+    """Neither one that was to force a new cluster, nor one that was to rejoin on another node's directory."""
+    with Cluster(binary) as cluster:
+        node = cluster.follower()
+        cluster.kill(node)
+        with socket.create_server(("127.0.0.1", cluster.peers[node])):
+            cluster.start(node, "--force-new-cluster")
+            assert "cannot listen for peers" in cluster.refuses_to_start(node)
+        cluster.start(node, "--rejoin", "--node-id", str(cluster.leader()))
+        assert f"belongs to node {node}" in cluster.refuses_to_start(node)
+        cluster.start(node)
+        cluster.all_follow()
+
+
+def a_follower_shows_no_keyspace_that_it_has_not_rebuilt(binary):
+    """Without a leader it does not know what of its log counts."""
+    with Cluster(binary) as cluster:
+        node = cluster.follower()
+        with cluster.client(cluster.leader(), single_connection_client=True) as leader:
+            leader.set("kept", "yes")
+            assert leader.wait(2, 10_000) == 2
+        for one in cluster.ports:
+            cluster.kill(one)
+        cluster.start(node)
+        eventually(lambda: _answer(cluster.ports[node], ["READONLY"]))
+        assert _answer(cluster.ports[node], ["READONLY"], ["EXISTS", "kept"]) is None
+        _answer(cluster.ports[node], ["SHUTDOWN", "SAVE"])
+        assert cluster.processes[node].wait(_SECONDS_MAX) == 0
+        for one in cluster.ports:
+            cluster.start(one)
+        eventually(lambda: _answer(cluster.ports[node], ["READONLY"], ["EXISTS", "kept"]), _SECONDS_MAX)
+
+
+def a_leader_is_replaced_by_the_next_one(binary):
+    """The newcomer has its id, on another address."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        old, asked = cluster.leader(), cluster.client(cluster.follower(), socket_timeout=_SECONDS_MAX)
+        retired = cluster.processes.pop(old)
+        cluster.processes[0] = retired  # it goes with the cluster
+        cluster.ports[old], cluster.peers[old] = FIRST_PORT + 4, FIRST_PORT + 14
+        cluster.start(old, "--rejoin", "--dir", str(cluster.directory / "newcomer"))
+        eventually(lambda: _answer(cluster.ports[old], ["READONLY"]))
+        asked.execute_command("RAFT", "REPLACE", old, f"127.0.0.1:{cluster.ports[old]}:{cluster.peers[old]}")
+        cluster.kill(0)
+        cluster.all_follow()
+        cluster.kill(next(node for node in cluster.ports if node != old))
+        cluster.leader()
 
 
 def peer_ports_need_not_be_listed(binary):
@@ -139,6 +191,36 @@ def a_transfer_goes_on_where_it_broke(binary):
         eventually(lambda: re.search(r"receiving a snapshot.* there=[1-9]", cluster.log(follower).read_text()), _SECONDS_MAX)
 
 
+def a_read_waits_for_no_entries_of_a_leader_that_has_gone(binary):
+    """The follower has been told where the log ends, and is still being sent the snapshot."""
+    with _follower_behind_the_log(binary) as (cluster, follower):
+        others = cluster.ports.keys() - {follower}
+        cluster.start(follower)
+        eventually(lambda: "receiving a snapshot" in cluster.log(follower).read_text(), _SECONDS_MAX)
+        with socket.create_connection(("127.0.0.1", cluster.ports[follower]), _SECONDS_MAX) as link, link.makefile("rb") as replies:
+            link.sendall(b"READONLY LINEARIZABLE\r\nEXISTS value0\r\n")
+            assert replies.readline() == b"+OK\r\n"
+            time.sleep(0.3)
+            for node in others:
+                cluster.kill(node)
+            # On a machine that stood still the snapshot may have come meanwhile.
+            assert replies.readline().startswith((b"-CLUSTERDOWN", b"-LOADING", b":1"))
+        for node in others:
+            cluster.start(node)
+
+
+def a_client_of_a_follower_that_has_gone_takes_no_element(binary):
+    """Whatever it has sent behind the command that waits."""
+    with Cluster(binary) as cluster:
+        leader = cluster.client(cluster.leader())
+        with socket.create_connection(("127.0.0.1", cluster.ports[cluster.follower()]), _SECONDS_MAX) as waiter:
+            waiter.sendall(b"BRPOP jobs 0\r\n")
+            eventually(lambda: leader.info("clients")["blocked_clients"] == 1)
+            waiter.sendall(b"DBSIZE\r\nCLIENT ID\r\n" * 10_000)
+        eventually(lambda: leader.info("clients")["blocked_clients"] == 0)
+        assert (leader.lpush("jobs", "one"), leader.llen("jobs")) == (1, 1)
+
+
 def the_script_starts_three_nodes_and_ends_them(binary):
     """`tools/three-nodes`, twice on the same data."""
     directory, ports = temporary_directory("three-nodes"), range(FIRST_PORT + 1, FIRST_PORT + 4)
@@ -167,10 +249,15 @@ def _answer(port, *commands):
 CHECKS = [
     a_survivor_is_forced_to_be_a_new_cluster,
     a_forgotten_option_forces_no_second_cluster,
+    a_start_that_is_refused_changes_nothing,
+    a_follower_shows_no_keyspace_that_it_has_not_rebuilt,
+    a_leader_is_replaced_by_the_next_one,
     peer_ports_need_not_be_listed,
     a_follower_that_cannot_stay_equal_stops,
     shutdown_save_waits_for_no_majority,
     a_snapshot_is_sent_no_faster_than_allowed,
     a_transfer_goes_on_where_it_broke,
+    a_read_waits_for_no_entries_of_a_leader_that_has_gone,
+    a_client_of_a_follower_that_has_gone_takes_no_element,
     the_script_starts_three_nodes_and_ends_them,
 ]

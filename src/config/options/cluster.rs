@@ -23,7 +23,9 @@ pub(super) const OPTIONS: &[Definition] = &[
     words("cluster", readers::plain, "").at_start_unlike_redis().sets(
         "all nodes at the cluster's first start: id=host:port[:peer-port] for each; empty for a node that stays alone",
         |config, value| {
-            config.cluster = crate::cluster::parse_list(&value.string())?;
+            // Where peer ports lie that are not named, `peer-port` may still say.
+            let list = crate::cluster::parse_list(&value.string(), 0)?;
+            config.cluster = list.iter().map(|listed| listed.id).collect();
             Ok(())
         },
     ),

@@ -11,7 +11,7 @@ use super::super::words as readers;
 use super::super::{LogFormat, SavePoint};
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 
-const LOG: &str = "there is no AOF: the log is always on, and synced before each reply";
+pub(crate) const LOG: &str = "there is no AOF: the log is always on, and synced before each reply";
 const SLOWNESS: &str = "saving and loading are never slowed down";
 const SNAPSHOT: &str = "snapshots of Holdfast are always checksummed and synced";
 
@@ -101,20 +101,20 @@ pub(super) const OPTIONS: &[Definition] = &[
     choice("sanitize-dump-payload", &["no", "yes", "clients"], "no")
         .kept("what RESTORE is given is always checked"),
     yes_no("appendonly", "no").kept(LOG),
-    choice("appendfsync", &["everysec", "always", "no"], "everysec").warned(LOG),
+    choice("appendfsync", &["everysec", "always", "no"], "everysec").kept(LOG),
     yes_no("no-appendfsync-on-rewrite", "no").warned(LOG),
     text("appendfilename", "appendonly.aof")
         .at_start()
         .kept(LOG),
     text("appenddirname", "appendonlydir").at_start().kept(LOG),
-    integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").kept(LOG),
-    memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").kept(LOG),
+    integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").warned(LOG),
+    memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").warned(LOG),
     yes_no("aof-load-truncated", "yes")
         .warned("a torn tail that was never acknowledged is cut; other damage is always refused"),
-    yes_no("aof-use-rdb-preamble", "yes").kept(LOG),
-    yes_no("aof-timestamp-enabled", "no").kept(LOG),
-    yes_no("aof-rewrite-incremental-fsync", "yes").kept(LOG),
-    yes_no("aof-disable-auto-gc", "no").kept(LOG),
+    yes_no("aof-use-rdb-preamble", "yes").warned(LOG),
+    yes_no("aof-timestamp-enabled", "no").warned(LOG),
+    yes_no("aof-rewrite-incremental-fsync", "yes").warned(LOG),
+    yes_no("aof-disable-auto-gc", "no").warned(LOG),
     memory("wal-segment-bytes", 1 << 20, 1 << 40, "64mb").at_start_unlike_redis().sets(
         "size of the files that the log is cut into, rounded down to 4 KiB; some of them are always prepared ahead",
         |config, value| {

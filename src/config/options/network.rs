@@ -167,7 +167,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     memory("holdfast-transaction-bytes-max", 1 << 10, LONG_MAX, "256mb").sets(
         "commands queued in one transaction",
         |config, value| {
-            config.transaction_bytes_max = value.size();
+            config.transactions.queued_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    memory("holdfast-transaction-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
+        "bytes that the writes of one transaction may take in the log",
+        |config, value| {
+            config.transactions.effects_bytes_max = value.size();
             Ok(())
         },
     ),
