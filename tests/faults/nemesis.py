@@ -34,6 +34,8 @@ class Fault:
         self.victim = self.leader if random.random() < 0.65 else random.choice(self.others)
         self.detail = f"node {self.victim.number}{' (leader)' if self.victim is leader else ''}"
         self.was_effective = False
+        self.outcome = None  # what is worth saying at its end
+        self.finding = None
 
     def begin(self):
         """Does it."""
@@ -73,7 +75,7 @@ class Stop(Fault):
         try:
             self.was_effective = self.victim.process.wait(_STOP_SECONDS_MAX) == 0
         except subprocess.TimeoutExpired:
-            self.detail += ", DID NOT END"
+            self.finding = Stuck(f"node {self.victim.number} did not end within {_STOP_SECONDS_MAX} s of SIGTERM\n{self.victim.log_tail()}")
         self.victim.kill()
 
 
@@ -237,17 +239,18 @@ class SlowSync(Fault):
 
 
 class ClockJump(Fault):
-    """The wall clock of a node jumps by up to an hour, and back."""
+    """The wall clock of a node jumps by an hour, and back. Some jumps are of a minute, which nodes believe: those are not counted."""
 
     name = "clock jump"
     seconds = (0.5, 3.0)
 
     def begin(self):
         self.before = self.victim.control.count("clocks_shifted")
-        self.victim.control.order(clock_offset_ns=self.random.choice((-1, 1)) * self.random.choice((_HOUR_NS, _HOUR_NS // 60)))
+        self.jump_ns = _HOUR_NS if self.random.random() < 0.75 else _HOUR_NS // 60
+        self.victim.control.order(clock_offset_ns=self.random.choice((-1, 1)) * self.jump_ns)
 
     def end(self):
-        self.was_effective = self.victim.control.count("clocks_shifted") > self.before
+        self.was_effective = self.jump_ns == _HOUR_NS and self.victim.control.count("clocks_shifted") > self.before
         self.victim.control.order(clock_offset_ns=0)
 
 
@@ -283,20 +286,23 @@ class BitRot(Fault):
         if self.place is None:
             return
         path, at, old = self.place
+        named_before = self.victim.count_lines(path.name)
         self.victim.may_die = True
         self.victim.start()
         self.victim.may_die = True
         deadline = time.monotonic() + 3.0
         while self.victim.is_alive() and time.monotonic() < deadline:
             time.sleep(0.02)
-        self.was_effective = not self.victim.is_alive()
+        has_ended = not self.victim.is_alive()
         self.victim.kill()
+        self.was_effective = has_ended and self.victim.count_lines(path.name) > named_before
         # A node that ran had no need of that byte, and may have written something else there since.
-        if self.was_effective:
+        if has_ended:
             with open(path, "r+b", buffering=0) as file:
                 file.seek(at)
                 file.write(old)
-        self.detail += f", {path.name} byte {at}: {'refused' if self.was_effective else 'NOT NOTICED'}"
+        outcome = "refused by name" if self.was_effective else "ended for another reason" if has_ended else "not read"
+        self.outcome = f"{path.name} byte {at}: {outcome}"
 
 
 def written_part(path):
@@ -372,6 +378,10 @@ class Nemesis:
         for fault in reversed(faults):
             fault.end()
             self.tally.effective[fault.name] += fault.was_effective
+            if fault.outcome:
+                self._say(f"{fault.name}: {fault.outcome}")
+            if fault.finding:
+                self.tally.findings.append(fault.finding)
         if len(faults) == 2 and all(fault.was_effective for fault in faults):
             self.tally.pairs[" + ".join(sorted(fault.name for fault in faults))] += 1
         self._look_for_deaths()
