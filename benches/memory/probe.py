@@ -12,6 +12,7 @@ import socket
 import time
 
 from servers.wire import Wire
+from stops import Stops
 
 _WAIT_S = 0.0005
 
@@ -31,24 +32,25 @@ def _run(port, pipe):
             began = time.perf_counter()
             link.sendall(command)
             data = link.recv(100)
-            waits.append(time.perf_counter() - began)
+            waits.append((time.perf_counter() - began, began))
             if not data or data.startswith(b"-"):
                 raise SystemExit(f"the probe got {data!r}")
             time.sleep(_WAIT_S)
-    waits.sort()
-    pipe.send((len(waits), waits[int(len(waits) * 0.999)] * 1000, waits[-1] * 1000))
+    pipe.send(sorted(waits))
 
 
 class Probe:
     """Measures from `with` to its end; then `p999` and `worst` are in milliseconds.
 
     So is `own`, the longest turn of that time by the server's own counter; None if it has none.
+    And `net`, the worst wait without the time for which the machine stood still.
     """
 
     def __init__(self, port):
         self.port = port
 
     def __enter__(self):
+        self.stops = Stops()
         self.pipe, theirs = multiprocessing.Pipe()
         self.process = multiprocessing.Process(target=_run, args=(self.port, theirs), daemon=True)
         self.process.start()
@@ -60,7 +62,11 @@ class Probe:
         found = re.search(rb"longest_turn_usec:(\d+)", self._ask("INFO", "stats"))
         self.own = int(found[1]) / 1000 if found else None
         self.pipe.send("end")
-        self.count, self.p999, self.worst = self.pipe.recv() if self.pipe.poll(60) else (0, -1.0, -1.0)
+        self.stops.end()
+        assert self.pipe.poll(60), "the probe does not answer"
+        waits = self.pipe.recv()
+        self.p999, self.worst = (1000 * waits[at][0] for at in (int(len(waits) * 0.999), -1))
+        self.net = 1000 * max(wait - self.stops.within(began, began + wait) for wait, began in waits)
         self.process.join(5)
 
     def _ask(self, *words):

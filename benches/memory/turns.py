@@ -1,6 +1,8 @@
 """The longest that anybody waits while the server grows, frees and expires much. Caller: `__main__.py`."""
 
+import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from probe import Probe
 from rows import ROWS
@@ -8,6 +10,7 @@ from servers import Server
 from servers.wire import Wire, encode
 from servers.wire import load as wire_load
 
+_REST_S = 0.003
 LIMIT_MS = 5.0
 AS_PEER = "no longer than the peer"
 MEMBERS = 1_000_000
@@ -105,10 +108,33 @@ def keys_expire(server, count, probe):
         _gone(server.port)
 
 
+def _load_from_afar(port, groups):
+    """Sets a thousand keys for each of these numbers, with as little of this machine as it can: a loader that takes the processor
+    from the server shows as a long turn."""
+    batch = b"".join(ROWS[0].commands(1000))
+
+    def load():
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+        wire = Wire(port)
+        for group in groups:
+            wire.run(batch.replace(b"key:0000000", b"key:%07d" % group), 1000)
+            time.sleep(_REST_S)
+        wire.close()
+
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(load).result()
+
+
+def overwriting(server, count, probe):
+    """10 M SETs without growth, to show what the load adds"""
+    with probe:
+        _load_from_afar(server.port, [0] * (count // 100))
+
+
 def growth(server, count, probe):
     """growth through 10 M keys"""
     with probe:
-        wire_load(server.port, ROWS[0].commands(10 * count))
+        _load_from_afar(server.port, range(count // 100))
 
 
 def keys_command(server, count, probe):
@@ -133,6 +159,7 @@ CASES = [
     (_deletes("zset", "UNLINK"), LIMIT_MS),
     *[(_expires(kind), LIMIT_MS) for kind in ("hash", "zset")],
     (keys_expire, LIMIT_MS),
+    (overwriting, None),
     (growth, LIMIT_MS),
     (keys_command, AS_PEER),
     (sinterstore, AS_PEER),
@@ -145,8 +172,8 @@ def name_of(case):
 
 
 def measure(case, flavour, scale=1.0):
-    """Runs one case on a fresh server: p99.9 and worst wait in ms, and the server's own figure."""
+    """Runs one case on a fresh server: p99.9, worst and worst net wait in ms, and the server's own figure."""
     with Server(flavour, mode="volatile" if flavour.volatile else "durable") as server:
         probe = Probe(server.port)
         case(server, max(1000, int(MEMBERS * scale)), probe)
-        return probe.p999, probe.worst, probe.own
+        return probe.p999, probe.worst, probe.net, probe.own
