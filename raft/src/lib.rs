@@ -5,7 +5,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `handle.rs`, `start.rs` | [`Raft`], what the server calls, and how the node comes into being |
+//! | `handle.rs`, `start.rs`, `start/seam.rs` | [`Raft`], what the server calls, and how the node comes into being |
 //! | `queue.rs`, `event.rs` | [`Events`], what the server's core drains, and the [`Event`]s in it |
 //! | `heard.rs` | when the leader was last heard |
 //! | `lease.rs` | [`Lease`], the leader's right to answer reads |

@@ -102,6 +102,8 @@ pub struct Started {
     pub wal: Wal,
     /// See [`Stepper`].
     pub stepper: Stepper,
+    /// What the log said when it had been recovered, before the start changed anything.
+    pub recovered: Promise,
 }
 
 /// Starts a node as tasks of the current runtime, with its log on a simulated disk.
@@ -112,10 +114,11 @@ pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, Raf
     let mut opened = None;
     let (prepared, rest) = start::prepare(options, |options| {
         let (wal, recovery, stepper) = Wal::open_stepped(options, disk)?;
-        opened = Some((wal.clone(), stepper));
+        opened = Some((wal.clone(), stepper, promise_of(&wal)));
         Ok((wal, recovery))
     })?;
-    let (wal, stepper) = opened.ok_or(RaftError::Fatal("the log was not opened".to_owned()))?;
+    let (wal, stepper, recovered) =
+        opened.ok_or(RaftError::Fatal("the log was not opened".to_owned()))?;
     let (openraft, running) = prepared.build().await?;
     let closing = wal.clone();
     tokio::spawn(async move {
@@ -130,5 +133,6 @@ pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, Raf
         events,
         wal,
         stepper,
+        recovered: recovered?,
     })
 }

@@ -1,6 +1,8 @@
 //! How a Raft node comes into being: the log is recovered on the caller's thread, so that damage is the caller's error; then
 //! openraft is built and run on the raft thread.
 
+mod seam;
+
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -25,7 +27,7 @@ use crate::proposal::Proposals;
 use crate::queue::{self, EventQueue, Events};
 use crate::store::LogStore;
 use crate::types::LogId;
-use crate::{Loss, Node, Options, Raft, RaftError, SnapshotPosition};
+use crate::{Loss, Node, Options, Raft, RaftError};
 
 /// See [`Raft::start`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
 pub(crate) fn start(
@@ -148,9 +150,10 @@ pub(crate) fn prepare(
     );
 
     let store = LogStore::new(wal.clone(), Arc::clone(&leadership))?;
+    seam::catch_up(&store, options.snapshot.as_ref())?;
     force(&store, &options, recovery.cut.as_ref())?;
     let delivered = Delivered::from_snapshot(options.snapshot.as_ref())?;
-    check_snapshot(&store, options.snapshot.as_ref())?;
+    seam::check(&store, options.snapshot.as_ref())?;
     let machine = StateMachine::new(delivered.clone(), Arc::clone(&leadership), queue.clone());
     let heard = Heard::new();
     let proposals = Proposals::new(queue.clone());
@@ -315,49 +318,6 @@ fn tell_core(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
                 leadership.failed(node::log_failed("writing the log", error.clone()));
             }))
         }
-    }
-}
-
-/// The log must continue where the snapshot ends: entries that are in neither are lost (P4: never start partial).
-fn check_snapshot(store: &LogStore, snapshot: Option<&SnapshotPosition>) -> Result<(), RaftError> {
-    let refuse = |reason: String| Err(RaftError::Gap(reason));
-    let (_, purged) = store.ends();
-    let purged_end = purged.map_or(0, |purged| purged.index.saturating_add(1));
-    let Some(snapshot) = snapshot else {
-        return if purged_end == 0 {
-            Ok(())
-        } else {
-            refuse(format!(
-                "the snapshot is gone: only it had the first {purged_end} entries, the log has those behind them"
-            ))
-        };
-    };
-    if store.is_pristine() {
-        return refuse(format!(
-            "the log is gone: there is a snapshot up to entry {}, and nothing behind it",
-            snapshot.index
-        ));
-    }
-    if snapshot.index.saturating_add(1) < purged_end {
-        return refuse(format!(
-            "entries are missing: the snapshot ends at entry {}, and the log begins behind its first {purged_end}",
-            snapshot.index
-        ));
-    }
-    let logged = if snapshot.index < purged_end {
-        purged.map(|purged| purged.leader_id.term)
-    } else {
-        let entries = store.read(snapshot.index, snapshot.index.saturating_add(1), 1);
-        let entries = entries
-            .map_err(|error| node::log_failed("reading the snapshot's last entry", error))?;
-        entries.first().map(|entry| entry.log_id.leader_id.term)
-    };
-    match logged {
-        Some(term) if term != snapshot.term => refuse(format!(
-            "entry {} has term {term} in the log and term {} in the snapshot",
-            snapshot.index, snapshot.term
-        )),
-        _ => Ok(()),
     }
 }
 

@@ -24,6 +24,7 @@ use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, TypeConfig, Vote};
 use crate::{Membership, Node, RaftError};
 
 mod ahead;
+mod cutting;
 mod lagging;
 mod untold;
 
@@ -444,42 +445,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         self.lock().ahead.refuse_to("truncate the log")?;
-        self.wal
-            .truncate_after(GROUP, last.map(|last| last.index))
-            .map_err(io::Error::other)?;
-        let mut state = self.lock();
-        if after(last) < after(state.last) {
-            state.last = last.max(state.purged);
-        }
-        let kept = after(last);
-        state.ahead.truncated(kept);
-        state
-            .record
-            .memberships
-            .retain(|position| position.index < kept);
-        Ok(())
+        self.cut_behind(last)
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         self.skip_to(upto)
-    }
-}
-
-impl LogStore {
-    /// Forgets all entries up to this one, which need not be there; then the log goes on behind it.
-    pub(crate) fn skip_to(&self, upto: LogId) -> Result<(), io::Error> {
-        let position = LogPosition {
-            index: upto.index,
-            term: upto.leader_id.term,
-        };
-        self.wal.purge(GROUP, position).map_err(io::Error::other)?;
-        let mut state = self.lock();
-        state.purged = Some(upto);
-        state.first = after(state.purged);
-        if after(state.last) <= upto.index {
-            state.last = Some(upto);
-        }
-        Ok(())
     }
 }
 
@@ -564,4 +534,4 @@ fn entry_of(record: holdfast_wal::Entry) -> io::Result<LogEntry> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -110,7 +110,7 @@ impl StoreBuilder<TypeConfig, LogStore, Remembering, TempDir> for Builder {
     }
 }
 
-fn open(dir: &TempDir) -> LogStore {
+pub(crate) fn open(dir: &TempDir) -> LogStore {
     let mut options = WalOptions::new(dir.path(), *b"raft-store-tests");
     options.segment_bytes = 64 << 10;
     options.spares_count = 0;
@@ -124,7 +124,7 @@ fn open(dir: &TempDir) -> LogStore {
     .expect("its vote decodes")
 }
 
-fn run<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn run<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()

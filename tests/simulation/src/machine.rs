@@ -239,8 +239,8 @@ impl Machine {
     pub fn start(&mut self, now_ms: u64, witness: &mut dyn Witness) {
         assert!(self.process.is_none(), "node {} runs", self.id);
         match self.try_start(now_ms) {
-            Ok(process) => {
-                self.check_promise(&process, witness);
+            Ok((process, recovered)) => {
+                self.check_promise(recovered, witness);
                 self.process = Some(process);
                 self.network.listen(self.id);
             }
@@ -248,8 +248,7 @@ impl Machine {
         }
     }
 
-    fn check_promise(&mut self, process: &Process, witness: &mut dyn Witness) {
-        let found = raft_node::promise_of(&process.wal).unwrap_or_default();
+    fn check_promise(&mut self, found: Promise, witness: &mut dyn Witness) {
         let promised = self.durable.promise;
         let is_same = found.voted_for == promised.voted_for || found.leads;
         let keeps_vote = found.term > promised.term || (found.term == promised.term && is_same);
@@ -264,7 +263,7 @@ impl Machine {
         };
     }
 
-    fn try_start(&self, now_ms: u64) -> Result<Process, String> {
+    fn try_start(&self, now_ms: u64) -> Result<(Process, Promise), String> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -286,7 +285,7 @@ impl Machine {
         )?;
         let began = Instant::now();
         drop(entered);
-        Ok(Process {
+        let process = Process {
             node,
             events: started.events,
             raft: started.raft,
@@ -302,7 +301,8 @@ impl Machine {
             compared_ms: now_ms,
             has_failed,
             runtime,
-        })
+        };
+        Ok((process, started.recovered))
     }
 
     fn options(&self, has_failed: &Arc<AtomicBool>) -> Options {

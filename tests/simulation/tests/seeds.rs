@@ -46,6 +46,12 @@ fn nothing_that_was_promised_is_broken() {
 }
 
 #[test]
+fn a_node_starts_whose_snapshot_was_on_disk_before_the_cut_of_its_log() {
+    let reports = run_all(&[of_seed(300_663, None)]);
+    assert_eq!(violations(&reports), Vec::<&String>::new());
+}
+
+#[test]
 fn one_seed_twice_gives_the_same_trace() {
     let reports = run_all(&[of_seed(16, None), of_seed(16, None)]);
     assert_eq!(reports[0].trace, reports[1].trace);

@@ -1,0 +1,71 @@
+//! How the log loses entries, at either end: for openraft, and at a start whose snapshot is ahead of the log.
+
+use std::io;
+
+use bytes::Buf as _;
+use holdfast_wal::LogPosition;
+
+use super::{GROUP, LogStore, after};
+use crate::types::LogId;
+
+impl LogStore {
+    /// Drops the entries behind this one; all without one.
+    pub(super) fn cut_behind(&self, last: Option<LogId>) -> Result<(), io::Error> {
+        self.wal
+            .truncate_after(GROUP, last.map(|last| last.index))
+            .map_err(io::Error::other)?;
+        let mut state = self.lock();
+        if after(last) < after(state.last) {
+            state.last = last.max(state.purged);
+        }
+        let kept = after(last);
+        state.ahead.truncated(kept);
+        state
+            .record
+            .memberships
+            .retain(|position| position.index < kept);
+        Ok(())
+    }
+
+    /// Drops all entries; then the log goes on behind this one, which it does not have. What may never have been committed is cut
+    /// off first, so that no archive takes it for history.
+    pub(crate) fn begin_behind(&self, last: LogId) -> Result<(), io::Error> {
+        let committed = self.hinted_commit()?.filter(|it| it.index < last.index);
+        let (_, purged) = self.ends();
+        self.cut_behind(committed.max(purged))?;
+        self.skip_to(last)
+    }
+
+    /// The entry that `save_committed` named last before this start, if the log has it.
+    fn hinted_commit(&self) -> Result<Option<LogId>, io::Error> {
+        let mut hint = self.wal.bounds(GROUP).committed_hint.unwrap_or_default();
+        let (Ok(term), Ok(index)) = (hint.try_get_u64_le(), hint.try_get_u64_le()) else {
+            return Ok(None);
+        };
+        let is_there = self.term_at(index)? == Some(term);
+        Ok(is_there.then(|| LogId::new(term.into(), index)))
+    }
+
+    /// The term of an entry, if the log has it.
+    pub(crate) fn term_at(&self, index: u64) -> Result<Option<u64>, io::Error> {
+        let (start, end) = self.bounds_of(&(index..=index));
+        let entries = self.read(start, end, 1)?;
+        Ok(entries.first().map(|entry| entry.log_id.leader_id.term))
+    }
+
+    /// Forgets all entries up to this one, which need not be there; then the log goes on behind it.
+    pub(crate) fn skip_to(&self, upto: LogId) -> Result<(), io::Error> {
+        let position = LogPosition {
+            index: upto.index,
+            term: upto.leader_id.term,
+        };
+        self.wal.purge(GROUP, position).map_err(io::Error::other)?;
+        let mut state = self.lock();
+        state.purged = Some(upto);
+        state.first = after(state.purged);
+        if after(state.last) <= upto.index {
+            state.last = Some(upto);
+        }
+        Ok(())
+    }
+}
