@@ -140,18 +140,9 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 }
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    session.database = database(core, args)?;
+    session.database = core.keyspace.database_named(args.next()?)?;
     session.out.reply.ok();
     Ok(())
-}
-
-fn database(core: &Core, args: &mut Args<'_>) -> Result<DatabaseIndex, CommandError> {
-    let number = args.next_i64()?;
-    let count = core.keyspace.databases_count();
-    let number = u32::try_from(number).ok().filter(|&number| number < count);
-    number
-        .map(DatabaseIndex)
-        .ok_or(CommandError::DatabaseOutOfRange)
 }
 
 fn quit(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {

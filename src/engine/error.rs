@@ -29,6 +29,12 @@ pub enum CommandError {
         max = i64::MAX
     )]
     BeyondRange,
+    #[error(
+        "ERR value is out of range, value must between {} and {}",
+        i32::MIN,
+        i32::MAX
+    )]
+    BeyondSmallRange,
     #[error("ERR value is not a valid float")]
     NotAFloat,
     #[error("ERR no such key")]

@@ -44,8 +44,10 @@ pub use warming::KEYS_WARMED_AT_ONCE;
 use capture::Capture;
 use database::Database;
 
+use crate::error::CommandError;
 use crate::hashing::HashSeed;
 use crate::notify::{Notice, NotifyClasses};
+use crate::number;
 use crate::scripts::ScriptStore;
 use crate::users::UserStore;
 use crate::value::{Value, ValueRef};
@@ -233,6 +235,20 @@ impl Keyspace {
     /// How many databases there are.
     pub fn databases_count(&self) -> u32 {
         u32::try_from(self.databases.len()).expect("created from a u32")
+    }
+
+    /// The database that a client means by an argument.
+    ///
+    /// # Errors
+    /// It is no number, or that of no database.
+    pub fn database_named(&self, text: &[u8]) -> Result<DatabaseIndex, CommandError> {
+        let number = number::parse_i64(text).ok_or(CommandError::NotAnInteger)?;
+        let number = i32::try_from(number).map_err(|_| CommandError::BeyondSmallRange)?;
+        u32::try_from(number)
+            .ok()
+            .filter(|&number| number < self.databases_count())
+            .map(DatabaseIndex)
+            .ok_or(CommandError::DatabaseOutOfRange)
     }
 
     /// The key with its place.

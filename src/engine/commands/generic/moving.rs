@@ -14,7 +14,6 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{DatabaseIndex, Expiry, Key};
 use crate::notify::NotifyClasses;
-use crate::number;
 use crate::value::Value;
 
 const SOURCE: KeySpec = KeySpec::TAKE;
@@ -154,7 +153,7 @@ fn copy(
         if args.accept("REPLACE") {
             replaces = true;
         } else if args.accept("DB") {
-            database = read_database(context, args.next()?)?;
+            database = context.keyspace.database_named(args.next()?)?;
         } else {
             return Err(CommandError::Syntax);
         }
@@ -186,7 +185,7 @@ fn move_key(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let database = read_database(context, args.next()?)?;
+    let database = context.keyspace.database_named(args.next()?)?;
     if database == context.database {
         return Err(CommandError::SameObject);
     }
@@ -202,15 +201,4 @@ fn move_key(
     }
     reply.integer(i64::from(moves));
     Ok(())
-}
-
-fn read_database(context: &WriteContext<'_>, text: &[u8]) -> Result<DatabaseIndex, CommandError> {
-    let number = number::parse_i64(text)
-        .and_then(|number| i32::try_from(number).ok())
-        .ok_or(CommandError::NotAnInteger)?;
-    u32::try_from(number)
-        .ok()
-        .filter(|&number| number < context.keyspace.databases_count())
-        .map(DatabaseIndex)
-        .ok_or(CommandError::DatabaseOutOfRange)
 }

@@ -111,6 +111,10 @@ fn keys_are_moved_to_other_databases() {
             "-ERR source and destination objects are the same",
         ),
         ("MOVE a 99", "-ERR DB index is out of range"),
+        (
+            "MOVE a 99999999999",
+            "-ERR value is out of range, value must between -2147483648 and 2147483647",
+        ),
         ("MOVE a x", "-ERR value is not an integer or out of range"),
     ]);
     harness.heard();
