@@ -55,7 +55,7 @@ class Run:
 
     def turns(self):
         """The longest waits."""
-        print(f"\n{'while':54} {'server':9} {'p99.9':>7} {'worst':>8} {'net':>8} {'own':>8} ms")
+        print(f"\n{'while':54} {'server':9} {'p99.9':>7} {'worst':>8} {'net':>8} {'stop':>8} {'own':>8} ms")
         for case, limit in turns.CASES:
             if self.only in turns.name_of(case):
                 self.turns_of(case, limit)
@@ -65,14 +65,14 @@ class Run:
         name, peer_worst = turns.name_of(case), None
         for flavour in self.flavours:
             try:
-                p999, worst, net, own = turns.measure(case, flavour, self.scale)
+                p999, worst, net, stop, own = turns.measure(case, flavour, self.scale)
             except turns.NotDone as reason:
                 print(f"{name:54} {flavour.name:9} {reason}  {self.judge(flavour, name, False)}", flush=True)
                 continue
             limit_ms = peer_worst if limit == turns.AS_PEER else limit
             verdict = self.judge(flavour, name, own is not None and max(own, worst) <= limit_ms) if limit_ms else ""
             shown = f"{own:8.2f}" if own is not None else f"{'-':>8}"
-            print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {net:8.2f} {shown}     {verdict}", flush=True)
+            print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {net:8.2f} {stop:8.2f} {shown}     {verdict}", flush=True)
             peer_worst = worst
 
     def eviction(self):

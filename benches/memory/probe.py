@@ -5,6 +5,7 @@ machine's scheduler; what it sees while nothing happens is printed beside.
 """
 
 import contextlib
+import gc
 import multiprocessing
 import os
 import re
@@ -20,6 +21,8 @@ _WAIT_S = 0.0005
 def _run(port, pipe):
     with contextlib.suppress(OSError):
         os.nice(-15)
+    # With that priority a collection takes the processor from the server for many milliseconds, in the middle of a turn.
+    gc.disable()
     link = socket.create_connection(("127.0.0.1", port))
     link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     link.sendall(b"SET probe x\r\n")
@@ -43,7 +46,8 @@ class Probe:
     """Measures from `with` to its end; then `p999` and `worst` are in milliseconds.
 
     So is `own`, the longest turn of that time by the server's own counter; None if it has none.
-    And `net`, the worst wait without the time for which the machine stood still.
+    And `net`, the worst wait without the time for which the machine stood still, and `stop`, the longest such time: the server's
+    counter includes one that falls into a turn, while the probe mostly sleeps through it.
     """
 
     def __init__(self, port):
@@ -67,6 +71,7 @@ class Probe:
         waits = self.pipe.recv()
         self.p999, self.worst = (1000 * waits[at][0] for at in (int(len(waits) * 0.999), -1))
         self.net = 1000 * max(wait - self.stops.within(began, began + wait) for wait, began in waits)
+        self.stop = 1000 * self.stops.longest()
         self.process.join(5)
 
     def _ask(self, *words):

@@ -44,3 +44,7 @@ class Stops:
     def within(self, began, ended):
         """For how many of these seconds of `perf_counter` one processor stood still."""
         return max(sum(max(0, min(ended, until) - max(began, since)) for since, until in stops) for stops in self.by_processor)
+
+    def longest(self):
+        """The longest stop of a processor, in seconds."""
+        return max((until - since for stops in self.by_processor for since, until in stops), default=0)

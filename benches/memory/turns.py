@@ -172,8 +172,8 @@ def name_of(case):
 
 
 def measure(case, flavour, scale=1.0):
-    """Runs one case on a fresh server: p99.9, worst and worst net wait in ms, and the server's own figure."""
+    """Runs one case on a fresh server: p99.9, worst and worst net wait in ms, the machine's longest stop, and the server's own figure."""
     with Server(flavour, mode="volatile" if flavour.volatile else "durable") as server:
         probe = Probe(server.port)
         case(server, max(1000, int(MEMBERS * scale)), probe)
-        return probe.p999, probe.worst, probe.net, probe.own
+        return probe.p999, probe.worst, probe.net, probe.stop, probe.own
