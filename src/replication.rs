@@ -338,6 +338,17 @@ impl Replication {
         }
     }
 
+    /// Whether a snapshot can come to its end: one of a leader whose majority is gone does so once that is fenced.
+    pub(crate) fn can_save(&self) -> bool {
+        match self.phase {
+            Phase::Leading => true,
+            Phase::Following => {
+                self.has_replayed_log() && (self.is_at_boundary() || self.leader_now().is_some())
+            }
+            Phase::Loading | Phase::Frozen => false,
+        }
+    }
+
     /// The last batch that the keyspace contains, at a boundary.
     pub fn executed(&self, keyspace: &Keyspace) -> u64 {
         if self.queue.is_empty() {

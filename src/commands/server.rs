@@ -16,7 +16,6 @@ use super::{ANYTIME, ServerHandler};
 use crate::blocked;
 use crate::core::Core;
 use crate::import::primary::LinkState;
-use crate::replication::Phase;
 use crate::session::{Closing, Session};
 use crate::snapshot::saving::AfterSave;
 
@@ -237,9 +236,7 @@ fn shutdown(
     {
         return Err(CommandError::Busy(kind.name()));
     }
-    let can_save = matches!(core.replication.phase(), Phase::Leading | Phase::Following)
-        && core.replication.has_replayed_log()
-        && !core.importing;
+    let can_save = core.replication.can_save() && !core.importing;
     if save == Some(true) && !force && can_save {
         super::persistence::block_for_save(core, session, args, AfterSave::Shutdown);
         return Ok(());

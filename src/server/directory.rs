@@ -1,6 +1,7 @@
 //! How a process takes over its data directory, before `server` opens the log in it: the lock, `--rejoin`, `--force-new-cluster`.
 //!
-//! Always holds: nothing in the directory is changed without the lock, and a start whose options are refused leaves a node in its cluster.
+//! Always holds: nothing in the directory is changed without the lock, and `--force-new-cluster` is written down only once the options
+//! and the peer port have been accepted.
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;

@@ -61,7 +61,7 @@ pub(super) async fn end_in_order(shared: &Shared) {
 async fn save_at_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if !core.saves_at_end || !can_save(&core) {
+        if !core.saves_at_end || !core.replication.can_save() {
             return;
         }
         core.request_save(Purpose::Save);
@@ -69,24 +69,11 @@ async fn save_at_end(shared: &Shared) {
     loop {
         {
             let core = shared.borrow();
-            if !core.snapshots.is_busy() || !can_save(&core) {
+            if !core.snapshots.is_busy() || !core.replication.can_save() {
                 return;
             }
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// Whether a snapshot can come to its end: one of a leader whose majority is gone does so once that is fenced.
-fn can_save(core: &Core) -> bool {
-    let replication = &core.replication;
-    match replication.phase() {
-        Phase::Leading => true,
-        Phase::Following => {
-            replication.has_replayed_log()
-                && (replication.is_at_boundary() || replication.leader_now().is_some())
-        }
-        Phase::Loading | Phase::Frozen => false,
     }
 }
 
