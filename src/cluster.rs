@@ -189,6 +189,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         dial,
         seed: identity.hash_seed,
         dir: config.dir.clone(),
+        check_payload: crate::replication::check_payload,
         snapshots: snapshot::SENT_FILES,
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),

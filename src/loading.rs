@@ -181,7 +181,7 @@ impl Core {
         self.follow_users();
         self.replication.start_from(place);
         self.keyspace.set_now_ms(place.log_time_ms);
-        self.snapshots.loaded(generation);
+        self.snapshots.loaded(generation, place.log_id);
         let now = Instant::now();
         info!(
             keys = self.loading.progress.keys_count.load(Ordering::Relaxed),
@@ -223,9 +223,6 @@ pub(crate) async fn install(shared: &Shared, index: u64, path: PathBuf, ticket: 
     let loaded = read(shared, path.clone()).await;
     let mut core = shared.borrow_mut();
     let placed = loaded.and_then(|(replacement, place)| {
-        if place.position.index != index {
-            return Err(InstallError::Field("hf-position"));
-        }
         let generation = files::adopt(&core.config.dir, &path, index)?;
         Ok((replacement, place, generation))
     });

@@ -22,6 +22,7 @@ use holdfast_resp::{Protocol, Reply};
 use crate::dispatch::Refusal;
 use crate::identity::Owner;
 use crate::outgoing::Outgoing;
+pub use crate::replication::check_payload;
 use crate::replication::{Change, Limits, Phase, Replication};
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::reading::{self, LoadProgress};
@@ -171,7 +172,7 @@ impl Node {
         self.keyspace.install(replacement);
         self.replication.start_from(&place);
         self.keyspace.set_now_ms(place.log_time_ms);
-        self.snapshots.loaded(generation);
+        self.snapshots.loaded(generation, place.log_id);
         Ok(())
     }
 

@@ -50,6 +50,9 @@ use beside::Beside;
 pub(crate) const SENT_FILES: SnapshotFiles = SnapshotFiles {
     path: files::path_of,
     check: |path| reading::check(path).map_err(io::Error::other),
+    check_place: |path, cluster, at| {
+        files::check_place(path, cluster, at).map_err(io::Error::other)
+    },
 };
 
 /// Why a snapshot cannot be read back.
@@ -73,6 +76,9 @@ pub enum InstallError {
     /// A field that every snapshot has is missing, or says something else than it should.
     #[error("the field {0} is missing or says something else than it should")]
     Field(&'static str),
+    /// It is marked as another cluster's, or as that of a node alone.
+    #[error("the snapshot was not taken in this cluster; a leader takes another one by itself")]
+    OtherLog,
     /// It holds something that this version does not keep.
     #[error("at byte {at} is something that this version does not keep")]
     NotKept {

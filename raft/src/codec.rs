@@ -161,12 +161,15 @@ pub(crate) fn membership_of(members: &Members) -> Membership {
 /// # Errors
 /// A voter has no node, or there is no voter.
 pub(crate) fn members_of(membership: &Membership) -> Result<Members, RaftError> {
-    Members::new(membership.voters.clone(), membership.nodes.clone()).map_err(|error| {
-        RaftError::Decode {
-            what: "membership",
-            reason: error.to_string(),
-        }
-    })
+    let malformed = |reason| RaftError::Decode {
+        what: "membership",
+        reason,
+    };
+    if membership.voters.is_empty() {
+        return Err(malformed("nobody votes".to_owned()));
+    }
+    Members::new(membership.voters.clone(), membership.nodes.clone())
+        .map_err(|error| malformed(error.to_string()))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //! | `clocks.rs` | what the wall clocks of other nodes say |
 //! | `client.rs` | what openraft asks of other nodes |
 //! | `server.rs`, `gate.rs` | what other nodes ask of this one, and who may |
+//! | `claims.rs` | what a leader has said of its log, against what it says next |
 //! | `snapshot.rs` | a snapshot on its way |
 //! | `passing.rs` | connections that carry a client's commands |
 //! | `formation.rs` | how nodes that know only a list become a cluster |
@@ -23,10 +24,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::Stream;
 use serde::{Deserialize, Serialize};
 
 pub(crate) mod belonging;
+mod claims;
 pub(crate) mod client;
 mod clocks;
 pub(crate) mod formation;
@@ -54,7 +57,7 @@ pub(crate) use standing::Standing;
 use crate::peer::refusals::{Refusals, Side};
 use crate::peer::whereabouts::Whereabouts;
 use crate::queue::EventQueue;
-use crate::{Event, Node, RaftError};
+use crate::{Event, Node, RaftError, SnapshotPosition};
 
 #[cfg(test)]
 mod tests;
@@ -116,6 +119,8 @@ pub struct PeerOptions {
     pub seed: u64,
     /// The data directory, where snapshots are and where they are received.
     pub dir: PathBuf,
+    /// Whether the server could have proposed these bytes. What is in the log cannot be passed over, so nothing else gets there.
+    pub check_payload: fn(&Bytes) -> io::Result<()>,
     /// What snapshots are called, and whether one is whole.
     pub snapshots: SnapshotFiles,
     /// Bytes a second that a snapshot is sent with at most; 0 for no bound.
@@ -130,7 +135,9 @@ pub struct SnapshotFiles {
     /// The file, in a data directory, of the snapshot that ends with an entry.
     pub path: fn(&Path, u64) -> PathBuf,
     /// Reads a file to its end. An error if it is damaged: once it is being installed there is no way back.
-    pub check: fn(&Path) -> std::io::Result<()>,
+    pub check: fn(&Path) -> io::Result<()>,
+    /// Reads its beginning. An error unless the file says that it stands for this cluster's log up to this position.
+    pub check_place: fn(&Path, ClusterId, &SnapshotPosition) -> io::Result<()>,
 }
 
 impl std::fmt::Debug for PeerOptions {
@@ -287,6 +294,14 @@ impl Here {
         made.and_then(|()| self.adopt(cluster))
             .map_err(|error| RaftError::Directory(Arc::new(error)))?;
         Ok(cluster)
+    }
+
+    /// See [`SnapshotFiles::check_place`].
+    async fn check_place(&self, path: PathBuf, position: SnapshotPosition) -> io::Result<()> {
+        let cluster = self.options.belonging.cluster();
+        let cluster = cluster.ok_or_else(|| io::Error::other("this node is in no cluster"))?;
+        let check_place = self.options.snapshots.check_place;
+        crate::runtime::beside(move || check_place(&path, cluster, &position)).await
     }
 
     /// Notes what another node has said of itself and of others.

@@ -674,8 +674,11 @@ impl Keyspace {
     /// Hashes with another seed from now on: when a node that has no data yet joins a cluster.
     ///
     /// # Panics
-    /// There are keys, which would not be found any more.
+    /// It is another seed, and there are keys, which would not be found any more.
     pub fn reseed(&mut self, seed: HashSeed) {
+        if seed == self.seed {
+            return;
+        }
         for number in 0..self.databases_count() {
             assert!(
                 self.len(DatabaseIndex(number)) == 0,

@@ -3,9 +3,11 @@
 //! The handlers are those that clients use; ACL, memory limits, expiry and the recording of
 //! effects are off. An effect that fails here means that this node has diverged: it must stop.
 
+use bytes::Bytes;
 use holdfast_resp::{Protocol, Reply};
 use thiserror::Error;
 
+use crate::batch::{BatchError, BatchHeader};
 use crate::commands::CommandTable;
 use crate::comparison::{self, ComparisonError};
 use crate::context::Caller;
@@ -45,6 +47,36 @@ pub enum ReplayError {
     },
 }
 
+/// Why an entry could not be replayed on any keyspace.
+#[derive(Debug, Error)]
+pub enum EntryError {
+    /// It is no batch.
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    /// What it holds are no effects.
+    #[error(transparent)]
+    Effects(#[from] ReplayError),
+}
+
+/// Reads an entry of the log as [`replay`] would, and executes nothing. Of a batch in several parts only the headers can be read
+/// by themselves.
+///
+/// # Errors
+/// See [`EntryError`].
+pub fn check_entry(table: &CommandTable, entry: &Bytes) -> Result<(), EntryError> {
+    let (header, body) = BatchHeader::decode(entry)?;
+    let mut group = Group::default();
+    let mut at = 0;
+    while header.parts == 1 && at < body.len() {
+        at = group.read(&body, at, u32::MAX)?;
+        let is_known = |words: &&[&[u8]]| is_comparison(words) || table.find(words).is_some();
+        if let Some(words) = group.commands().find(|words| !is_known(words)) {
+            return Err(unknown(words).into());
+        }
+    }
+    Ok(())
+}
+
 /// Executes the effects in `body`, made at the leader's time `now_ms`. Returns how many there were.
 ///
 /// # Errors
@@ -82,7 +114,7 @@ fn replay_all(
         }
         count += group.ends.len();
         for arguments in group.commands() {
-            if arguments.first() == Some(&comparison::EFFECT) {
+            if is_comparison(arguments) {
                 comparison::check(keyspace, group.database, arguments)?;
                 continue;
             }
@@ -153,6 +185,10 @@ impl<'a> Group<'a> {
     }
 }
 
+fn is_comparison(arguments: &[&[u8]]) -> bool {
+    arguments.first() == Some(&comparison::EFFECT)
+}
+
 fn unknown(arguments: &[&[u8]]) -> ReplayError {
     ReplayError::Unknown {
         name: name_of(arguments),
@@ -161,4 +197,39 @@ fn unknown(arguments: &[&[u8]]) -> ReplayError {
 
 fn name_of(arguments: &[&[u8]]) -> String {
     String::from_utf8_lossy(arguments.first().copied().unwrap_or_default()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::BatchId;
+
+    fn checked(body: &[u8]) -> Result<(), String> {
+        let header = BatchHeader {
+            id: BatchId::default(),
+            prev: BatchId::default(),
+            time_ms: 0,
+            part: 0,
+            parts: 1,
+        };
+        let entry = header.entries(body.into()).remove(0);
+        check_entry(&CommandTable::default(), &entry).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn an_entry_is_a_batch_of_effects_that_are_known() {
+        let effect = b"*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n";
+        assert_eq!(checked(&effect.repeat(100)), Ok(()));
+        let behind_many = |last: &[u8]| checked(&[&effect.repeat(100), last].concat());
+        assert_eq!(
+            behind_many(b"junk"),
+            Err("the effects are malformed at byte 2000".to_owned())
+        );
+        assert_eq!(
+            behind_many(b"*1\r\n$4\r\nJUNK\r\n"),
+            Err("the effect `JUNK` is not known to this version".to_owned())
+        );
+        let no_batch = check_entry(&CommandTable::default(), &Bytes::from_static(b"junk"));
+        assert!(matches!(no_batch, Err(EntryError::Batch(_))));
+    }
 }

@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use holdfast_raft::{ClusterId, SnapshotPosition};
 use holdfast_wal::RemovedFile;
 use tracing::warn;
 
@@ -98,6 +99,25 @@ pub(super) fn publish(dir: &Path, index: u64) -> io::Result<Generation> {
     fs::rename(temporary(dir), &path)?;
     sync_directory(dir)?;
     Ok(Generation { index, path })
+}
+
+/// Whether a file says that it stands for a cluster's log up to a position, as one must that goes from node to node.
+///
+/// # Errors
+/// It does not, or cannot be read.
+pub(super) fn check_place(
+    path: &Path,
+    cluster: ClusterId,
+    position: &SnapshotPosition,
+) -> Result<(), InstallError> {
+    let place = read_place(path)?;
+    if (place.log_id, place.hash_seed) != (cluster.id, cluster.seed) {
+        return Err(InstallError::OtherLog);
+    }
+    if (place.position.term, place.position.index) != (position.term, position.index) {
+        return Err(InstallError::Field("hf-position"));
+    }
+    Ok(())
 }
 
 /// Gives a file that another node sent, and that was read completely, its name.

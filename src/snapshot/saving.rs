@@ -106,6 +106,8 @@ pub struct Snapshots {
     waiting: Vec<(u64, SessionId, AfterSave)>,
     /// Those that were verified or loaded by this process, oldest first.
     pub(super) generations: VecDeque<Generation>,
+    /// Whose log the one that was loaded last stands for.
+    pub(super) loaded_log_id: Option<[u8; 16]>,
     /// What the newest of them took.
     pub(super) measure: Option<Measure>,
     /// Wakes the walk.
@@ -172,6 +174,7 @@ impl Default for Snapshots {
             underway: None,
             waiting: Vec::new(),
             generations: VecDeque::new(),
+            loaded_log_id: None,
             measure: None,
             begun: Rc::default(),
             ended,
@@ -200,7 +203,8 @@ impl Snapshots {
     }
 
     /// A snapshot was loaded at start: it is one of those that the log need not go behind.
-    pub(crate) fn loaded(&mut self, generation: Generation) {
+    pub(crate) fn loaded(&mut self, generation: Generation, log_id: [u8; 16]) {
+        self.loaded_log_id = Some(log_id);
         let file = std::fs::metadata(&generation.path);
         self.measure = file.ok().map(|file| Measure {
             file_bytes: file.len(),
@@ -667,7 +671,7 @@ mod tests {
         assert_eq!(snapshots.published(generation(35), 2), Some(20));
         assert_eq!(snapshots.published(generation(40), 1), Some(40));
         let mut restarted = Snapshots::default();
-        restarted.loaded(generation(40));
+        restarted.loaded(generation(40), [1; 16]);
         assert_eq!(restarted.published(generation(50), 2), Some(40));
     }
 
@@ -675,7 +679,7 @@ mod tests {
     fn one_that_the_leaders_has_overtaken_counts_for_nothing() {
         let mut snapshots = Snapshots::default();
         snapshots.published(generation(10), 2);
-        snapshots.loaded(generation(60));
+        snapshots.loaded(generation(60), [1; 16]);
         assert_eq!(snapshots.published(generation(50), 2), None);
         assert_eq!(snapshots.published(generation(70), 2), Some(60));
     }

@@ -1,4 +1,4 @@
-//! Why a snapshot is taken without anybody asking: points of `save`, and the size and age of the log.
+//! Why a snapshot is taken without anybody asking: points of `save`, the size and age of the log, and a new cluster.
 
 use std::time::Duration;
 
@@ -31,6 +31,11 @@ impl Core {
 
     fn save_reason(&self) -> Option<&'static str> {
         let facts = &self.snapshots.facts;
+        let own = self.replication.owner().name();
+        let loaded = self.snapshots.loaded_log_id;
+        if facts.saves_count == 0 && loaded.is_some_and(|loaded| loaded != own) {
+            return Some("the last one is older than the cluster, and no new member would take it");
+        }
         let changes = self
             .keyspace
             .changes_count

@@ -47,6 +47,32 @@ def a_survivor_is_forced_to_be_a_new_cluster(binary):
         assert cluster.client(cluster.leader()).mget("kept", "starts") == ["before", "2"]
 
 
+def a_node_alone_grows_into_a_cluster(binary):
+    """Its log no longer reaches back to the beginning, and its snapshots are older than the cluster."""
+    with Cluster(binary, count=1) as cluster:
+        cluster.kill(1)
+        shutil.rmtree(cluster.directory / "node1")
+        cluster.start(1, "--cluster", "")
+        _outgrow_the_log(cluster.client(cluster.leader()))
+        for once in ([], ["--force-new-cluster"]):
+            for node in list(cluster.processes):
+                cluster.kill(node)
+            cluster.start(1, *once)
+            leader = cluster.client(cluster.leader(among=[1]))
+            newcomer = cluster.start_another()
+            cluster.add(newcomer, leader)
+            eventually(lambda: _answer(cluster.ports[newcomer], ["READONLY"], ["GET", "kept"]) == b"before", _SECONDS_MAX)
+            assert "receiving a snapshot" in cluster.log(newcomer).read_text()
+
+
+def _outgrow_the_log(client):
+    client.set("kept", "before")
+    for _ in range(3):
+        for _ in range(300):
+            client.set("filler", "x" * 10_000)
+        client.save()
+
+
 def a_forgotten_option_forces_no_second_cluster(binary):
     """A service manager starts the survivor as before, when the others have long joined it."""
     with Cluster(binary) as cluster:
@@ -248,6 +274,7 @@ def _answer(port, *commands):
 
 CHECKS = [
     a_survivor_is_forced_to_be_a_new_cluster,
+    a_node_alone_grows_into_a_cluster,
     a_forgotten_option_forces_no_second_cluster,
     a_start_that_is_refused_changes_nothing,
     a_follower_shows_no_keyspace_that_it_has_not_rebuilt,

@@ -321,7 +321,7 @@ impl Peer {
         let frame = self
             .ask(ask_kind, kind::VOTED, option.hard_ttl(), write)
             .await?;
-        message::take_vote_response(frame.body).map_err(|error| self.lost(&error))
+        message::take_vote_response(frame.body, &request.vote).map_err(|error| self.lost(&error))
     }
 }
 

@@ -1,21 +1,22 @@
-//! Who may speak to this node, decided once for each connection; and what this node may not do yet.
+//! Who may speak to this node, decided once for each connection; what of that reaches openraft; and what this node may not do yet.
 
 use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tokio::time::Instant;
 
 use crate::RaftError;
 use crate::node::OpenRaft;
+use crate::peer::claims::Claims;
 use crate::peer::frame::malformed;
 use crate::peer::hello::Caller;
 use crate::peer::standing::MembershipAt;
-use crate::peer::{Here, Purpose};
+use crate::peer::{Here, Purpose, message};
 use crate::store::LogStore;
-
-/// A century of elections, one a second, does not take a cluster so many terms ahead of a node.
-const TERM_LEAP_MAX: u64 = 1 << 32;
+use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
 
 /// See the module.
 #[derive(Clone)]
@@ -25,6 +26,7 @@ pub(crate) struct Gate {
     store: LogStore,
     /// A node forgets at a restart whom it promised a lease: until the longest such promise is over it grants no vote.
     votes_from: Instant,
+    claims: Arc<Mutex<Claims>>,
 }
 
 impl Gate {
@@ -35,6 +37,7 @@ impl Gate {
             raft,
             store,
             votes_from: Instant::now() + silence,
+            claims: Arc::default(),
         }
     }
 
@@ -43,12 +46,104 @@ impl Gate {
         Instant::now() >= self.votes_from
     }
 
-    /// Refuses a term that no cluster has come to. Terms never go back: behind the last one nobody could be elected again.
-    pub(crate) fn check_term(&self, term: u64) -> io::Result<()> {
-        if term <= TERM_LEAP_MAX || term - TERM_LEAP_MAX <= self.store.voted_in() {
+    /// A caller speaks for itself only, and in a term that a cluster can have come to.
+    pub(crate) fn check_vote(&self, caller: &Caller, vote: &Vote) -> io::Result<()> {
+        let named = vote.leader_id.voted_for;
+        if named != caller.id || named == self.here.id {
+            return Err(malformed(format!("it speaks as node {named}")));
+        }
+        message::check_leap(self.store.voted_in(), vote)
+    }
+
+    /// Refuses entries that could not be applied, or contradict what is known. Then the request must go to openraft.
+    pub(crate) async fn check_append(
+        &self,
+        caller: &Caller,
+        request: &mut AppendEntriesRequest<TypeConfig>,
+    ) -> io::Result<()> {
+        self.check_vote(caller, &request.vote)?;
+        for entry in &request.entries {
+            if let EntryPayload::Normal(Payload(payload)) = &entry.payload {
+                let checked = (self.here.options.check_payload)(payload);
+                let index = entry.log_id.index;
+                checked.map_err(|error| malformed(format!("entry {index}: {error}")))?;
+            }
+        }
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let positions = request.prev_log_id.into_iter().chain(entries);
+        let positions = positions.chain(request.leader_commit);
+        if !self.check_claims(&request.vote, positions).await? {
+            // openraft tells it of the newer term, but would believe this all the same.
+            request.leader_commit = None;
+        }
+        Ok(())
+    }
+
+    /// Refuses positions that cannot be in this leader's log. Returns whether it is the newest leader: of others nothing is known.
+    pub(crate) async fn check_claims(
+        &self,
+        vote: &Vote,
+        positions: impl Iterator<Item = LogId>,
+    ) -> io::Result<bool> {
+        let is_new = vote.leader_id.term > self.claims().term();
+        let committed = if is_new {
+            self.committed().await?
+        } else {
+            None
+        };
+        let mut claims = self.claims();
+        if vote.leader_id.term < claims.term().max(self.store.voted_in()) {
+            return Ok(false);
+        }
+        // A log that cannot be read ends the node elsewhere.
+        let logged = |index| self.store.term_at(index).ok().flatten();
+        let positions = committed.into_iter().chain(positions);
+        claims
+            .hear(vote.leader_id, positions, logged)
+            .map(|()| true)
+    }
+
+    fn claims(&self) -> MutexGuard<'_, Claims> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last entry that this node knows to be committed. A membership is, once another follows it.
+    async fn committed(&self) -> io::Result<Option<LogId>> {
+        let committed = self.raft.with_raft_state(|state| {
+            let membership = *state.membership_state.committed().log_id();
+            membership.max(state.local_committed().copied())
+        });
+        committed.await.map_err(io::Error::other)
+    }
+
+    /// Lets a learner vote for a candidate that has promoted it, though its own log is the newer one.
+    ///
+    /// A learner may not campaign, so if it refused, and a voter were gone, nobody might be elected. And it has nothing to defend: a
+    /// confirmation of its own is needed for a commit only behind its promotion, and that would be in its log. Should the promotion
+    /// arrive between here and openraft, whatever it helps to commit is newer than the position that is put in here.
+    pub(crate) async fn waive_learners_log(
+        &self,
+        caller: &Caller,
+        request: &mut VoteRequest<TypeConfig>,
+    ) -> io::Result<()> {
+        let (last, _) = self.store.ends();
+        if request.last_log_id >= last {
             return Ok(());
         }
-        Err(malformed(format!("term {term} is too far ahead")))
+        let (id, theirs) = (self.here.id, caller.about.named_at);
+        let is_promoted_there_only = self.raft.with_raft_state(move |state| {
+            let members = &state.membership_state;
+            let mut voters = [members.committed(), members.effective()]
+                .into_iter()
+                .flat_map(|stored| stored.voter_ids());
+            members.effective().membership().get_node(&id).is_some()
+                && !voters.any(|voter| voter == id)
+                && theirs > MembershipAt::of(members.effective())
+        });
+        if is_promoted_there_only.await.map_err(io::Error::other)? {
+            request.last_log_id = last;
+        }
+        Ok(())
     }
 
     /// Lets a caller in, or says why not. May make the directory a part of the caller's cluster.

@@ -51,6 +51,19 @@ const LOG_ID_PRESENT: u8 = 1;
 const VOTE_BYTES: usize = 17;
 /// Term, index, kind and length of an entry.
 const ENTRY_HEAD_BYTES: usize = 21;
+/// A century of elections, one a second, does not take a cluster so many terms ahead of a node.
+const TERM_LEAP_MAX: u64 = 1 << 32;
+/// No log comes so far, and whoever counts on from here does not overflow.
+pub(crate) const INDEX_MAX: u64 = 1 << 62;
+
+/// Refuses a term that no cluster has come to from `own_term`. Terms never go back: behind the last one nobody could be elected again.
+pub(crate) fn check_leap(own_term: u64, vote: &Vote) -> io::Result<()> {
+    let term = vote.leader_id.term;
+    if term.saturating_sub(own_term) > TERM_LEAP_MAX {
+        return Err(malformed(format!("term {term} is too far ahead")));
+    }
+    Ok(())
+}
 
 fn put_vote(out: &mut BytesMut, vote: &Vote) {
     out.put_u64_le(vote.leader_id.term);
@@ -114,12 +127,24 @@ impl Fields {
         })
     }
 
+    /// The vote of a node that was asked with this one.
+    fn vote_answering(&mut self, asked: &Vote) -> io::Result<Vote> {
+        let mut vote = self.vote()?;
+        check_leap(asked.leader_id.term, &vote)?;
+        // openraft would lead on another node's word that it was elected.
+        vote.committed &= vote.leader_id.voted_for != asked.leader_id.voted_for || vote == *asked;
+        Ok(vote)
+    }
+
     fn log_id(&mut self) -> io::Result<Option<LogId>> {
         if !self.flag("a position's mark")? {
             return Ok(None);
         }
         let term = self.u64("a position's term")?;
         let index = self.u64("a position's index")?;
+        if index > INDEX_MAX {
+            return Err(malformed(format!("index {index} is too far ahead")));
+        }
         Ok(Some(LogId::new(term.into(), index)))
     }
 
@@ -234,28 +259,49 @@ pub(crate) fn append_result_kind(result: &StreamAppendResult<TypeConfig>) -> u8 
     }
 }
 
+/// What an append allows for an answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asked {
+    pub(crate) vote: Vote,
+    /// Where the logs may differ.
+    previous: Option<LogId>,
+    /// Where they are the same, if not.
+    pub(crate) last: Option<LogId>,
+}
+
+impl Asked {
+    pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let last = request.entries.last().map(|entry| entry.log_id);
+        Self {
+            vote: request.vote,
+            previous: request.prev_log_id,
+            last: last.or(request.prev_log_id),
+        }
+    }
+}
+
 /// Reads [`put_append_result`]'s bytes.
 ///
 /// # Errors
-/// Any other bytes or kind.
+/// Any other bytes or kind, or the answer to something else than was asked.
 pub(crate) fn take_append_result(
     result_kind: u8,
     body: Bytes,
+    asked: &Asked,
 ) -> io::Result<StreamAppendResult<TypeConfig>> {
     let mut fields = Fields(body);
     let result = match result_kind {
-        kind::APPENDED => Ok(fields.log_id()?),
-        kind::CONFLICT => {
-            let log_id = fields.log_id()?;
-            Err(StreamAppendError::Conflict(log_id.ok_or_else(|| {
-                malformed("a conflict without a position")
-            })?))
-        }
-        kind::HIGHER_VOTE => Err(StreamAppendError::HigherVote(fields.vote()?)),
+        kind::APPENDED => (fields.log_id()? == asked.last).then_some(Ok(asked.last)),
+        kind::CONFLICT => (fields.log_id()?)
+            .filter(|at| Some(*at) == asked.previous)
+            .map(|at| Err(StreamAppendError::Conflict(at))),
+        kind::HIGHER_VOTE => Some(fields.vote_answering(&asked.vote)?)
+            .filter(|vote| vote.leader_id.term > asked.vote.leader_id.term)
+            .map(|vote| Err(StreamAppendError::HigherVote(vote))),
         other => return Err(malformed(format!("kind {other} answers an append"))),
     };
     fields.end()?;
-    Ok(result)
+    result.ok_or_else(|| malformed("the answer to an append that was not sent"))
 }
 
 /// The body of [`kind::VOTE`] and [`kind::PRE_VOTE`].
@@ -268,12 +314,15 @@ pub(crate) fn put_vote_request(out: &mut BytesMut, request: &VoteRequest<TypeCon
 /// Reads [`put_vote_request`]'s bytes.
 ///
 /// # Errors
-/// Any other bytes.
+/// Any other bytes, or a candidate that calls itself elected: openraft would follow it.
 pub(crate) fn take_vote_request(body: Bytes) -> io::Result<VoteRequest<TypeConfig>> {
     let mut fields = Fields(body);
-    let mut request = VoteRequest::new(fields.vote()?, fields.log_id()?);
+    let mut request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
     request.leadership_transfer = fields.flag("a transfer's mark")?;
     fields.end()?;
+    if request.vote.committed {
+        return Err(malformed("a candidate that is elected already"));
+    }
     Ok(request)
 }
 
@@ -287,10 +336,13 @@ pub(crate) fn put_vote_response(out: &mut BytesMut, response: &VoteResponse<Type
 /// Reads [`put_vote_response`]'s bytes.
 ///
 /// # Errors
-/// Any other bytes.
-pub(crate) fn take_vote_response(body: Bytes) -> io::Result<VoteResponse<TypeConfig>> {
+/// Any other bytes, or a term far ahead of the one that was asked for.
+pub(crate) fn take_vote_response(
+    body: Bytes,
+    asked: &Vote,
+) -> io::Result<VoteResponse<TypeConfig>> {
     let mut fields = Fields(body);
-    let (vote, last_log_id) = (fields.vote()?, fields.log_id()?);
+    let (vote, last_log_id) = (fields.vote_answering(asked)?, fields.log_id()?);
     let granted = fields.flag("a grant's mark")?;
     fields.end()?;
     Ok(VoteResponse::new(vote, last_log_id, granted))
@@ -323,10 +375,10 @@ pub(crate) fn put_vote_alone(out: &mut BytesMut, vote: &Vote) {
 /// Reads [`put_vote_alone`]'s bytes.
 ///
 /// # Errors
-/// Any other bytes.
-pub(crate) fn take_vote_alone(body: Bytes) -> io::Result<Vote> {
+/// Any other bytes, or a term far ahead of the sender's.
+pub(crate) fn take_vote_alone(body: Bytes, asked: &Vote) -> io::Result<Vote> {
     let mut fields = Fields(body);
-    let vote = fields.vote()?;
+    let vote = fields.vote_answering(asked)?;
     fields.end()?;
     Ok(vote)
 }

@@ -94,8 +94,8 @@ impl Service {
             return Ok(());
         };
         match caller.purpose {
-            Purpose::Append | Purpose::Control => self.serve_raft(link).await,
-            Purpose::Snapshot => self.serve_snapshot(link, caller.about.dir_id).await,
+            Purpose::Append | Purpose::Control => self.serve_raft(link, &caller).await,
+            Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
             Purpose::Probe => Ok(()),
         }
@@ -137,23 +137,24 @@ impl Service {
     }
 
     /// One snapshot at a time: two would write one file.
-    async fn serve_snapshot(&self, mut link: Link, from: [u8; 16]) -> io::Result<()> {
+    async fn serve_snapshot(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
         loop {
             // A sender that has nothing to send keeps its connection, but no turn.
             let offered = link.next().await?;
             let Ok(_turn) = self.receiving.try_lock() else {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
             };
-            let received =
-                snapshot::receive(&mut link, offered, &self.here, &self.raft, &self.gate, from)
-                    .await;
+            let received = snapshot::receive(
+                &mut link, offered, &self.here, &self.raft, &self.gate, caller,
+            )
+            .await;
             if let Err(error) = received {
                 return Err(unavailable(&mut link, 0, &error.to_string()).await);
             }
         }
     }
 
-    async fn serve_raft(&self, mut link: Link) -> io::Result<()> {
+    async fn serve_raft(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
         let (requests, receiver) = mpsc::channel(PENDING_COUNT_MAX);
         let input = futures_util::stream::unfold(receiver, |mut receiver| async move {
             let request = receiver.recv().await?;
@@ -185,7 +186,7 @@ impl Service {
                     tokio::select! { biased; sent = link.flush() => sent?, () = std::future::ready(()) => {} }
                 }
                 frame = link.exchange(), if may_take => {
-                    if let Some(request) = self.take(&mut link, frame?, &mut pending).await? {
+                    if let Some(request) = self.take(&mut link, caller, frame?, &mut pending).await? {
                         requests.send(request).await.map_err(io::Error::other)?;
                     }
                 }
@@ -197,25 +198,29 @@ impl Service {
     async fn take(
         &self,
         link: &mut Link,
+        caller: &Caller,
         frame: Frame,
         pending: &mut VecDeque<u64>,
     ) -> io::Result<Option<AppendEntriesRequest<TypeConfig>>> {
         match frame.kind {
             kind::APPEND => {
-                let request = message::take_append(frame.body)?;
-                self.gate.check_term(request.vote.leader_id.term)?;
+                let mut request = message::take_append(frame.body)?;
                 if !request.entries.is_empty() && self.wal.is_exhausted() {
                     return Err(full(link, frame.seq).await);
+                }
+                if let Err(error) = self.gate.check_append(caller, &mut request).await {
+                    return Err(unavailable(link, frame.seq, &error.to_string()).await);
                 }
                 pending.push_back(frame.seq);
                 return Ok(Some(request));
             }
-            kind::VOTE | kind::PRE_VOTE => self.vote(link, frame).await?,
+            kind::VOTE | kind::PRE_VOTE => self.vote(link, caller, frame).await?,
             kind::TRANSFER if self.wal.is_exhausted() => {
                 return Err(full(link, frame.seq).await);
             }
             kind::TRANSFER => {
                 let request = message::take_transfer(frame.body)?;
+                self.gate.check_vote(caller, request.from_leader())?;
                 let handled = self.raft.handle_transfer_leader(request).await;
                 match handled.map_err(io::Error::other)? {
                     Ok(()) => link.push(kind::TRANSFERRED, frame.seq, |_| {})?,
@@ -230,13 +235,14 @@ impl Service {
         Ok(None)
     }
 
-    async fn vote(&self, link: &mut Link, frame: Frame) -> io::Result<()> {
-        let request = message::take_vote_request(frame.body)?;
-        self.gate.check_term(request.vote.leader_id.term)?;
+    async fn vote(&self, link: &mut Link, caller: &Caller, frame: Frame) -> io::Result<()> {
+        let mut request = message::take_vote_request(frame.body)?;
+        self.gate.check_vote(caller, &request.vote)?;
         if !self.gate.may_vote() {
             let reason = b"this node has just started and may have promised its vote";
             return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));
         }
+        self.gate.waive_learners_log(caller, &mut request).await?;
         let response = match frame.kind {
             kind::VOTE => self.raft.vote(request).await,
             _ => self.raft.pre_vote(request).await,

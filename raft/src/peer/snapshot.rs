@@ -12,7 +12,6 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes};
 use holdfast_wal::uncached;
 use openraft::alias::SnapshotOf;
-use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -21,10 +20,11 @@ use crate::machine::{self, SnapshotFile};
 use crate::node::OpenRaft;
 use crate::peer::frame::{Frame, Link, malformed};
 use crate::peer::gate::Gate;
+use crate::peer::hello::Caller;
 use crate::peer::message::{self, kind};
 use crate::peer::{Here, SILENCE_MAX};
 use crate::runtime::beside;
-use crate::types::{TypeConfig, Vote};
+use crate::types::{LogId, TypeConfig, Vote};
 
 /// Bytes of a part.
 const PART_BYTES: usize = 256 << 10;
@@ -53,6 +53,23 @@ struct Offer {
 }
 
 impl Offer {
+    fn vote(&self) -> Vote {
+        Vote::new_committed(self.term, self.leader)
+    }
+
+    /// Refuses what openraft would take for a broken cluster.
+    fn check(&self) -> io::Result<()> {
+        let at = &self.position;
+        let terms_rise = [at.membership_term, at.term, self.term].is_sorted();
+        if terms_rise && [at.membership_index, at.index, message::INDEX_MAX].is_sorted() {
+            return Ok(());
+        }
+        Err(malformed(format!(
+            "the snapshot at {} of term {} cannot be of this log",
+            at.index, at.term
+        )))
+    }
+
     /// The name under which its file is received.
     fn file_name(&self, from: &[u8; 16]) -> String {
         let mut hasher = crc32fast::Hasher::new();
@@ -81,6 +98,7 @@ pub(crate) async fn send(
     let position = machine::position_of(&snapshot.meta)
         .ok_or_else(|| malformed("a snapshot without a position"))?;
     let path = (here.options.snapshots.path)(&here.options.dir, position.index);
+    here.check_place(path.clone(), position.clone()).await?;
     let (mut file, size, written_ns) = beside(move || open(&path)).await?;
     let offer = Offer {
         term: vote.leader_id.term,
@@ -119,7 +137,7 @@ pub(crate) async fn send(
         pace(began, at - first, here.options.transfer_bytes_per_second).await;
     }
     link.push(kind::SNAPSHOT_END, at, |_| {})?;
-    message::take_vote_alone(answer(link, kind::SNAPSHOT_INSTALLED).await?)
+    message::take_vote_alone(answer(link, kind::SNAPSHOT_INSTALLED).await?, &vote)
 }
 
 fn open(path: &Path) -> io::Result<(File, u64, u64)> {
@@ -257,7 +275,7 @@ pub(crate) async fn receive(
     here: &Here,
     raft: &OpenRaft,
     gate: &Gate,
-    from: [u8; 16],
+    caller: &Caller,
 ) -> io::Result<()> {
     if offered.kind != kind::SNAPSHOT_OFFER {
         return Err(malformed(format!(
@@ -267,9 +285,10 @@ pub(crate) async fn receive(
     }
     let offer: Offer =
         serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))?;
-    gate.check_term(offer.term)?;
-    check(&offer, raft)?;
-    let (dir, name, size) = (here.options.dir.clone(), offer.file_name(&from), offer.size);
+    gate.check_vote(caller, &offer.vote())?;
+    offer.check()?;
+    let name = offer.file_name(&caller.about.dir_id);
+    let (dir, size) = (here.options.dir.clone(), offer.size);
     let mut incoming = beside(move || Incoming::open(&dir, &name, size)).await?;
     let there = incoming.length;
     tracing::info!(
@@ -308,7 +327,9 @@ pub(crate) async fn receive(
     let (check, received) = (here.options.snapshots.check, path.clone());
     let installed = while_busy(link, async {
         beside(move || check(&received)).await.map_err(damaged)?;
-        install(raft, &offer, path.clone()).await
+        here.check_place(path.clone(), offer.position.clone())
+            .await?;
+        install(raft, gate, &offer, path.clone()).await
     });
     let installed = installed.await;
     if path.exists() {
@@ -322,24 +343,6 @@ pub(crate) async fn receive(
     link.flush().await
 }
 
-/// Refuses what openraft would take for a broken cluster.
-fn check(offer: &Offer, raft: &OpenRaft) -> io::Result<()> {
-    let position = &offer.position;
-    let committed = raft.metrics().borrow_watched().local_committed;
-    let contradicts = committed.is_some_and(|committed| {
-        let newer = (position.term, position.index) > (committed.leader_id.term, committed.index);
-        newer && position.index <= committed.index
-    });
-    if position.term > offer.term || contradicts {
-        let reason = format!(
-            "the snapshot at {} of term {} cannot be of this log",
-            position.index, position.term
-        );
-        return Err(malformed(reason));
-    }
-    Ok(())
-}
-
 /// A node that installed it would end: the leader has one that is whole, or will have the next.
 fn damaged(error: io::Error) -> io::Error {
     tracing::error!(
@@ -351,14 +354,7 @@ fn damaged(error: io::Error) -> io::Error {
     )
 }
 
-async fn install(raft: &OpenRaft, offer: &Offer, path: PathBuf) -> io::Result<Vote> {
-    let vote = Vote {
-        leader_id: crate::types::LeaderId {
-            term: offer.term,
-            voted_for: offer.leader,
-        },
-        committed: true,
-    };
+async fn install(raft: &OpenRaft, gate: &Gate, offer: &Offer, path: PathBuf) -> io::Result<Vote> {
     let meta = machine::meta_of(&offer.position).map_err(io::Error::other)?;
     let snapshot = SnapshotOf::<TypeConfig, SnapshotFile> {
         meta,
@@ -366,7 +362,10 @@ async fn install(raft: &OpenRaft, offer: &Offer, path: PathBuf) -> io::Result<Vo
             received: Some(path),
         },
     };
-    let installed = raft.install_full_snapshot(vote, snapshot).await;
+    let last = LogId::new(offer.position.term.into(), offer.position.index);
+    gate.check_claims(&offer.vote(), std::iter::once(last))
+        .await?;
+    let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
     installed
         .map(|response| response.vote)
         .map_err(io::Error::other)

@@ -16,6 +16,7 @@ use crate::{
     NodeState, Options, PeerClocks, PeerOptions, PeerStream, Raft, SnapshotFiles, TcpAccept,
 };
 
+mod forgeries;
 mod memory;
 mod moves;
 mod refusals;
@@ -198,7 +199,18 @@ struct Cluster {
 const SNAPSHOTS: SnapshotFiles = SnapshotFiles {
     path: |dir, index| dir.join(format!("{index}.rdb")),
     check: |_| Ok(()),
+    check_place: |_, _, _| Ok(()),
 };
+
+/// What no server would propose.
+const JUNK: &[u8] = b"junk";
+
+fn check_payload(payload: &Bytes) -> io::Result<()> {
+    if payload == JUNK {
+        return Err(io::Error::other("it is junk"));
+    }
+    Ok(())
+}
 
 /// An address that nobody else is given while this process lives, though whoever allows it to be shared can listen there.
 fn free_address() -> String {
@@ -277,6 +289,7 @@ impl Cluster {
             }),
             seed: id,
             dir: disk.dir.path().to_owned(),
+            check_payload,
             snapshots: SNAPSHOTS,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),

@@ -335,6 +335,7 @@ impl Machine {
             dial: Arc::new(self.network.dial_of(self.id)),
             seed: self.id,
             dir: self.dir.path().to_owned(),
+            check_payload: server::check_payload,
             snapshots: server::SNAPSHOT_FILES,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),

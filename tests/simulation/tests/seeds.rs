@@ -52,6 +52,12 @@ fn a_node_starts_whose_snapshot_was_on_disk_before_the_cut_of_its_log() {
 }
 
 #[test]
+fn a_leader_is_elected_after_a_disk_was_lost_while_a_promotion_was_in_one_log() {
+    let reports = run_all(&[of_seed(502_887, None)]);
+    assert_eq!(violations(&reports), Vec::<&String>::new());
+}
+
+#[test]
 fn one_seed_twice_gives_the_same_trace() {
     let reports = run_all(&[of_seed(16, None), of_seed(16, None)]);
     assert_eq!(reports[0].trace, reports[1].trace);

@@ -6,14 +6,14 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use tokio::time::{Instant, Sleep};
 
 use super::{Peer, Rpc, expect};
 use crate::peer::SILENCE_MAX;
 use crate::peer::frame::{Frame, malformed};
 use crate::peer::front::Patience;
-use crate::peer::message::{self, kind};
+use crate::peer::message::{self, Asked, kind};
 use crate::peer::standing::Confirmed;
 use crate::types::{LogId, TypeConfig};
 
@@ -26,6 +26,7 @@ const IN_FLIGHT_COUNT_MAX: usize = 64;
 /// An append that has no answer yet.
 struct InFlight {
     seq: u64,
+    asked: Asked,
     bytes: usize,
     has_entries: bool,
     sent_at: Instant,
@@ -85,8 +86,6 @@ pub(super) struct Appends<'s, S> {
     peer: &'s mut Peer,
     input: S,
     input_ended: bool,
-    /// In which this node leads, as the last request said.
-    term: u64,
     /// The last entry that this stream has sent.
     last_sent: Option<LogId>,
     held: Option<Held>,
@@ -122,7 +121,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             peer,
             input,
             input_ended: false,
-            term: 0,
             last_sent: None,
             held: None,
             told: None,
@@ -288,7 +286,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
 
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         self.check_for_pause()?;
-        self.term = request.vote.leader_id.term;
         if self
             .told
             .is_none_or(|(committed, _)| committed != request.leader_commit)
@@ -308,6 +305,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         self.in_flight.push_back(InFlight {
             seq,
+            asked: Asked::of(request),
             bytes,
             has_entries: !request.entries.is_empty(),
             sent_at: Instant::now(),
@@ -321,36 +319,53 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             expect(frame, kind::APPENDED)?;
             return Ok(None);
         }
-        match self.in_flight.front() {
-            Some(oldest) if frame.seq == oldest.seq => {}
-            // The answer to a request of a stream that was dropped.
-            None => return Ok(None),
-            Some(oldest) if frame.seq < oldest.seq => return Ok(None),
-            Some(oldest) => {
-                return Err(malformed(format!(
-                    "answer {} came before answer {}",
-                    frame.seq, oldest.seq
-                )));
-            }
+        // Otherwise it is the answer to a request of a stream that was dropped.
+        let Some(answered) = self
+            .in_flight
+            .pop_front_if(|oldest| oldest.seq <= frame.seq)
+        else {
+            return Ok(None);
+        };
+        if answered.seq != frame.seq {
+            return Err(malformed(format!(
+                "answer {} came before answer {}",
+                frame.seq, answered.seq
+            )));
         }
-        if let Some(answered) = self.in_flight.pop_front() {
-            self.in_flight_bytes -= answered.bytes;
-            if answered.has_entries {
-                self.patience.note(answered.sent_at.elapsed());
-            }
+        self.in_flight_bytes -= answered.bytes;
+        if answered.has_entries {
+            self.patience.note(answered.sent_at.elapsed());
         }
         self.deadline = Instant::now() + SILENCE_MAX;
-        let result = message::take_append_result(frame.kind, frame.body)?;
-        if let Ok(Some(last)) = &result {
-            let (term, index) = (self.term, last.index);
-            self.peer.untold.confirmed(index);
-            let oldest = self.in_flight.front().map(|oldest| oldest.sent_at);
-            self.peer.front.answered(self.peer.target, oldest);
-            if let Some(here) = &self.peer.here {
-                here.standing
-                    .confirm(self.peer.node.dir_id, Confirmed { term, index });
-            }
+        let result = message::take_append_result(frame.kind, frame.body, &answered.asked)?;
+        let term = answered.asked.vote.leader_id.term;
+        match &result {
+            Ok(Some(last)) => self.note_confirmed(term, last.index),
+            Err(StreamAppendError::Conflict(at)) => self.check_conflict(term, at.index)?,
+            Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
         }
         Ok(Some(result))
+    }
+
+    fn note_confirmed(&self, term: u64, index: u64) {
+        self.peer.untold.confirmed(index);
+        let oldest = self.in_flight.front().map(|oldest| oldest.sent_at);
+        self.peer.front.answered(self.peer.target, oldest);
+        if let Some(here) = &self.peer.here {
+            here.standing
+                .confirm(self.peer.node.dir_id, Confirmed { term, index });
+        }
+    }
+
+    /// openraft takes for granted that a follower keeps what it has confirmed. One that has not stops at the next greeting.
+    fn check_conflict(&self, term: u64, index: u64) -> io::Result<()> {
+        let here = self.peer.here.as_ref();
+        let confirmed = here.and_then(|here| here.standing.confirmed_by(&self.peer.node.dir_id));
+        if confirmed >= Some(Confirmed { term, index }) {
+            return Err(malformed(format!(
+                "it lacks entry {index}, which it has confirmed"
+            )));
+        }
+        Ok(())
     }
 }

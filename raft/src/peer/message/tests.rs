@@ -109,21 +109,60 @@ fn what_no_leader_would_append_is_refused() {
     }
 }
 
+/// Node 3 has sent entry 5 behind entry 4, in term 4.
+fn asked() -> Asked {
+    Asked {
+        vote: vote(4),
+        previous: Some(log_id(3, 4)),
+        last: Some(log_id(4, 5)),
+    }
+}
+
+fn taken(result: &StreamAppendResult<TypeConfig>) -> io::Result<StreamAppendResult<TypeConfig>> {
+    let bytes = bytes_of(|out| put_append_result(out, result));
+    take_append_result(append_result_kind(result), bytes, &asked())
+}
+
+#[test]
+fn answers_to_what_was_not_asked_are_refused() {
+    let higher = |vote| Err(StreamAppendError::HigherVote(vote));
+    for result in [
+        Ok(None),
+        Ok(Some(log_id(4, 6))),
+        Err(StreamAppendError::Conflict(log_id(3, 3))),
+        higher(vote(4)),
+        higher(vote(u64::MAX)),
+    ] {
+        assert!(taken(&result).is_err(), "{result:?}");
+    }
+    let elected = taken(&higher(Vote::new_committed(6, 3))).expect("a later term");
+    assert_eq!(elected, higher(Vote::new(6, 3)), "it knows of no election");
+    let last = bytes_of(|out| put_vote_alone(out, &vote(u64::MAX)));
+    assert!(take_vote_alone(last, &vote(4)).is_err());
+    let last = VoteResponse::new(vote(u64::MAX), None, false);
+    let last = bytes_of(|out| put_vote_response(out, &last));
+    assert!(take_vote_response(last, &vote(5)).is_err());
+}
+
+#[test]
+fn a_candidate_that_is_elected_or_beyond_any_log_is_refused() {
+    for (term, index) in [(6, 2), (5, u64::MAX)] {
+        let request = VoteRequest::new(vote(term), Some(log_id(1, index)));
+        assert!(take_vote_request(bytes_of(|out| put_vote_request(out, &request))).is_err());
+    }
+}
+
 #[test]
 fn answers_and_votes_survive_their_bytes() {
     for result in [
-        Ok(None),
-        Ok(Some(log_id(1, 2))),
+        Ok(Some(log_id(4, 5))),
         Err(StreamAppendError::Conflict(log_id(3, 4))),
-        Err(StreamAppendError::HigherVote(vote(9))),
+        Err(StreamAppendError::HigherVote(Vote::new_committed(9, 1))),
     ] {
+        assert_eq!(taken(&result).expect("our own bytes"), result);
         let bytes = bytes_of(|out| put_append_result(out, &result));
         let kind = append_result_kind(&result);
-        assert_eq!(
-            take_append_result(kind, bytes.clone()).expect("our own bytes"),
-            result
-        );
-        refuses_cuts(&bytes, |bytes| take_append_result(kind, bytes));
+        refuses_cuts(&bytes, |bytes| take_append_result(kind, bytes, &asked()));
     }
     let mut request = VoteRequest::new(vote(5), Some(log_id(1, 2)));
     request.leadership_transfer = true;
@@ -136,10 +175,10 @@ fn answers_and_votes_survive_their_bytes() {
     let response = VoteResponse::new(vote(5), None, true);
     let bytes = bytes_of(|out| put_vote_response(out, &response));
     assert_eq!(
-        take_vote_response(bytes.clone()).expect("our own bytes"),
+        take_vote_response(bytes.clone(), &vote(5)).expect("our own bytes"),
         response
     );
-    refuses_cuts(&bytes, take_vote_response);
+    refuses_cuts(&bytes, |bytes| take_vote_response(bytes, &vote(5)));
     let transfer = TransferLeaderRequest::new(vote(5), 2, Some(log_id(1, 2)));
     let bytes = bytes_of(|out| put_transfer(out, &transfer));
     assert_eq!(

@@ -1,6 +1,7 @@
 //! Who is refused, and in which words: what an operator sees who has mixed something up.
 
 use super::*;
+use crate::peer::frame::Link;
 use crate::peer::refusals::Refusals;
 use crate::peer::whereabouts::Whereabouts;
 use crate::peer::{Here, Purpose, Standing};
@@ -8,17 +9,42 @@ use crate::queue;
 use crate::types::{LogId, Members, StoredMembers};
 
 /// A caller that a running cluster does not know, or knows otherwise.
-struct Stranger {
+pub(super) struct Stranger {
     id: u64,
     dir_id: [u8; 16],
     secret: &'static [u8],
     cluster: Option<ClusterId>,
-    standing: Standing,
+    pub(super) standing: Standing,
 }
 
 impl Stranger {
-    /// What the node `to`, expected on the directory `expected`, answers.
+    /// Says all that node 2 would.
+    pub(super) fn second_of(cluster: &Cluster) -> Self {
+        Self {
+            id: 2,
+            dir_id: [2; 16],
+            secret: b"secret",
+            cluster: *cluster.disks[&1].cluster.lock().expect("no panic"),
+            standing: Standing::default(),
+        }
+    }
+
+    /// What node 1 answers who takes it for the node `to` on the directory `expected`.
     async fn call(&self, cluster: &Cluster, to: u64, expected: [u8; 16]) -> String {
+        match self.connect(cluster, 1, to, expected).await {
+            Ok(_) => "welcome".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    /// Greets the node `called` as the node `to` on the directory `expected`.
+    pub(super) async fn connect(
+        &self,
+        cluster: &Cluster,
+        called: u64,
+        to: u64,
+        expected: [u8; 16],
+    ) -> io::Result<Link> {
         let own = cluster.disks[&1].dir.path().to_owned();
         let options = PeerOptions {
             list: cluster.list.clone(),
@@ -29,6 +55,7 @@ impl Stranger {
             dial: Arc::new(crate::TcpDial),
             seed: 0,
             dir: own,
+            check_payload,
             snapshots: SNAPSHOTS,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
@@ -43,26 +70,25 @@ impl Stranger {
             whereabouts: Whereabouts::default(),
             refusals: Refusals::default(),
         };
-        let address = &cluster.list[0].peer_address;
-        let connected = here
-            .connect(to, address, Some(expected), Purpose::Append)
-            .await;
-        match connected {
-            Ok(_) => "welcome".to_owned(),
-            Err(error) => error.to_string(),
-        }
+        let address = &here.listed(called).expect("a listed node").peer_address;
+        let connecting = here.connect(to, address, Some(expected), Purpose::Append);
+        connecting.await.map(|(link, _)| link)
     }
 }
 
 /// What a node knows that was a member when the cluster was formed, and has heard nothing since.
 fn member_of_old(id: u64, dir_id: [u8; 16]) -> Standing {
+    named_at(LogId::new(0.into(), 0), id, dir_id)
+}
+
+/// What a node knows whose newest membership stands here, and names it.
+pub(super) fn named_at(log_id: LogId, id: u64, dir_id: [u8; 16]) -> Standing {
     let node = crate::Node {
         dir_id,
         ..crate::Node::default()
     };
     let ids = std::collections::BTreeSet::from([id]);
     let members = Members::new(vec![ids], BTreeMap::from([(id, node)])).expect("one voter");
-    let log_id = LogId::new(0.into(), 0);
     let standing = Standing::default();
     standing.learn(&StoredMembers::new(Some(log_id), members), id, &dir_id);
     standing
@@ -79,13 +105,7 @@ fn whoever_does_not_belong_is_refused_by_name() {
         id: [0xee; 16],
         ..ours
     });
-    let member = || Stranger {
-        id: 2,
-        dir_id: [2; 16],
-        secret: b"secret",
-        cluster: ours,
-        standing: Standing::default(),
-    };
+    let member = || Stranger::second_of(&cluster);
     let guessing = Stranger {
         secret: b"guessed",
         ..member()
