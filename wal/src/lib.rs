@@ -9,6 +9,7 @@
 //! | `state` | what callers and writer share; `group_log` one group as its callers see it |
 //! | `writer` | the thread that makes frames durable; `keeper` the one that prepares segments |
 //! | `lookout` | whether a thread looks out for what comes next, or sleeps |
+//! | `kernel` | system calls that no library wraps |
 //! | `reader` | reads what is not in memory any more |
 //! | `recovery` | opens, decides about the end, cuts; `replay` applies records, `disk_log` keeps them |
 //! | `scan` | reads files and reports, never repairs; `segments` the files as one stream |
@@ -28,6 +29,7 @@ mod fields;
 mod frame;
 mod group_log;
 mod keeper;
+mod kernel;
 mod lookout;
 pub mod mutants;
 mod options;

@@ -129,6 +129,9 @@ impl Writer {
 
     /// The thread's whole life.
     pub(crate) fn run(mut self) {
+        if let Err(error) = crate::kernel::ask_for_short_slices() {
+            tracing::debug!(%error, "the log's thread waits for a processor like any other");
+        }
         loop {
             match self.turn() {
                 Ok(()) => {}

@@ -5,7 +5,6 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -65,17 +64,7 @@ pub(super) fn shrink(file: &File) -> io::Result<()> {
 
 /// Whether a file has no name, and nobody else has it open. Without a name, nobody can open it any more.
 fn is_nobody_elses(file: &File) -> io::Result<bool> {
-    Ok(file.metadata()?.nlink() == 0 && try_lease(file))
-}
-
-/// The kernel grants a lease for writing only on a file that is open once. It is given back at once.
-#[expect(unsafe_code, reason = "no library wraps leases")]
-fn try_lease(file: &File) -> bool {
-    let set = |lease: libc::c_int| {
-        // SAFETY: the descriptor is open for as long as `file` is borrowed, and no memory is handed over.
-        unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, lease) }
-    };
-    set(libc::F_WRLCK) == 0 && set(libc::F_UNLCK) == 0
+    Ok(file.metadata()?.nlink() == 0 && crate::kernel::try_lease(file))
 }
 
 #[cfg(test)]

@@ -1,0 +1,73 @@
+//! What is asked of Linux by calls that no library wraps.
+
+#![expect(unsafe_code, reason = "no library wraps leases or sched_setattr")]
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd as _;
+
+/// The shortest slice that the kernel grants, in nanoseconds.
+const SLICE_NANOS: u64 = 100_000;
+
+/// The kernel grants a lease for writing only on a file that is open once. It is given back at once.
+pub(crate) fn try_lease(file: &File) -> bool {
+    let set = |lease: libc::c_int| {
+        // SAFETY: the descriptor is open for as long as `file` is borrowed, and no memory is handed over.
+        unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, lease) }
+    };
+    set(libc::F_WRLCK) == 0 && set(libc::F_UNLCK) == 0
+}
+
+/// Has the calling thread run as soon as it wakes, unless an operator has given it another policy than the usual one.
+///
+/// The writer works for some microseconds, three times a sync, and everybody waits for it. Woken on a busy processor it stood behind
+/// the running thread for a quarter of its time (benches/RESULTS.md). Since Linux 6.12 a thread may ask for short slices, which lets it go
+/// first and gives it no larger share; that needs no privilege, and older kernels pass over it.
+///
+/// # Errors
+/// The kernel does not know the calls, or a sandbox forbids them.
+pub(crate) fn ask_for_short_slices() -> io::Result<()> {
+    let mut attributes = attributes()?;
+    if attributes.sched_policy != libc::SCHED_OTHER.cast_unsigned() {
+        return Ok(());
+    }
+    attributes.sched_runtime = SLICE_NANOS;
+    // SAFETY: the kernel reads `attributes.size` bytes, which it has set to no more than the structure has.
+    checked(unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) })
+}
+
+fn attributes() -> io::Result<libc::sched_attr> {
+    // SAFETY: the structure holds integers only.
+    let mut found: libc::sched_attr = unsafe { std::mem::zeroed() };
+    let bytes = size_of_val(&found);
+    // SAFETY: the kernel writes at most `bytes` bytes there.
+    checked(unsafe { libc::syscall(libc::SYS_sched_getattr, 0, &raw mut found, bytes, 0) })?;
+    Ok(found)
+}
+
+fn checked(result: libc::c_long) -> io::Result<()> {
+    match result {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slice_changes_where_the_kernel_has_one_and_nothing_else_does() {
+        let asking = std::thread::spawn(|| {
+            let before = attributes()?;
+            ask_for_short_slices()?;
+            attributes().map(|after| (before, after))
+        });
+        let Ok((before, after)) = asking.join().expect("no panic") else {
+            return eprintln!("not tested: the scheduler's attributes cannot be set here");
+        };
+        let has_slices = before.sched_runtime > 0 && before.sched_policy == 0;
+        assert_eq!(after.sched_runtime == SLICE_NANOS, has_slices);
+        assert_eq!(after.sched_nice, before.sched_nice);
+    }
+}
