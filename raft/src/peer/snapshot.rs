@@ -26,15 +26,15 @@ use crate::peer::{Here, SILENCE_MAX};
 use crate::runtime::beside;
 use crate::types::{LogId, TypeConfig, Vote};
 
-/// Bytes of a part.
-const PART_BYTES: usize = 256 << 10;
+/// Bytes of a part; fewer where less than that may be sent in a second.
+const PART_BYTES: u64 = 256 << 10;
 /// The receiver syncs so much at a time, and before it writes more: so the log's own syncs never wait long behind it, and the
 /// file's length says how much of it a crash cannot have taken.
 const SYNC_BYTES: u64 = 1 << 20;
 /// How far behind itself a sender clears the page cache. The kernel gives back whole folios only, which have up to 2 MiB.
 const CACHED_BYTES_MAX: u64 = 4 << 20;
-/// A sender that sends no part for so long loses its turn.
-const PART_MAX: Duration = Duration::from_secs(60);
+/// A sender that sends no part for so long loses its turn: it may have died without a word, and the next leader waits.
+const PART_MAX: Duration = Duration::from_secs(10);
 /// How often a receiver that is busy says so.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// What a file is called while it is being received.
@@ -122,8 +122,14 @@ pub(crate) async fn send(
         "sending a snapshot"
     );
     let (began, first) = (Instant::now(), at);
+    let rate = here.options.transfer_bytes_per_second;
+    let part_bytes = if rate == 0 {
+        PART_BYTES
+    } else {
+        rate.min(PART_BYTES)
+    };
     while at < size {
-        let (part, back) = beside(move || read_part(file, at)).await?;
+        let (part, back) = beside(move || read_part(file, at, part_bytes)).await?;
         file = back;
         if part.is_empty() {
             return Err(io::Error::new(
@@ -134,7 +140,7 @@ pub(crate) async fn send(
         at += part.len() as u64;
         link.push(kind::SNAPSHOT_PART, at, |out| out.put_slice(&part))?;
         flush(link).await?;
-        pace(began, at - first, here.options.transfer_bytes_per_second).await;
+        pace(began, at - first, rate).await;
     }
     link.push(kind::SNAPSHOT_END, at, |_| {})?;
     message::take_vote_alone(answer(link, kind::SNAPSHOT_INSTALLED).await?, &vote)
@@ -151,10 +157,10 @@ fn open(path: &Path) -> io::Result<(File, u64, u64)> {
     Ok((file, metadata.len(), written_ns))
 }
 
-fn read_part(mut file: File, at: u64) -> io::Result<(Vec<u8>, File)> {
+fn read_part(mut file: File, at: u64, bytes: u64) -> io::Result<(Vec<u8>, File)> {
     file.seek(SeekFrom::Start(at))?;
-    let mut part = Vec::with_capacity(PART_BYTES);
-    (&mut file).take(PART_BYTES as u64).read_to_end(&mut part)?;
+    let mut part = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default());
+    (&mut file).take(bytes).read_to_end(&mut part)?;
     // Pages that stay in the cache harm nothing but the latency of others.
     let _ = uncached::forget(&file, at.saturating_sub(CACHED_BYTES_MAX), at);
     Ok((part, file))

@@ -58,6 +58,12 @@ fn a_leader_is_elected_after_a_disk_was_lost_while_a_promotion_was_in_one_log() 
 }
 
 #[test]
+fn a_sender_of_a_snapshot_that_has_died_does_not_keep_the_next_leader_out() {
+    let reports = run_all(&[of_seed(600_321, None)]);
+    assert_eq!(violations(&reports), Vec::<&String>::new());
+}
+
+#[test]
 fn one_seed_twice_gives_the_same_trace() {
     let reports = run_all(&[of_seed(16, None), of_seed(16, None)]);
     assert_eq!(reports[0].trace, reports[1].trace);

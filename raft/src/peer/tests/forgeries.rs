@@ -201,14 +201,14 @@ fn no_series_of_likely_requests_ends_a_node() {
             0 => {
                 let request = VoteRequest::new(Vote::new(spoken_in + 1, 2), position);
                 forger.say(&cluster, kind::VOTE, |out| {
-                    message::put_vote_request(out, &request)
+                    message::put_vote_request(out, &request);
                 });
             }
             1 => {
                 let from = Vote::new_committed(spoken_in, 2);
                 let request = TransferLeaderRequest::new(from, dice.below(4), position);
                 forger.say(&cluster, kind::TRANSFER, |out| {
-                    message::put_transfer(out, &request)
+                    message::put_transfer(out, &request);
                 });
             }
             2 => {
