@@ -84,6 +84,10 @@ pub(crate) async fn close_all(shared: Shared) {
 /// Waits for Raft, and spends the lulls that follow turns.
 pub(crate) async fn await_events(shared: &Shared, events: &Events) {
     let lull_begins = Rc::clone(&shared.borrow().turns.lull_begins);
+    // Between two halves the gaps are short, and who wakes this thread in each takes it to its own processor while another is idle.
+    if shared.borrow().serves_halves() && shared.borrow_mut().looks_out() {
+        look_out(shared, events).await;
+    }
     loop {
         tokio::select! {
             biased;
@@ -110,7 +114,7 @@ async fn look_out(shared: &Shared, events: &Events) {
         if began.elapsed() >= LOOK_TIME {
             return shared.borrow_mut().turns.lookout.note(false);
         }
-        if !shared.borrow().few_wait() {
+        if !shared.borrow().few_wait() && !shared.borrow().serves_halves() {
             return;
         }
         std::thread::yield_now();
@@ -188,6 +192,15 @@ impl Core {
         (1..=FEW_SESSIONS).contains(&self.waiting_count())
     }
 
+    fn serves_halves(&self) -> bool {
+        self.turns.halves.take_turns(Instant::now())
+    }
+
+    /// Whether this occasion to look out for a commit is taken.
+    fn looks_out(&mut self) -> bool {
+        self.replication.decides_alone() && self.turns.lookout.is_due()
+    }
+
     /// Registers the task that calls [`Core::close_turn`]. Returns whether it is to do so now.
     fn await_close(&mut self, waker: &Waker) -> bool {
         if self.turns.closer_is_due {
@@ -217,8 +230,7 @@ impl Core {
         let commands = self.stats.commands.saturating_sub(self.turns.lull_commands);
         self.turns.lull_commands = self.stats.commands;
         if self.few_wait() {
-            let looks_out = self.replication.decides_alone() && self.turns.lookout.is_due();
-            return looks_out.then_some(Lull::LookOut);
+            return self.looks_out().then_some(Lull::LookOut);
         }
         let all_wait = served_count <= self.waiting_count();
         let pipelines = commands > served_count as u64 * NAP_COMMANDS_MAX;

@@ -44,6 +44,11 @@ impl Halves {
         (client.period, client.batch) = (self.period, batch);
         (HALF_MIN..=self.batch_count).contains(&self.half_count)
     }
+
+    /// Whether there are two halves that take turns.
+    pub(super) fn take_turns(&self, now: Instant) -> bool {
+        self.half_count >= HALF_MIN && self.period.is_some_and(|began| now < began + PERIOD)
+    }
 }
 
 #[cfg(test)]
@@ -60,7 +65,10 @@ mod tests {
                 .position(|client| halves.add(client, batch, now))
         };
         assert_eq!((round(1, began), round(2, began)), (None, None));
-        round(3, began + PERIOD).map(|position| position + 1)
+        let closed_by = round(3, began + PERIOD).map(|position| position + 1);
+        assert_eq!(halves.take_turns(began + PERIOD), closed_by.is_some());
+        assert!(!halves.take_turns(began + 2 * PERIOD), "they have stopped");
+        closed_by
     }
 
     #[test]
