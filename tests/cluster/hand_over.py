@@ -101,6 +101,18 @@ def waiting_clients_are_served_by_the_next_leader(cluster):
     assert sorted(got) == [("queue", "a"), ("queue", "b")], got
 
 
+def idle_clients_notice_nothing(cluster):
+    """A client of each node writes before a hand-over, and next when any wait for a leader would long be over."""
+    leader = cluster.leader()
+    target = next(node for node in cluster.processes if node != leader)
+    clients = [cluster.client(node, single_connection_client=True) for node in cluster.processes]
+    before = max(client.incr("idle") for client in clients)
+    with cluster.client(leader) as asking:
+        asking.execute_command("RAFT", "TRANSFER", target)
+    time.sleep(2)
+    assert [client.incr("idle") for client in clients] == [before + 1, before + 2, before + 3]
+
+
 def a_watched_key_fails_the_transaction(cluster):
     """WATCH before a hand-over, EXEC after it: the new leader cannot know, so it does not run."""
     leader = cluster.leader()
@@ -248,6 +260,7 @@ def run(cluster, rounds):
 
 CHECKS = [
     waiting_clients_are_served_by_the_next_leader,
+    idle_clients_notice_nothing,
     a_watched_key_fails_the_transaction,
     a_transaction_that_lost_a_command_never_runs,
     failover_refuses_what_redis_refuses,

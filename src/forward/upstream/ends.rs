@@ -82,10 +82,10 @@ impl Upstream {
         // A command may have waited at the other end for as long as it likes: its time begins anew. It does not where one
         // node after the other sends it away.
         let was_settled = self.opened.is_some_and(|opened| opened.elapsed() >= GRACE);
-        if was_settled {
-            self.waits_since = None;
-        }
-        self.waits_since.get_or_insert_with(Instant::now);
+        let before = self.waits_since.filter(|_| !was_settled);
+        let is_command = |retry: &Retry| matches!(retry, Retry::Command { .. });
+        let some_wait = self.retries.iter().any(is_command);
+        self.waits_since = some_wait.then(|| before.unwrap_or_else(Instant::now));
         self.forget_link(core, session);
     }
 
