@@ -37,7 +37,7 @@ use crate::reaper::Reaper;
 use crate::replication::{Replication, ReplicationError};
 use crate::scripting::suspended;
 use crate::snapshot::files::{self, Generation};
-use crate::snapshot::{InstallError, saving};
+use crate::snapshot::{InstallError, reading, saving};
 use crate::tls::TlsError;
 use crate::{
     expiry, export, hand_over, import, loading, memory, migration, transfers, turns, waiting,
@@ -109,6 +109,9 @@ pub enum ServerError {
         /// What is wrong with it.
         source: InstallError,
     },
+    /// The snapshot is sound, and has keys in this database.
+    #[error("there are keys in database {0}, and this node has fewer: raise `databases`")]
+    TooFewDatabases(u64),
     /// TLS is wanted and cannot be spoken.
     #[error("TLS: {0}")]
     Tls(#[from] TlsError),
@@ -118,6 +121,24 @@ pub enum ServerError {
     /// The runtime cannot be made.
     #[error("cannot start the core thread: {0}")]
     Runtime(io::Error),
+}
+
+impl ServerError {
+    /// A snapshot did not load. The number of a database may be what is damaged in it.
+    fn of_snapshot(path: PathBuf, source: InstallError) -> Self {
+        match source {
+            InstallError::Database(number) => match reading::check(&path) {
+                Ok(()) => Self::TooFewDatabases(number),
+                Err(source) => Self::Snapshot { path, source },
+            },
+            source => Self::Snapshot { path, source },
+        }
+    }
+
+    /// Whether it is the files' fault, so that a start from other files may help.
+    const fn is_damage(&self) -> bool {
+        matches!(self, Self::Log { .. } | Self::Snapshot { .. })
+    }
 }
 
 /// Runs a node until it is told to end. Returns the status for the operating system.
@@ -146,9 +167,9 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
         result => result,
     };
     match result {
-        Err(error) if config.once.accept_data_loss => {
+        Err(error) if config.once.accept_data_loss && error.is_damage() => {
             let is_alone = peers.is_none() && identity.cluster_id.is_none();
-            damaged::accept_loss(error, is_alone, &generations, &start)
+            damaged::accept_loss(error, &config, is_alone, &generations, &start)
         }
         result => result,
     }
@@ -355,10 +376,7 @@ async fn serve(
     let shutdown = ending::until_shutdown(shared).await;
     if let Some(source) = loading::take_failure(shared) {
         let path = generation.map(|generation| generation.path);
-        return Err(ServerError::Snapshot {
-            path: path.unwrap_or_default(),
-            source,
-        });
+        return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
     ending::end_in_order(shared).await;
     learner.abort();

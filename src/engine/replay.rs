@@ -32,7 +32,9 @@ pub enum ReplayError {
         name: String,
     },
     /// The database does not exist here.
-    #[error("the effect is for database {0}, and this node has fewer: raise `databases`")]
+    #[error(
+        "the effect is for database {0}, and this node has fewer: raise `databases`, at least until a snapshot was taken without its keys"
+    )]
     Database(u32),
     /// This node's keys are not the leader's.
     #[error("this node's keys differ from the leader's: {0}")]

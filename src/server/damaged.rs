@@ -1,13 +1,15 @@
 //! Starts of a data directory in which something is damaged: from an older snapshot, which costs nothing, or
 //! with a loss that was accepted. `server::run` calls it.
 //!
-//! Always holds: what a loss gives up is kept beside, and a cluster's data is never given up by one node.
+//! Always holds: what a loss gives up is kept beside, a cluster's data is never given up by one node, and only damage is a
+//! reason to try something else.
 
 use holdfast_raft::Loss;
 use tracing::error;
 
 use super::{Beginning, ServerError};
-use crate::snapshot::files::Generation;
+use crate::config::Config;
+use crate::snapshot::files::{self, Generation};
 use crate::snapshot::reading;
 
 /// Starts from the newest of the older snapshots that lets the node start.
@@ -28,7 +30,7 @@ pub(super) fn try_older(
             ..Beginning::with(generation, Loss::Nothing)
         };
         match start(beginning) {
-            Err(error) => error!(%error, "that does not help"),
+            Err(error) if error.is_damage() => error!(%error, "that does not help"),
             ended => {
                 result = ended;
                 break;
@@ -42,6 +44,7 @@ pub(super) fn try_older(
 /// damage in the log, then without the log, from the newest snapshot that is whole.
 pub(super) fn accept_loss(
     error: ServerError,
+    config: &Config,
     is_alone: bool,
     generations: &[Generation],
     start: &impl Fn(Beginning) -> Result<i32, ServerError>,
@@ -53,19 +56,12 @@ pub(super) fn accept_loss(
         );
         return Err(ServerError::Cluster(reason));
     }
-    let (is_of_log, is_of_snapshot) = match &error {
-        ServerError::Log { .. } => (true, false),
-        ServerError::Snapshot { .. } => (false, true),
-        _ => (false, false),
-    };
-    if !is_of_log && !is_of_snapshot {
-        return Err(error);
-    }
+    let is_of_log = matches!(error, ServerError::Log { .. });
     error!(%error, "ALARM: data loss is accepted");
     let mut last = error;
     if is_of_log {
         match start(Beginning::with(generations.first(), Loss::Tail)) {
-            Err(error) => last = error,
+            Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }
     }
@@ -76,8 +72,10 @@ pub(super) fn accept_loss(
             error!(error = %last, "the snapshot does not help");
             continue;
         }
+        files::give_up_behind(&config.dir, generation, &config.dump_file)
+            .map_err(ServerError::Directory)?;
         match start(Beginning::with(Some(generation), Loss::All)) {
-            Err(error) => last = error,
+            Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }
     }

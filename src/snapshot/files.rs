@@ -169,6 +169,28 @@ pub fn restore_first_name(dir: &Path, second: &str, owner: Owner) -> io::Result<
     sync_directory(dir)
 }
 
+/// Keeps the snapshots that are newer than this one beside, as `*.lost`, under their second name too: a log that is begun anew
+/// behind it contradicts them.
+///
+/// # Errors
+/// What the operating system says.
+pub(crate) fn give_up_behind(dir: &Path, kept: &Generation, second: &str) -> io::Result<()> {
+    let second = dir.join(second);
+    let is_newer = read_place(&second).is_ok_and(|place| place.position.index > kept.index);
+    let newer = list(dir)?.into_iter().filter(|one| one.index > kept.index);
+    for path in is_newer
+        .then_some(second)
+        .into_iter()
+        .chain(newer.map(|one| one.path))
+    {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let aside = free_name(dir, &format!("{name}.lost"));
+        warn!(kept = %aside.display(), "a damaged snapshot is given up");
+        fs::rename(&path, aside)?;
+    }
+    sync_directory(dir)
+}
+
 /// Puts a file of this name aside, unless it is an image, or of the same log as this snapshot.
 fn make_way(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
     let named = dir.join(name);
@@ -177,7 +199,7 @@ fn make_way(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
         None => Place::is_image(&named),
     };
     if named.exists() && !is_ours() {
-        let aside = free_name(dir, name);
+        let aside = free_name(dir, &format!("{name}.kept"));
         fs::rename(&named, &aside)?;
         warn!(
             found = %named.display(), kept = %aside.display(),
@@ -195,9 +217,9 @@ fn is_of_same_log(one: &Path, other: &Path) -> bool {
     }
 }
 
-/// The first name of this form that is free.
+/// This name with the first number behind it that makes it a free one.
 fn free_name(dir: &Path, name: &str) -> PathBuf {
-    let names = (1_u32..).map(|number| dir.join(format!("{name}.kept-{number}")));
+    let names = (1_u32..).map(|number| dir.join(format!("{name}-{number}")));
     let mut free = names.filter(|path| !path.exists());
     free.next().expect("a directory has fewer than 2^32 files")
 }

@@ -1,6 +1,7 @@
 """Damage and load of `__main__.py`: a snapshot that is spoiled while it is written, forged payloads, full speed."""
 
 import contextlib
+import socket
 import subprocess
 import threading
 import time
@@ -82,6 +83,8 @@ def lossy(flavour, dice):
             expect(client(server).get("key:0"), b"new", "a key of the snapshot")
             expect(bool(list(server.directory.glob("wal.lost-*/*.seg"))), True, "the log, put aside")
     _refused_to_lose(flavour, dice)
+    _nothing_is_lost_to_other_mistakes(flavour, dice)
+    _goes_on_from_an_older_snapshot(flavour, dice)
 
 
 def _spoil_log(server, dice, whole):
@@ -118,6 +121,42 @@ def _refused_to_lose(flavour, dice):
         _spoil_log(server, dice, whole=True)
         server.extra = (*server.extra, "--accept-data-loss")
         refuses(server, "damaged at byte")
+
+
+def _nothing_is_lost_to_other_mistakes(flavour, dice):
+    """Too few databases are no damage, and a port that is taken is no reason to give up more."""
+    with started(flavour, "--wal-segment-bytes", "1mb") as server:
+        client(server).set("far", "away")
+        client(server).move("far", 9)
+        client(server).save()
+        for first in range(0, 3000, 100):
+            client(server).mset({f"key:{number}": dice.randbytes(1000) for number in range(first, first + 100)})
+        server.kill()
+        extra = server.extra
+        server.extra = (*extra, "--accept-data-loss", "--databases", "2")
+        refuses(server, "raise `databases`")
+        _spoil_log(server, dice, whole=False)
+        server.extra = (*extra, "--accept-data-loss")
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            server.extra = (*server.extra, "--port", str(taken.getsockname()[1]))
+            refuses(server, "cannot listen")
+        server.extra = extra
+        expect(len(_goes_on(server)) > 500, True, "what is before the damage")
+
+
+def _goes_on_from_an_older_snapshot(flavour, dice):
+    """The log and the newest snapshot are damaged: the next start must not take that one for the newest still."""
+    with started(flavour, "--wal-segment-bytes", "1mb") as server:
+        for first in (0, 1000):
+            client(server).mset({f"key:{number}": dice.randbytes(1000) for number in range(first, first + 1000)})
+            client(server).save()
+        server.kill()
+        _spoil_log(server, dice, whole=True)
+        with open(max(server.directory.glob("snapshot-*.rdb")), "r+b") as newest:
+            newest.seek(1 << 19)
+            newest.write(bytes(64))
+        expect(_goes_on(server), set(range(1000)), "the keys of the older snapshot")
+        expect(len(list(server.directory.glob("snapshot-*.rdb.lost-*"))), 1, "the damaged one, kept beside")
 
 
 def _crc64(body, table=[]):  # noqa: B006
