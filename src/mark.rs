@@ -17,6 +17,8 @@ impl Mark {
     pub(crate) const USERS: Self = Self("users-defined");
     /// The last start had `--force-new-cluster`.
     pub(crate) const FORCED: Self = Self("cluster-forced");
+    /// The last start had `--rejoin`.
+    pub(crate) const REJOINED: Self = Self("rejoined");
 
     pub(crate) fn is_set(self, dir: &Path) -> bool {
         dir.join(self.0).exists()

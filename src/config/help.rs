@@ -12,15 +12,16 @@ holdfast: a Redis-protocol database that syncs every write before it answers
 
     file    a configuration file with the syntax of redis.conf; - for standard input
     --import PATH
-            once, into an empty data directory: take in the data of a Redis or Valkey server from
-            an RDB file, an append-only file, or a data directory
+            once, for a node alone with an empty directory: take in the data of a Redis or Valkey
+            server from an RDB file, an append-only file, or a data directory
     --export PATH [--target 7.0|7.4|8|stack]
             once, without serving: write the data of the data directory, which must be one of a node
             alone, as an RDB file (if PATH ends in .rdb) or an append-only directory that this
             version of Redis loads, say what it would lose, and end
     --rejoin
             for this start only, in a cluster whose other nodes are well: put the data directory's
-            content aside and begin afresh; RAFT REPLACE then gives the node its place back
+            content aside and begin afresh; RAFT REPLACE then gives the node its place back;
+            ignored if the last start had it, too
     --force-new-cluster
             for this start only, when the majority of the nodes is lost for good: this node alone
             becomes a new cluster, with the data that it has; what only others had is lost;

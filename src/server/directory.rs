@@ -36,6 +36,9 @@ impl Claim {
         let lock = lock(&config.dir)?;
         if config.once.rejoin {
             set_aside(config)?;
+        } else if Mark::REJOINED.is_set(&config.dir) {
+            let removed = Mark::REJOINED.remove(&config.dir);
+            removed.map_err(ServerError::Directory)?;
         }
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
@@ -98,11 +101,17 @@ fn set_aside(config: &Config) -> Result<(), ServerError> {
         let reason = "--rejoin needs `cluster` with the other nodes: this one's data would be gone";
         return Err(ServerError::Cluster(reason.to_owned()));
     }
-    // An identity that cannot be read is damage like any other.
-    if let Err(error @ IdentityError::OtherNode { .. }) =
-        Identity::load(&config.dir, config.node_id)
-    {
-        return Err(error.into());
+    match Identity::load(&config.dir, config.node_id) {
+        Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
+        // The directory may be a member by now. With the option left in the service files of most nodes, a restart would empty them.
+        Ok(Some(_)) if Mark::REJOINED.is_set(&config.dir) => {
+            warn!(
+                "--rejoin is ignored, as the last start had it, too; to put the data aside again, start once without it"
+            );
+            return Ok(());
+        }
+        // An identity that cannot be read is damage like any other.
+        Ok(_) | Err(_) => {}
     }
     if let Some(aside) = identity::set_aside(&config.dir)? {
         let id = config.node_id.unwrap_or(1);
@@ -111,7 +120,8 @@ fn set_aside(config: &Config) -> Result<(), ServerError> {
             "the data directory's content was put aside; tell the cluster with RAFT REPLACE {id} and this node's address, or with RAFT ADD if it was removed"
         );
     }
-    Ok(())
+    let marked = Mark::REJOINED.set(&config.dir);
+    marked.map_err(ServerError::Directory)
 }
 
 /// Does not follow a `--force-new-cluster` that is left over from the last start: the cluster that it made then may have other
@@ -136,6 +146,11 @@ fn check_origin_of_data(config: &Config) -> Result<(), ServerError> {
             return Err(ServerError::Cluster(reason.to_owned()));
         }
         return Ok(());
+    }
+    // Only this directory would know of an import that broke off, while other nodes served a part of it.
+    if !config.cluster.is_empty() && (imports || import::is_unfinished(&config.dir)) {
+        let reason = "--import is for a node alone, which can grow into a cluster once the import is finished; the leader of a cluster takes HOLDFAST IMPORT";
+        return Err(ServerError::Cluster(reason.to_owned()));
     }
     if !imports && import::is_unfinished(&config.dir) {
         return Err(ServerError::Unfinished(config.dir.clone()));

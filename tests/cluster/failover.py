@@ -147,7 +147,8 @@ def a_damaged_snapshot_is_not_taken(cluster):
         with open(newest, "r+b") as file:
             file.seek(newest.stat().st_size // 2)
             file.write(bytes(64))
-        cluster.start(node, "--rejoin")
+        shutil.rmtree(cluster.directory / f"node{node}")
+        cluster.start(node)
         process = cluster.processes[node]
         asking = threading.Thread(target=cluster.take_in, args=(node, client))
         asking.start()

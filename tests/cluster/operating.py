@@ -91,6 +91,21 @@ def a_forgotten_option_forces_no_second_cluster(binary):
         eventually(lambda: _answer(cluster.ports[survivor], ["GET", "written"]) == b"meanwhile")
 
 
+def a_forgotten_option_empties_no_member(binary):
+    """The node that rejoined is started as before, and is needed for the majority."""
+    with Cluster(binary) as cluster:
+        node, leader = cluster.follower(), cluster.leader()
+        cluster.kill(node)
+        cluster.start(node, "--rejoin")
+        address = f"127.0.0.1:{cluster.ports[node]}:{cluster.peers[node]}"
+        eventually(lambda: _answer(cluster.ports[leader], ["RAFT", "REPLACE", node, address]) == b"OK")
+        cluster.client(leader).set("kept", "before")
+        cluster.kill(node)
+        cluster.kill(leader)
+        cluster.start(node, "--rejoin")
+        assert cluster.client(cluster.leader()).get("kept") == "before"
+
+
 def a_start_that_is_refused_changes_nothing(binary):
     """Neither one that was to force a new cluster, nor one that was to rejoin on another node's directory."""
     with Cluster(binary) as cluster:
@@ -99,6 +114,8 @@ def a_start_that_is_refused_changes_nothing(binary):
         with socket.create_server(("127.0.0.1", cluster.peers[node])):
             cluster.start(node, "--force-new-cluster")
             assert "cannot listen for peers" in cluster.refuses_to_start(node)
+        cluster.start(node, "--import", str(cluster.directory / "dump.rdb"))
+        assert "--import is for a node alone" in cluster.refuses_to_start(node)
         cluster.start(node, "--rejoin", "--node-id", str(cluster.leader()))
         assert f"belongs to node {node}" in cluster.refuses_to_start(node)
         cluster.start(node)
@@ -276,6 +293,7 @@ CHECKS = [
     a_survivor_is_forced_to_be_a_new_cluster,
     a_node_alone_grows_into_a_cluster,
     a_forgotten_option_forces_no_second_cluster,
+    a_forgotten_option_empties_no_member,
     a_start_that_is_refused_changes_nothing,
     a_follower_shows_no_keyspace_that_it_has_not_rebuilt,
     a_leader_is_replaced_by_the_next_one,
