@@ -439,7 +439,7 @@ pub enum CommandError {
     #[error("ERR Syntax error in HELLO option '{0}'")]
     HelloOption(Box<str>),
     #[error(
-        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> \
          option can be used to authenticate the client and select the RESP protocol version at the same time"
     )]
     HelloNotAuthenticated,

@@ -238,8 +238,8 @@ fn counted(arguments: &[&[u8]], begin: usize, at: u8, first: u8, step: u8) -> Ve
         .and_then(|text| std::str::from_utf8(text).ok())
         .and_then(|text| text.parse::<usize>().ok())
         .unwrap_or(0);
-    (begin + usize::from(first)..arguments.len())
-        .step_by(usize::from(step.max(1)))
-        .take(count)
-        .collect()
+    let places = (begin + usize::from(first)..arguments.len()).step_by(usize::from(step.max(1)));
+    // A line that promises more keys than it has is refused, and touches none.
+    let count = if count > places.len() { 0 } else { count };
+    places.take(count).collect()
 }

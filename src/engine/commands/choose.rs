@@ -15,14 +15,14 @@ impl Wanted {
     /// Reads the count of a client.
     ///
     /// # Errors
-    /// Its magnitude is more than half of what 64 bits hold, or more than they hold.
+    /// It asks for more draws than half of what 64 bits hold.
     pub(crate) fn from_count(count: i64) -> Result<Self, CommandError> {
         if count == i64::MIN {
             return Err(CommandError::BeyondRange);
         }
         let magnitude =
             usize::try_from(count.unsigned_abs()).map_err(|_| CommandError::OutOfRange)?;
-        if count.unsigned_abs() > i64::MAX.unsigned_abs() / 2 {
+        if count < -(i64::MAX / 2) {
             return Err(CommandError::OutOfRange);
         }
         Ok(if count < 0 {

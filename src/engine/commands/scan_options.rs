@@ -22,8 +22,13 @@ impl<'a> ScanOptions<'a> {
     /// Reads the cursor.
     pub(crate) fn cursor(args: &mut Args<'a>) -> Result<Self, CommandError> {
         let text = std::str::from_utf8(args.next()?).map_err(|_| CommandError::InvalidCursor)?;
+        // Clients that keep a cursor in a signed number send large ones as negative.
+        let from = match text.strip_prefix('-') {
+            Some(digits) => digits.parse().map(u64::wrapping_neg),
+            None => text.parse(),
+        };
         Ok(Self {
-            from: text.parse().map_err(|_| CommandError::InvalidCursor)?,
+            from: from.map_err(|_| CommandError::InvalidCursor)?,
             count: COUNT_DEFAULT,
             pattern: None,
         })

@@ -6,14 +6,13 @@ use holdfast_resp::Reply;
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, ArgumentKind, Categories, Command, Group};
+use crate::commands::scan_options::ScanOptions;
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Mode};
 use crate::pattern;
 
-/// How many keys SCAN visits if nothing is said.
-const SCAN_COUNT: usize = 10;
 /// How often RANDOMKEY draws before it takes the key that lives longest.
 const DRAWS_MAX: usize = 100;
 
@@ -100,68 +99,34 @@ fn keys(
     Ok(())
 }
 
-/// What SCAN was asked for.
-#[derive(Clone, Copy, Debug)]
-struct ScanOptions<'a> {
-    cursor: u64,
-    count: usize,
-    pattern: Option<&'a [u8]>,
-    type_name: Option<&'a [u8]>,
-}
-
-impl<'a> ScanOptions<'a> {
-    fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
-        let cursor = std::str::from_utf8(args.next()?)
-            .ok()
-            .and_then(|text| text.parse().ok());
-        let mut options = Self {
-            cursor: cursor.ok_or(CommandError::InvalidCursor)?,
-            count: SCAN_COUNT,
-            pattern: None,
-            type_name: None,
-        };
-        while !args.is_done() {
-            if args.accept("COUNT") {
-                let count = usize::try_from(args.next_i64()?)
-                    .ok()
-                    .filter(|&count| count > 0);
-                options.count = count.ok_or(CommandError::Syntax)?;
-            } else if args.accept("MATCH") {
-                options.pattern = Some(args.next()?);
-            } else if args.accept("TYPE") {
-                options.type_name = Some(args.next()?);
-            } else {
-                return Err(CommandError::Syntax);
-            }
-        }
-        Ok(options)
-    }
-
-    fn selects(&self, entry: &Entry) -> bool {
-        self.pattern
-            .is_none_or(|pattern| pattern::matches(pattern, entry.key()))
-            && self
-                .type_name
-                .is_none_or(|name| name.eq_ignore_ascii_case(entry.value().type_name().as_bytes()))
-    }
-}
-
 fn scan(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let options = ScanOptions::read(args)?;
+    let mut options = ScanOptions::cursor(args)?;
+    let mut type_name = None;
+    while !args.is_done() {
+        if args.accept("TYPE") {
+            type_name = Some(args.next()?);
+        } else if !options.accept(args)? {
+            return Err(CommandError::Syntax);
+        }
+    }
+    let selects = |entry: &Entry| {
+        let own = entry.value().type_name().as_bytes();
+        options.shows(entry.key()) && type_name.is_none_or(|name| name.eq_ignore_ascii_case(own))
+    };
     context.keyspace.observe_all();
     // The cursor stands before the keys, and is known after them.
     let mut keys = Reply::new(reply.protocol());
     let mut count = 0;
     let next = context.keyspace.scan(
         context.database,
-        options.cursor,
+        options.from,
         options.count,
         &mut |entry| {
-            if options.selects(entry) && is_visible(context, entry) {
+            if selects(entry) && is_visible(context, entry) {
                 keys.bulk(entry.key());
                 count += 1;
             }

@@ -240,17 +240,17 @@ fn hscan(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let mut options = ScanOptions::cursor(args)?;
-    let mut with_values = true;
-    while !args.is_done() {
-        if args.accept("NOVALUES") {
-            with_values = false;
-        } else if !options.accept(args)? {
-            return Err(CommandError::Syntax);
-        }
-    }
     let mut found = Vec::new();
     let mut next = None;
     if let Some(hash) = context.get::<HashValue>(key)? {
+        let mut with_values = true;
+        while !args.is_done() {
+            if args.accept("NOVALUES") {
+                with_values = false;
+            } else if !options.accept(args)? {
+                return Err(CommandError::Syntax);
+            }
+        }
         next = hash.scan(options.from, options.count, &mut |field, value| {
             let field = field.to_vec();
             if options.shows(&field) {

@@ -130,10 +130,11 @@ fn sscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let options = ScanOptions::cursor(args)?.rest(args)?;
+    let options = ScanOptions::cursor(args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SetValue>(key)? {
+        let options = options.rest(args)?;
         next = set.scan(options.from, options.count, &mut |member| {
             let member = member.to_vec();
             if options.shows(&member) {

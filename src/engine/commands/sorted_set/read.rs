@@ -240,10 +240,11 @@ fn zscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let options = ScanOptions::cursor(args)?.rest(args)?;
+    let options = ScanOptions::cursor(args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SortedSet>(key)? {
+        let options = options.rest(args)?;
         next = set.scan(options.from, options.count, &mut |member, score| {
             let member = member.to_vec();
             if options.shows(&member) {

@@ -33,10 +33,13 @@ fn score_bound(text: &[u8]) -> Result<ScoreBound, CommandError> {
         Some(text) => (text, true),
         None => (text, false),
     };
-    // Redis is more lenient with a bound than with a score: blanks may lead, and no number is zero.
-    let score = match text {
-        [] => 0.0,
-        _ => parse_f64(text.trim_ascii_start()).ok_or(CommandError::ScoreBound)?,
+    // Redis is more lenient with a bound than with a score: blanks may lead, no number is zero, and one beyond the range is rounded.
+    let rounded = |text| str::from_utf8(text).ok()?.parse::<f64>().ok();
+    let score = match text.trim_ascii_start() {
+        _ if text.is_empty() => 0.0,
+        text => (parse_f64(text).or_else(|| rounded(text)))
+            .filter(|score| !score.is_nan())
+            .ok_or(CommandError::ScoreBound)?,
     };
     Ok(if is_exclusive {
         ScoreBound::Exclusive(score)

@@ -385,6 +385,8 @@ fn sets_are_scanned_and_members_drawn() {
         ("ZSCAN z 0", "*2|$1|0|*4|$1|a|$3|1.5|$1|b|$1|2"),
         ("ZSCAN z 0 MATCH a*", "*2|$1|0|*2|$1|a|$3|1.5"),
         ("ZSCAN z 0 COUNT 0", "-ERR syntax error"),
+        ("ZSCAN missing -1 COUNT 0", "*2|$1|0|*0"),
+        ("ZCOUNT z 1e-400 1e400", ":2"),
         ("ZSCAN z x", "-ERR invalid cursor"),
         ("ZSCAN none 0", "*2|$1|0|*0"),
         ("ZREM z b", ":1"),
