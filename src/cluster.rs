@@ -1,9 +1,13 @@
 //! The other nodes: what the options say of them, and how the data directory comes to belong to a cluster.
 
+use std::io;
 use std::net::TcpListener;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use bytes::Bytes;
+use holdfast_engine::commands::CommandTable;
+use holdfast_engine::replay::check_entry;
 use holdfast_raft::{
     Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, TcpAccept, TcpDial,
 };
@@ -189,11 +193,20 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         dial,
         seed: identity.hash_seed,
         dir: config.dir.clone(),
-        check_payload: crate::replication::check_payload,
+        check_payload,
         snapshots: snapshot::SENT_FILES,
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
+}
+
+/// Whether a leader may put this into this node's log: see [`check_entry`]. Runs on the raft thread.
+///
+/// # Errors
+/// It could not be replayed.
+pub fn check_payload(payload: &Bytes) -> io::Result<()> {
+    static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
+    check_entry(&TABLE, payload).map_err(io::Error::other)
 }
 
 /// Warns of an address that clients would follow in vain.
@@ -255,7 +268,7 @@ fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
             hash_seed: cluster.seed,
             ..identity.clone()
         };
-        joined.store(&dir).map_err(std::io::Error::other)
+        joined.store(&dir).map_err(io::Error::other)
     };
     Arc::new(Belonging::new(cluster, Box::new(persist)))
 }

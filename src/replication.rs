@@ -15,7 +15,6 @@ mod roll_back;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,7 +24,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::lineage::{Body, Lineage, Verdict};
-use holdfast_engine::replay::{ReplayError, check_entry, replay};
+use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_raft::{
     Entry, EntryKind, Event, Lease, Node, ProposeError, Raft, RaftError, Rejection,
 };
@@ -124,15 +123,6 @@ pub enum ReplicationError {
 #[derive(Debug, Error)]
 #[error(transparent)]
 pub struct BatchReadError(#[from] BatchError);
-
-/// Whether a leader may put this into this node's log: see [`check_entry`]. Runs on the raft thread.
-///
-/// # Errors
-/// It could not be replayed.
-pub fn check_payload(payload: &Bytes) -> std::io::Result<()> {
-    static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
-    check_entry(&TABLE, payload).map_err(std::io::Error::other)
-}
 
 /// A batch that was proposed and is not committed.
 #[derive(Debug)]

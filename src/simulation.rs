@@ -19,10 +19,10 @@ use holdfast_engine::{Caller, Engine, Keyspace};
 use holdfast_raft::{Event, Raft, SnapshotFiles, SnapshotPosition};
 use holdfast_resp::{Protocol, Reply};
 
+pub use crate::cluster::check_payload;
 use crate::dispatch::Refusal;
 use crate::identity::Owner;
 use crate::outgoing::Outgoing;
-pub use crate::replication::check_payload;
 use crate::replication::{Change, Limits, Phase, Replication};
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::reading::{self, LoadProgress};
