@@ -77,9 +77,13 @@ mod tests {
     }
 
     #[test]
-    fn counts_beyond_half_the_range_are_refused() {
+    fn draws_beyond_half_the_range_are_refused() {
         assert_eq!(Wanted::from_count(-3), Ok(Wanted::Draws(3)));
         assert_eq!(Wanted::from_count(i64::MIN), Err(CommandError::BeyondRange));
-        assert_eq!(Wanted::from_count(i64::MAX), Err(CommandError::OutOfRange));
+        assert_eq!(Wanted::from_count(-i64::MAX), Err(CommandError::OutOfRange));
+        assert!(matches!(
+            Wanted::from_count(i64::MAX),
+            Ok(Wanted::Distinct(_))
+        ));
     }
 }
