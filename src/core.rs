@@ -543,6 +543,7 @@ impl Core {
     fn begin_leading(&mut self) {
         self.keyspace.hides_only = self.has_primary();
         self.announce_leader();
+        self.wake_passing();
         self.begin_time();
         self.tick();
         crate::memory::follow_new_limit(self);

@@ -33,7 +33,7 @@ pub(crate) fn route(
 ) -> Option<Flow> {
     let owes = session.upstream.as_ref().is_some_and(|one| one.owes());
     if core.replication.phase() == Phase::Leading {
-        return run_at_leader(session, owes);
+        return run_at_leader(core, session);
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !dispatch::runs_inside_transaction(command);
@@ -70,7 +70,8 @@ pub(crate) fn route(
         }
         "watch" if session.transaction.is_some() => return None, // an error
         "sync" if session.syncs_functions_only => return read_at_log_end(core, session, owes),
-        "unwatch" if session.upstream.is_none() => return None,
+        // The leader is told if it has anything to forget.
+        "unwatch" => return (owes && !session.is_retrying).then_some(Flow::Park),
         "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
             return owes.then_some(Flow::Park);
         }
@@ -133,14 +134,18 @@ fn consult_leader(
 }
 
 /// This node leads: the command runs here, behind those that an earlier leader still answers.
-fn run_at_leader(session: &mut Session, owes: bool) -> Option<Flow> {
-    if owes && !session.is_retrying {
-        return Some(Flow::Park);
+fn run_at_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
+    let mut upstream = session.upstream.take()?;
+    let waits = match session.is_retrying {
+        true => !upstream.has_nothing_owed(),
+        false => upstream.owes(),
+    };
+    if !waits && upstream.is_linked() {
+        // What the session watches there is not watched here.
+        upstream.break_off(core, session);
     }
-    if let Some(upstream) = &mut session.upstream {
-        upstream.waits_since = None; // it waits for no other leader any more
-    }
-    None
+    session.upstream = Some(upstream);
+    waits.then_some(Flow::Park)
 }
 
 /// Commands of the connection that concern what it does at the leader.
@@ -356,7 +361,6 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
             upstream.is_fed = true;
             upstream.replica = Some("wait_bgsave");
         }
-        "unwatch" => upstream.ends_watch(),
         _ if announces => {
             upstream.is_subscribed = true;
             mirror_subscriptions(session, command.full_name, arguments);
@@ -386,7 +390,6 @@ fn effect_of(command: &Registered) -> Effect {
         || matches!(
             command.full_name,
             "watch"
-                | "unwatch"
                 | "wait"
                 | "waitaof"
                 | "raft|index"
@@ -429,6 +432,9 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_before: usize) {
         return;
     };
     upstream.end_command();
+    if !upstream.owes() {
+        upstream.waits_since = None;
+    }
     if !upstream.owes() || session.is_retrying && upstream.has_nothing_owed() {
         return;
     }
@@ -529,8 +535,11 @@ impl Core {
         for (_, id) in std::mem::take(&mut self.applied_waiters) {
             self.flush_later(id);
         }
+        // Who only listens at a leader that has fallen silent must hear that, too.
+        let is_silent = self.replication.leaderless_for() >= GRACE;
+        let is_due = |one: &Upstream| one.owes() || is_silent && one.is_linked();
         for session in self.sessions.iter() {
-            if session.upstream.as_ref().is_some_and(|one| one.owes()) {
+            if session.upstream.as_deref().is_some_and(is_due) {
                 session.wake();
             }
         }

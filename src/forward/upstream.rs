@@ -363,7 +363,7 @@ impl Upstream {
         }
     }
 
-    /// EXEC or UNWATCH is on its way: it ends the watch there.
+    /// EXEC is on its way: it ends the watch there.
     pub(super) fn ends_watch(&mut self) {
         let is_watched = std::mem::take(&mut self.watches);
         if let Some(last) = self.owed.back_mut() {

@@ -131,6 +131,18 @@ def a_watched_key_fails_the_transaction(cluster):
                 pass
 
 
+def a_watch_that_was_lost_is_forgotten_by_unwatch(cluster):
+    leader = cluster.leader()
+    node, target = (node for node in cluster.processes if node != leader)
+    with cluster.client(node, single_connection_client=True) as client, cluster.client(leader) as asking:
+        client.execute_command("WATCH", "watched")
+        asking.execute_command("RAFT", "TRANSFER", target)
+        eventually(lambda: client.role()[2] == cluster.ports[target])
+        for words in (["UNWATCH"], ["MULTI"], ["INCR", "unwatched"]):
+            client.execute_command(*words)
+        assert client.execute_command("EXEC") == [1]
+
+
 def a_transaction_that_lost_a_command_never_runs(cluster):
     """One command of it is refused; whoever leads when EXEC comes refuses it, too, whatever became of the leader before."""
     ends, wrong, done = threading.Event(), [], []
@@ -262,6 +274,7 @@ CHECKS = [
     waiting_clients_are_served_by_the_next_leader,
     idle_clients_notice_nothing,
     a_watched_key_fails_the_transaction,
+    a_watch_that_was_lost_is_forgotten_by_unwatch,
     a_transaction_that_lost_a_command_never_runs,
     failover_refuses_what_redis_refuses,
     a_leader_that_is_ended_hands_over,

@@ -106,6 +106,28 @@ def a_forgotten_option_empties_no_member(binary):
         assert cluster.client(cluster.leader()).get("kept") == "before"
 
 
+def idle_clients_of_a_node_that_comes_to_lead_miss_nothing(binary):
+    """The old leader hangs, so its connections stay open: what was watched or subscribed to there counts no more."""
+    with Cluster(binary) as cluster:
+        old = cluster.leader()
+        others = [node for node in cluster.ports if node != old]
+        watchers = {node: cluster.client(node, single_connection_client=True) for node in others}
+        listeners = {node: socket.create_connection(("127.0.0.1", cluster.ports[node]), 10) for node in others}
+        for node in others:
+            watchers[node].execute_command("WATCH", "balance")
+            listeners[node].sendall(b"SUBSCRIBE news\r\n")
+            assert b"news" in listeners[node].recv(100)
+        time.sleep(4)
+        cluster.pause(old)
+        new = cluster.leader(among=others)
+        cluster.client(new).set("balance", 100)
+        for node in others:
+            assert listeners[node].recv(100) == b"", f"node {node} lets a subscriber wait in vain"
+            for words in (["MULTI"], ["SET", "balance", 1]):
+                watchers[node].execute_command(*words)
+            assert watchers[node].execute_command("EXEC") is None, f"node {node} lost an update; node {new} leads"
+
+
 def a_start_that_is_refused_changes_nothing(binary):
     """Neither one that was to force a new cluster, nor one that was to rejoin on another node's directory."""
     with Cluster(binary) as cluster:
@@ -294,6 +316,7 @@ CHECKS = [
     a_node_alone_grows_into_a_cluster,
     a_forgotten_option_forces_no_second_cluster,
     a_forgotten_option_empties_no_member,
+    idle_clients_of_a_node_that_comes_to_lead_miss_nothing,
     a_start_that_is_refused_changes_nothing,
     a_follower_shows_no_keyspace_that_it_has_not_rebuilt,
     a_leader_is_replaced_by_the_next_one,

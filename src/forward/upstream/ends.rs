@@ -11,6 +11,7 @@ use crate::core::{Core, UNKNOWN_OUTCOME};
 use crate::dispatch::Refusal;
 use crate::forward::GRACE;
 use crate::registry::{Found, Registry};
+use crate::replication::Phase;
 use crate::session::{Closing, OwnedCommand, Session, Transaction};
 
 /// How long a leader whose time is over is given to say what became of the last commands.
@@ -25,14 +26,14 @@ pub(crate) fn leave(core: &mut Core, session: &mut Session) {
 }
 
 impl Upstream {
-    /// Whether another node leads, and this connection is of no use any more.
+    /// Whether another node leads, be it this one, and this connection is of no use any more.
     pub(super) fn is_superseded(&mut self, core: &Core) -> bool {
         let current = core.replication.leader_now().map(|(id, _)| *id);
         if !self.is_linked() || current == Some(self.leader) {
             self.superseded_since = None;
             return false;
         }
-        if current.is_none() {
+        if current.is_none() && core.replication.phase() != Phase::Leading {
             return core.replication.leaderless_for() >= GRACE;
         }
         // It may still be about to say what became of the last commands.
@@ -90,7 +91,7 @@ impl Upstream {
     }
 
     /// Nobody will say what became of the commands.
-    pub(super) fn break_off(&mut self, core: &mut Core, session: &mut Session) {
+    pub(in crate::forward) fn break_off(&mut self, core: &mut Core, session: &mut Session) {
         let mut end = 0;
         let mut is_unknown = false;
         if self
