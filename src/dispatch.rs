@@ -382,7 +382,7 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
         Phase::Loading if !core.lacks_majority() => Err(Refusal::Loading),
         Phase::Loading if !command.has(Flags::LOCAL.with(Flags::FAST)) => Err(Refusal::NoLeader),
-        Phase::Frozen if matches!(command.full_name, "discard" | "unwatch") => Ok(()),
+        Phase::Frozen if matches!(command.full_name, "multi" | "discard" | "unwatch") => Ok(()),
         Phase::Frozen if !command.has(Flags::LOCAL) => Err(Refusal::NoLeader),
         // What a follower does not answer itself it passes on.
         Phase::Leading | Phase::Loading | Phase::Following | Phase::Frozen => Ok(()),

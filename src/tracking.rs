@@ -147,7 +147,8 @@ impl Core {
         self.deliver(to, message);
     }
 
-    /// The leadership has ended: everything that was cached is out of date, from now on.
+    /// The leadership has ended: everything that was cached is out of date, from now on. The next leader will not know who
+    /// caches, so those clients are closed, and begin anew; other nodes do that to theirs.
     pub(crate) fn end_all_caching(&mut self) {
         self.tracking.invalidate_all();
         self.tracking.drop_broadcast();
@@ -165,6 +166,15 @@ impl Core {
                 };
                 message.write_to(session);
                 session.out.release_all();
+                session.wake();
+            }
+        }
+        for session in self.sessions.iter_mut() {
+            if session.tracking.is_some()
+                && session.passed.is_none()
+                && session.closing == Closing::No
+            {
+                session.closing = Closing::AfterReplies;
                 session.wake();
             }
         }

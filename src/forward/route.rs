@@ -66,10 +66,13 @@ pub(crate) fn route(
         "exec" if !concerns_leader(core, session) => return None,
         "exec" if let Some(name) = changes_connection(core, session) => {
             session.transaction = None;
+            core.unwatch(session);
             return Some(dispatch::refuse_as(core, session, &Refusal::Divided(name)));
         }
         "watch" if session.transaction.is_some() => return None, // an error
         "sync" if session.syncs_functions_only => return read_at_log_end(core, session, owes),
+        // Were it lost, it would fail an EXEC that stands before it.
+        "watch" if owes && !session.is_retrying => return Some(Flow::Park),
         // The leader is told if it has anything to forget.
         "unwatch" => return (owes && !session.is_retrying).then_some(Flow::Park),
         "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
@@ -77,10 +80,23 @@ pub(crate) fn route(
         }
         _ => {}
     }
-    let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
+    read_here_or_pass(core, session, command, arguments, owes)
+}
+
+/// Takes a command about the data. `None`: it is a read that this node may answer now.
+fn read_here_or_pass(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    owes: bool,
+) -> Option<Flow> {
+    let upstream = session.upstream.as_ref();
+    let is_observed = upstream.is_some_and(|one| one.watches() || one.tracks);
     match (session.reads, command.run) {
-        // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that.
-        _ if watches => {}
+        // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that. And the
+        // leader tells a client that caches only of keys that it has seen it read.
+        _ if is_observed => {}
         (Reads::Stale, Run::Engine(Handler::Read(_))) if !core.replication.has_replayed_log() => {
             let refusal = match core.replication.leader_now() {
                 Some(_) => Refusal::Loading,
@@ -207,15 +223,21 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
 
 /// A command of a transaction for the leader that is about the client's connection, which is with this node.
 fn changes_connection(core: &Core, session: &Session) -> Option<&'static str> {
-    let transaction = session.transaction.as_ref()?;
-    transaction.commands.iter().find_map(|words| {
+    let names = ["hello", "auth", "client|reply", "readonly", "readwrite"];
+    let queued = queued_in(core, session.transaction.as_ref()?);
+    queued
+        .map(|command| command.full_name)
+        .find(|name| names.contains(name))
+}
+
+fn queued_in<'a>(
+    core: &'a Core,
+    transaction: &'a Transaction,
+) -> impl Iterator<Item = &'a Registered> {
+    transaction.commands.iter().filter_map(|words| {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
         match core.registry.find(&words) {
-            Found::Command(found)
-                if matches!(found.full_name, "hello" | "auth" | "client|reply") =>
-            {
-                Some(found.full_name)
-            }
+            Found::Command(found) => Some(found),
             _ => None,
         }
     })
@@ -332,6 +354,11 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
         "exec" => {
             let transaction = session.transaction.take().unwrap_or_default();
             let selects = selected_by(core, &transaction);
+            // Whether it runs is not known yet: so it may begin these, and ends neither.
+            for queued in queued_in(core, &transaction) {
+                upstream.tracks |= queued.full_name == "client|tracking";
+                upstream.is_fed |= dispatch::announces_subscriptions(queued);
+            }
             let mut queued: Vec<Vec<&[u8]>> = transaction
                 .commands
                 .iter()
@@ -349,10 +376,26 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
         }
         _ => upstream.push(session, what, &[arguments]),
     }
+    note_passed(core, session, &mut upstream, command, arguments);
+    session.upstream = Some(upstream);
+    Flow::Go
+}
+
+/// Remembers what a command leaves behind at the leader.
+fn note_passed(
+    core: &mut Core,
+    session: &mut Session,
+    upstream: &mut Upstream,
+    command: &Registered,
+    arguments: &[&[u8]],
+) {
     upstream.has_written |= effect_of(command) != Effect::Reads;
     match command.full_name {
         "watch" => upstream.watch(),
-        "client|tracking" => upstream.is_fed = true,
+        "client|tracking" => {
+            upstream.tracks =
+                !matches!(arguments, [_, _, word] if word.eq_ignore_ascii_case(b"off"));
+        }
         "monitor" => {
             upstream.is_fed = true;
             core.add_monitor(session); // which shows what is executed here
@@ -361,14 +404,12 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
             upstream.is_fed = true;
             upstream.replica = Some("wait_bgsave");
         }
-        _ if announces => {
+        _ if dispatch::announces_subscriptions(command) => {
             upstream.is_subscribed = true;
             mirror_subscriptions(session, command.full_name, arguments);
         }
         _ => {}
     }
-    session.upstream = Some(upstream);
-    Flow::Go
 }
 
 /// Whether the client wants no reply to the command that is being passed on.

@@ -61,7 +61,9 @@ pub struct Upstream {
     watches: bool,
     /// It is subscribed there.
     pub(super) is_subscribed: bool,
-    /// It has asked there for what comes without further commands: changed keys, all commands, or the stream of effects.
+    /// It caches what it reads, and is told from there what has changed.
+    pub(super) tracks: bool,
+    /// It has asked there for something else that comes without further commands, such as all commands or the stream of effects.
     pub(super) is_fed: bool,
     /// It is a Redis replica: the word that INFO has for its stage.
     pub(super) replica: Option<&'static str>,

@@ -1,6 +1,7 @@
 """Leadership is handed over on purpose, while clients of every node read and write without ever repeating a command."""
 
 import itertools
+import socket
 import statistics
 import threading
 import time
@@ -143,6 +144,38 @@ def a_watch_that_was_lost_is_forgotten_by_unwatch(cluster):
         assert client.execute_command("EXEC") == [1]
 
 
+def who_caches_or_listens_is_told_or_closed(cluster):
+    """At each node, however it has come to: no client goes on without hearing what it was promised."""
+    beginnings = [
+        b"CLIENT TRACKING ON\r\n",
+        b"READONLY\r\nCLIENT TRACKING ON\r\n",
+        b"MULTI\r\nCLIENT TRACKING ON\r\nSET other 1\r\nEXEC\r\n",
+        b"MULTI\r\nSUBSCRIBE cached\r\nEXEC\r\n",
+    ]
+    links = {}
+    for node, beginning in itertools.product(cluster.processes, beginnings):
+        link = links[node, beginning] = socket.create_connection(("127.0.0.1", cluster.ports[node]), 10)
+        link.sendall(b"HELLO 3\r\n" + beginning + b"GET cached\r\nECHO ready\r\n")
+        assert b"ready" in _read_until(link, b"ready")
+    leader = cluster.leader()
+    with cluster.client(leader) as asking:
+        asking.set("cached", "changed")
+        asking.publish("cached", "changed")
+        for name, link in links.items():
+            assert b"cached" in _read_until(link, b"cached"), name
+        asking.execute_command("RAFT", "TRANSFER", next(node for node in cluster.processes if node != leader))
+    for link in links.values():
+        _read_until(link, b"the end of the connection")
+        link.close()
+
+
+def _read_until(link, wanted):
+    read = b""
+    while wanted not in read and (more := link.recv(4096)):
+        read += more
+    return read
+
+
 def a_transaction_that_lost_a_command_never_runs(cluster):
     """One command of it is refused; whoever leads when EXEC comes refuses it, too, whatever became of the leader before."""
     ends, wrong, done = threading.Event(), [], []
@@ -275,6 +308,7 @@ CHECKS = [
     idle_clients_notice_nothing,
     a_watched_key_fails_the_transaction,
     a_watch_that_was_lost_is_forgotten_by_unwatch,
+    who_caches_or_listens_is_told_or_closed,
     a_transaction_that_lost_a_command_never_runs,
     failover_refuses_what_redis_refuses,
     a_leader_that_is_ended_hands_over,

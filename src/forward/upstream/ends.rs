@@ -154,7 +154,8 @@ impl Upstream {
         let listens = is_subscribed && !session.subscriptions.is_empty();
         // What it keeps, or waits to hear, may be wrong from now on: it begins anew.
         self.replica = None;
-        if (std::mem::take(&mut self.is_fed) || listens) && session.closing == Closing::No {
+        let is_fed = std::mem::take(&mut self.is_fed) | std::mem::take(&mut self.tracks);
+        if (is_fed || listens) && session.closing == Closing::No {
             session.closing = Closing::AfterReplies;
         }
     }
