@@ -170,11 +170,8 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
     } else {
         reply_before
     };
-    if let Some(cacher) = &session.tracking
-        && session.transaction.is_none()
-        && !command.full_name.starts_with("client|")
-    {
-        cacher.has_chosen.set(false);
+    if session.tracking.is_some() || session.upstream.is_some() {
+        end_caching_choice(session, command);
     }
     if command.has(Flags::READONLY) || matches!(command.full_name, "info" | "ping") {
         session.out.note_read();
@@ -184,6 +181,25 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
         core.after_touch();
     }
     flow
+}
+
+/// CLIENT CACHING holds for the next command, or for a whole transaction: also if that is answered here, and the leader tracks.
+pub(crate) fn end_caching_choice(session: &mut Session, command: &Registered) {
+    if session.transaction.is_some() || keeps_caching_choice(command) {
+        return;
+    }
+    if let Some(cacher) = &session.tracking {
+        cacher.has_chosen.set(false);
+    }
+    if let Some(mut upstream) = session.upstream.take() {
+        upstream.end_caching_choice(session);
+        session.upstream = Some(upstream);
+    }
+}
+
+/// Commands that are not the next one to CLIENT CACHING.
+pub(crate) fn keeps_caching_choice(command: &Registered) -> bool {
+    command.full_name.starts_with("client|") || command.full_name == "raft|admits"
 }
 
 /// Answers a command that is not admitted.
@@ -439,6 +455,7 @@ fn is_asked_by_a_node(session: &Session, command: &Registered) -> bool {
                 | "hello"
                 | "client|no-touch"
                 | "multi"
+                | "unwatch"
         )
 }
 

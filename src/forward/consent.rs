@@ -74,6 +74,7 @@ fn answer(
 ) -> Flow {
     let reply_before = session.out.reply.len();
     dispatch::call(core, session, command, arguments, Caller::default());
+    dispatch::end_caching_choice(session, command);
     ask_consent(session, command, reply_before)
 }
 

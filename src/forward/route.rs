@@ -223,7 +223,16 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
 
 /// A command of a transaction for the leader that is about the client's connection, which is with this node.
 fn changes_connection(core: &Core, session: &Session) -> Option<&'static str> {
-    let names = ["hello", "auth", "client|reply", "readonly", "readwrite"];
+    let names = [
+        "hello",
+        "auth",
+        "client|reply",
+        "client|setname",
+        "client|setinfo",
+        "client|no-touch",
+        "readonly",
+        "readwrite",
+    ];
     let queued = queued_in(core, session.transaction.as_ref()?);
     queued
         .map(|command| command.full_name)
@@ -244,9 +253,15 @@ fn queued_in<'a>(
 }
 
 /// The database that a transaction leaves its client in, if it selects one.
-fn selected_by(core: &Core, transaction: &Transaction) -> Option<DatabaseIndex> {
+fn selected_by(core: &Core, session: &Session, transaction: &Transaction) -> Option<DatabaseIndex> {
     let select = |words: &OwnedCommand| match words.as_slice() {
         [name, index] if name.eq_ignore_ascii_case(b"select") => {
+            // The user may have lost the right since it was queued.
+            let words = [&**name, &**index];
+            let Found::Command(command) = core.registry.find(&words) else {
+                return None;
+            };
+            session.user.check(command, &words).ok()?;
             let index = std::str::from_utf8(index).ok()?.parse().ok()?;
             (index < core.keyspace.databases_count()).then_some(DatabaseIndex(index))
         }
@@ -353,7 +368,7 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
     match command.full_name {
         "exec" => {
             let transaction = session.transaction.take().unwrap_or_default();
-            let selects = selected_by(core, &transaction);
+            let selects = selected_by(core, session, &transaction);
             // Whether it runs is not known yet: so it may begin these, and ends neither.
             for queued in queued_in(core, &transaction) {
                 upstream.tracks |= queued.full_name == "client|tracking";
@@ -390,12 +405,12 @@ fn note_passed(
     arguments: &[&[u8]],
 ) {
     upstream.has_written |= effect_of(command) != Effect::Reads;
+    upstream.has_chosen &= dispatch::keeps_caching_choice(command);
     match command.full_name {
         "watch" => upstream.watch(),
-        "client|tracking" => {
-            upstream.tracks =
-                !matches!(arguments, [_, _, word] if word.eq_ignore_ascii_case(b"off"));
-        }
+        // Also for OFF, which may be refused.
+        "client|tracking" => upstream.tracks = true,
+        "client|caching" => upstream.has_chosen = true,
         "monitor" => {
             upstream.is_fed = true;
             core.add_monitor(session); // which shows what is executed here

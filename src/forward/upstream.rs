@@ -61,8 +61,10 @@ pub struct Upstream {
     watches: bool,
     /// It is subscribed there.
     pub(super) is_subscribed: bool,
-    /// It caches what it reads, and is told from there what has changed.
+    /// It may cache what it reads, and is told from there what has changed.
     pub(super) tracks: bool,
+    /// CLIENT CACHING was the last that the leader has heard of it.
+    pub(super) has_chosen: bool,
     /// It has asked there for something else that comes without further commands, such as all commands or the stream of effects.
     pub(super) is_fed: bool,
     /// It is a Redis replica: the word that INFO has for its stage.
@@ -362,6 +364,13 @@ impl Upstream {
     pub(crate) fn unwatch(&mut self, session: &Session) {
         if std::mem::take(&mut self.watches) && self.is_linked() {
             self.push(session, What::Silent, &[&[b"UNWATCH"]]);
+        }
+    }
+
+    /// A command was answered here: any that the leader sees in its place has the same effect on CLIENT CACHING.
+    pub(crate) fn end_caching_choice(&mut self, session: &Session) {
+        if std::mem::take(&mut self.has_chosen) && self.is_linked() {
+            self.push(session, What::Silent, &[&[b"HELLO"]]);
         }
     }
 

@@ -150,6 +150,9 @@ def who_caches_or_listens_is_told_or_closed(cluster):
         b"CLIENT TRACKING ON\r\n",
         b"READONLY\r\nCLIENT TRACKING ON\r\n",
         b"MULTI\r\nCLIENT TRACKING ON\r\nSET other 1\r\nEXEC\r\n",
+        b"CLIENT TRACKING ON OPTIN\r\nCLIENT CACHING YES\r\nMULTI\r\nGET cached\r\nEXEC\r\n",
+        b"CLIENT TRACKING ON OPTOUT\r\nCLIENT CACHING NO\r\nECHO between\r\n",
+        b"CLIENT TRACKING ON OPTOUT\r\nCLIENT CACHING NO\r\nPING\r\n",
         b"MULTI\r\nSUBSCRIBE cached\r\nEXEC\r\n",
     ]
     links = {}
