@@ -62,7 +62,7 @@ class _Nodes:
 
 
 def a_leadership_that_ends(place):
-    """Who caches is told that all is out of date; users are the next leader's, too."""
+    """Who caches is told that all is out of date, and closed; users are the next leader's, too."""
     if place.flavour.name != "holdfast":
         return
     nodes = _Nodes(place.flavour)
@@ -81,7 +81,8 @@ def a_leadership_that_ends(place):
         for reader in readers:
             reader.socket.settimeout(_SECONDS)
             expect(reader.read(), ("invalidate", None), "what who caches is told")
-            expect(str(reader.line("GET a")).startswith("CLUSTERDOWN"), True, "a read without a majority")
+            expect(reader.socket.recv(1), b"", "the end of its connection, as the next leader will not know it")
+        expect(str(Link(server, "3").line("GET a")).startswith("CLUSTERDOWN"), True, "a read without a majority")
         nodes.kill(at)
         for other in others:
             nodes.start(other)
