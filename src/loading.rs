@@ -223,6 +223,9 @@ pub(crate) async fn install(shared: &Shared, index: u64, path: PathBuf, ticket: 
     let loaded = read(shared, path.clone()).await;
     let mut core = shared.borrow_mut();
     let placed = loaded.and_then(|(replacement, place)| {
+        if place.position.index != index {
+            return Err(InstallError::Field("hf-position"));
+        }
         let generation = files::adopt(&core.config.dir, &path, index)?;
         Ok((replacement, place, generation))
     });

@@ -34,6 +34,7 @@ impl Claim {
             return Err(ServerError::NothingToExport(config.dir.clone()));
         }
         let lock = lock(&config.dir)?;
+        check_import_is_alone(config)?;
         if config.once.rejoin {
             set_aside(config)?;
         } else if Mark::REJOINED.is_set(&config.dir) {
@@ -137,6 +138,16 @@ fn drop_forgotten_force(config: &mut Config, identity: &Identity) {
     }
 }
 
+/// Only this directory would know of an import that broke off, while other nodes served a part of it.
+fn check_import_is_alone(config: &Config) -> Result<(), ServerError> {
+    let is_unfinished = !config.once.rejoin && import::is_unfinished(&config.dir);
+    if !config.cluster.is_empty() && (config.once.import.is_some() || is_unfinished) {
+        let reason = "--import is for a node alone, which can grow into a cluster once the import is finished; the leader of a cluster takes HOLDFAST IMPORT";
+        return Err(ServerError::Cluster(reason.to_owned()));
+    }
+    Ok(())
+}
+
 /// A part of an import is only begun anew, and data come from one place.
 fn check_origin_of_data(config: &Config) -> Result<(), ServerError> {
     let imports = config.once.import.is_some();
@@ -146,11 +157,6 @@ fn check_origin_of_data(config: &Config) -> Result<(), ServerError> {
             return Err(ServerError::Cluster(reason.to_owned()));
         }
         return Ok(());
-    }
-    // Only this directory would know of an import that broke off, while other nodes served a part of it.
-    if !config.cluster.is_empty() && (imports || import::is_unfinished(&config.dir)) {
-        let reason = "--import is for a node alone, which can grow into a cluster once the import is finished; the leader of a cluster takes HOLDFAST IMPORT";
-        return Err(ServerError::Cluster(reason.to_owned()));
     }
     if !imports && import::is_unfinished(&config.dir) {
         return Err(ServerError::Unfinished(config.dir.clone()));

@@ -136,7 +136,7 @@ def a_start_that_is_refused_changes_nothing(binary):
         with socket.create_server(("127.0.0.1", cluster.peers[node])):
             cluster.start(node, "--force-new-cluster")
             assert "cannot listen for peers" in cluster.refuses_to_start(node)
-        cluster.start(node, "--import", str(cluster.directory / "dump.rdb"))
+        cluster.start(node, "--rejoin", "--import", str(cluster.directory / "dump.rdb"))
         assert "--import is for a node alone" in cluster.refuses_to_start(node)
         cluster.start(node, "--rejoin", "--node-id", str(cluster.leader()))
         assert f"belongs to node {node}" in cluster.refuses_to_start(node)

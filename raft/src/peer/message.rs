@@ -266,7 +266,7 @@ pub(crate) struct Asked {
     /// Where the logs may differ.
     previous: Option<LogId>,
     /// Where they are the same, if not.
-    pub(crate) last: Option<LogId>,
+    last: Option<LogId>,
 }
 
 impl Asked {

@@ -314,6 +314,26 @@ impl Cluster {
         cluster
     }
 
+    /// Three voters, and node 4.
+    fn with_learner() -> Self {
+        let mut cluster = Self::of(4);
+        let three: Vec<Listed> = cluster.list.iter().take(3).cloned().collect();
+        for id in 1..=3 {
+            cluster.start_with(id, three.clone());
+        }
+        cluster.write("before", &[1, 2, 3]);
+        cluster.start(4);
+        let peer_address = cluster.list[3].peer_address.clone();
+        cluster
+            .change(Change::Add {
+                id: 4,
+                peer_address,
+            })
+            .expect("it is added");
+        cluster.write("with a learner", &[1, 2, 3, 4]);
+        cluster
+    }
+
     fn stop(&mut self, id: u64) {
         if let Some(node) = self.nodes.remove(&id) {
             node.raft.shutdown();
@@ -638,21 +658,7 @@ fn a_leader_whose_removal_was_left_half_made_finishes_it_and_leaves() {
 
 #[test]
 fn a_node_joins_votes_leads_and_leaves() {
-    let mut cluster = Cluster::of(4);
-    let three: Vec<Listed> = cluster.list.iter().take(3).cloned().collect();
-    for id in 1..=3 {
-        cluster.start_with(id, three.clone());
-    }
-    cluster.write("before", &[1, 2, 3]);
-    cluster.start(4);
-    let peer_address = cluster.list[3].peer_address.clone();
-    cluster
-        .change(Change::Add {
-            id: 4,
-            peer_address,
-        })
-        .expect("it is added");
-    cluster.write("with a learner", &[1, 2, 3, 4]);
+    let mut cluster = Cluster::with_learner();
     assert_eq!(cluster.nodes[&4].raft.status().state, NodeState::Learner);
     cluster
         .change(Change::Promote { id: 4 })

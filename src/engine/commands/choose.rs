@@ -15,14 +15,14 @@ impl Wanted {
     /// Reads the count of a client.
     ///
     /// # Errors
-    /// It asks for more draws than half of what 64 bits hold.
+    /// Its magnitude is more than half of what 64 bits hold, or more than they hold.
     pub(crate) fn from_count(count: i64) -> Result<Self, CommandError> {
         if count == i64::MIN {
             return Err(CommandError::BeyondRange);
         }
         let magnitude =
             usize::try_from(count.unsigned_abs()).map_err(|_| CommandError::OutOfRange)?;
-        if count < -(i64::MAX / 2) {
+        if count.unsigned_abs() > i64::MAX.unsigned_abs() / 2 {
             return Err(CommandError::OutOfRange);
         }
         Ok(if count < 0 {
@@ -77,13 +77,9 @@ mod tests {
     }
 
     #[test]
-    fn draws_beyond_half_the_range_are_refused() {
+    fn counts_beyond_half_the_range_are_refused() {
         assert_eq!(Wanted::from_count(-3), Ok(Wanted::Draws(3)));
         assert_eq!(Wanted::from_count(i64::MIN), Err(CommandError::BeyondRange));
-        assert_eq!(Wanted::from_count(-i64::MAX), Err(CommandError::OutOfRange));
-        assert!(matches!(
-            Wanted::from_count(i64::MAX),
-            Ok(Wanted::Distinct(_))
-        ));
+        assert_eq!(Wanted::from_count(i64::MAX), Err(CommandError::OutOfRange));
     }
 }

@@ -234,19 +234,7 @@ fn no_series_of_likely_requests_ends_a_node() {
 
 #[test]
 fn a_learner_votes_for_who_has_promoted_it_whatever_its_own_log_holds() {
-    let mut cluster = Cluster::of(4);
-    let three: Vec<Listed> = cluster.list.iter().take(3).cloned().collect();
-    (1..=3).for_each(|id| cluster.start_with(id, three.clone()));
-    cluster.write("before", &[1, 2, 3]);
-    cluster.start(4);
-    let peer_address = cluster.list[3].peer_address.clone();
-    cluster
-        .change(Change::Add {
-            id: 4,
-            peer_address,
-        })
-        .expect("added");
-    cluster.write("after", &[1, 2, 3, 4]);
+    let mut cluster = Cluster::with_learner();
     let added = applied_at(&cluster.nodes[&4]);
     cluster.stop(2);
     cluster.stop(3);
