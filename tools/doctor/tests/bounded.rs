@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use holdfast_doctor::aof;
 use holdfast_doctor::aof::salvage::Wish;
@@ -27,6 +28,12 @@ const BOUND: MemoryBound = MemoryBound {
 };
 /// Several times as many bytes as the bound.
 const KEYS: u32 = 40_000;
+
+/// Memory is counted for the process, so what one test frees would be room for another: each holds this from its first line.
+fn alone() -> MutexGuard<'static, ()> {
+    static TURN: Mutex<()> = Mutex::new(());
+    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 fn command(text: &mut Vec<u8>, line: &str) {
     let words: Vec<&str> = line.split(' ').collect();
@@ -88,6 +95,7 @@ fn sum(path: &Path, bound: MemoryBound) -> (u128, u64) {
 
 #[test]
 fn a_state_larger_than_the_bound_is_the_same_in_parts() {
+    let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.aof");
     write_file(&path);
@@ -119,6 +127,7 @@ fn a_state_larger_than_the_bound_is_the_same_in_parts() {
 
 #[test]
 fn keys_that_come_twice_are_written_once_however_many_there_are() {
+    let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.rdb");
     // The digests of a third of the names fit.
@@ -156,6 +165,7 @@ fn keys_that_come_twice_are_written_once_however_many_there_are() {
 
 #[test]
 fn what_must_be_together_and_does_not_fit_is_refused_with_the_bound() {
+    let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.aof");
     let long = "x".repeat(1000);
