@@ -7,7 +7,7 @@
 //!
 //! - `route` which command goes where · `consent` answers of this node to which the leader may object · `log_end` reads here
 //! - `receiver` whom the leader is to tell what another client caches · `counts` what INFO needs of the leader
-//! - `frame` how the leader marks where a reply ends · `report` what it ran for a client
+//! - `frame` how the leader marks where a reply ends · `report` what it ran for a client · `mirror` what a session knows of itself there
 //! - `upstream` the connection to the leader, what was sent over it and what is owed · `passed` the leader's side
 //!
 //! What always holds: replies reach the client in the order of its commands; a command is given to another leader only if it
@@ -17,6 +17,7 @@ mod consent;
 mod counts;
 pub(crate) mod frame;
 mod log_end;
+mod mirror;
 pub(crate) mod passed;
 mod receiver;
 pub(crate) mod report;

@@ -19,6 +19,8 @@ pub(crate) enum Piece {
     Waits,
     /// What ran for the oldest command without a reply, for statistics: see `report`.
     Report,
+    /// Empty, and the last: CLIENT KILL has closed the client there, and its own node is to do the same.
+    Killed,
 }
 
 /// What stands before a piece of so many bytes.
@@ -30,6 +32,7 @@ pub(crate) fn head(piece: Piece, length: usize) -> [u8; HEAD_BYTES] {
         Piece::Waits => 4,
         Piece::Report => 5,
         Piece::Changed => 6,
+        Piece::Killed => 7,
     };
     let mut head = [kind; HEAD_BYTES];
     if let Some(place) = head.last_chunk_mut() {
@@ -56,6 +59,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(Piece, u64)>, Malformed>
         4 => Piece::Waits,
         5 => Piece::Report,
         6 => Piece::Changed,
+        7 => Piece::Killed,
         _ => return Err(Malformed),
     };
     Ok(Some((piece, length)))
@@ -78,6 +82,7 @@ mod tests {
             Piece::Changed,
             Piece::Waits,
             Piece::Report,
+            Piece::Killed,
         ];
         for piece in pieces {
             for length in [0, 1, 300, 1 << 40] {

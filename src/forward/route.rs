@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
-use holdfast_engine::keyspace::DatabaseIndex;
 use tokio::sync::oneshot;
 
 use super::GRACE;
@@ -14,6 +13,7 @@ use super::consent::{ping, queue, select};
 use super::counts;
 use super::frame::Piece;
 use super::log_end::{depends_on_time, has_written, read_at_log_end, read_own_writes, shows_data};
+use super::mirror::{self, Aftermath};
 use super::passed::Introduction;
 use super::receiver;
 use super::upstream::{Effect, Retry, Upstream, What};
@@ -252,24 +252,6 @@ fn queued_in<'a>(
     })
 }
 
-/// The database that a transaction leaves its client in, if it selects one.
-fn selected_by(core: &Core, session: &Session, transaction: &Transaction) -> Option<DatabaseIndex> {
-    let select = |words: &OwnedCommand| match words.as_slice() {
-        [name, index] if name.eq_ignore_ascii_case(b"select") => {
-            // The user may have lost the right since it was queued.
-            let words = [&**name, &**index];
-            let Found::Command(command) = core.registry.find(&words) else {
-                return None;
-            };
-            session.user.check(command, &words).ok()?;
-            let index = std::str::from_utf8(index).ok()?.parse().ok()?;
-            (index < core.keyspace.databases_count()).then_some(DatabaseIndex(index))
-        }
-        _ => None,
-    };
-    transaction.commands.iter().rev().find_map(select)
-}
-
 /// This node was taken for the leader by another one. It says so once, and the connection ends: what came behind that
 /// command is not executed either.
 fn decline(core: &mut Core, session: &mut Session) -> Flow {
@@ -368,12 +350,10 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
     match command.full_name {
         "exec" => {
             let transaction = session.transaction.take().unwrap_or_default();
-            let selects = selected_by(core, session, &transaction);
-            // Whether it runs is not known yet: so it may begin these, and ends neither.
-            for queued in queued_in(core, &transaction) {
-                upstream.tracks |= queued.full_name == "client|tracking";
-                upstream.is_fed |= dispatch::announces_subscriptions(queued);
-            }
+            let aftermath = Aftermath::of(core, session, &transaction);
+            // Whether it runs is not known yet: so it may begin to track, and does not end that.
+            upstream.tracks |=
+                queued_in(core, &transaction).any(|queued| queued.full_name == "client|tracking");
             let mut queued: Vec<Vec<&[u8]>> = transaction
                 .commands
                 .iter()
@@ -387,7 +367,7 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
             commands.push(arguments);
             upstream.push(session, what, &commands);
             upstream.ends_watch();
-            upstream.executes(selects, transaction.is_broken);
+            upstream.executes(aftermath, transaction.is_broken);
         }
         _ => upstream.push(session, what, &[arguments]),
     }
@@ -421,7 +401,7 @@ fn note_passed(
         }
         _ if dispatch::announces_subscriptions(command) => {
             upstream.is_subscribed = true;
-            mirror_subscriptions(session, command.full_name, arguments);
+            mirror::subscriptions(session, command.full_name, arguments);
         }
         _ => {}
     }
@@ -459,26 +439,6 @@ fn effect_of(command: &Registered) -> Effect {
         "exec" => Effect::Executes,
         _ if only_looks => Effect::Reads,
         _ => Effect::Writes,
-    }
-}
-
-/// A session on this node knows what it is subscribed to at the leader: that decides what it may do.
-fn mirror_subscriptions(session: &mut Session, name: &str, arguments: &[&[u8]]) {
-    let names = arguments.get(1..).unwrap_or_default();
-    let subscriptions = &mut session.subscriptions;
-    let list = match name {
-        "subscribe" | "unsubscribe" => &mut subscriptions.channels,
-        "psubscribe" | "punsubscribe" => &mut subscriptions.patterns,
-        _ => &mut subscriptions.shard_channels,
-    };
-    if !name.contains("unsub") {
-        list.extend(names.iter().map(|&name| name.into()));
-    } else if names.is_empty() {
-        list.clear();
-    } else {
-        for &name in names {
-            list.swap_remove(name);
-        }
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) use ends::leave;
 pub(crate) use moving::drive;
 
 use super::frame::Piece;
+use super::mirror::Aftermath;
 use crate::net::Stream;
 use crate::session::{OwnedCommand, Session, Transaction};
 
@@ -83,8 +84,6 @@ pub struct Upstream {
     failed: Option<Failed>,
     /// Since when another node leads.
     superseded_since: Option<Instant>,
-    /// The database that the transaction selects whose reply is being received.
-    enters: Option<DatabaseIndex>,
     /// The end of the leader's log, for a read that is to come, or why it is not known.
     pub(super) log_end: Option<Result<u64, Vec<u8>>>,
     /// The command for which that was asked is still to come. To any later one the answer would be too old.
@@ -132,8 +131,10 @@ struct Owed {
     queued_replies: usize,
     /// It is an EXEC that must not run if watched keys have changed.
     is_watched: bool,
-    /// It is an EXEC that selects this database.
-    selects: Option<DatabaseIndex>,
+    /// It is an EXEC that changes the session, if it runs.
+    aftermath: Option<Box<Aftermath>>,
+    /// Its reply has begun as that of a transaction that ran.
+    has_run: bool,
     /// It is the EXEC of a transaction that lost a command, and must not run.
     is_broken: bool,
 }
@@ -254,9 +255,9 @@ impl Upstream {
         }
     }
 
-    /// Whether another command may be given to it, and it is known in which database it will run.
+    /// Whether another command may be given to it, and it is known what the session will be like by then.
     pub(super) fn has_room(&self) -> bool {
-        let is_known = self.owed.back().is_none_or(|owed| owed.selects.is_none());
+        let is_known = self.owed.back().is_none_or(|owed| owed.aftermath.is_none());
         is_known && self.commands.len() < COMMANDS_BYTES_MAX && self.owed.len() < OWED_COUNT_MAX
     }
 
@@ -320,7 +321,8 @@ impl Upstream {
             state_replies,
             queued_replies: commands.len() - 1,
             is_watched: false,
-            selects: None,
+            aftermath: None,
+            has_run: false,
             is_broken: false,
         });
     }
@@ -382,11 +384,11 @@ impl Upstream {
         }
     }
 
-    /// What there is to know of the EXEC that was pushed last: the database that it selects, if it executes, until which nothing
+    /// What there is to know of the EXEC that was pushed last: how it changes the session if it executes, until which nothing
     /// may follow it; and whether it must not.
-    pub(super) fn executes(&mut self, selects: Option<DatabaseIndex>, is_broken: bool) {
+    pub(super) fn executes(&mut self, aftermath: Option<Aftermath>, is_broken: bool) {
         if let Some(last) = self.owed.back_mut() {
-            last.selects = selects;
+            last.aftermath = aftermath.map(Box::new);
             last.is_broken = is_broken;
         }
     }
@@ -410,7 +412,8 @@ impl Upstream {
             state_replies: 0,
             queued_replies: 0,
             is_watched: false,
-            selects: None,
+            aftermath: None,
+            has_run: false,
             is_broken: false,
         });
     }

@@ -111,6 +111,34 @@ def publish_and_subscribe(cluster):
     assert b"*2\r\n$4\r\npong\r\n$0\r\n\r\n-ERR Can't execute 'get'" in got, got
 
 
+def subscriptions_that_a_transaction_makes(cluster):
+    """They count if it runs, and only then: byte for byte as at the leader."""
+    talks = [
+        b"MULTI\r\nSUBSCRIBE a\r\nEXEC\r\nPING\r\nGET x\r\nUNSUBSCRIBE\r\n",
+        b"MULTI\r\nPSUBSCRIBE a*\r\nSELECT 1\r\nPUNSUBSCRIBE\r\nEXEC\r\nPING\r\nGET x\r\n",
+        b"WATCH x\r\nSET x 1\r\nMULTI\r\nSUBSCRIBE a\r\nSELECT 1\r\nEXEC\r\nPING\r\nGET x\r\n",
+        b"MULTI\r\nSELECT 01\r\nEXEC\r\nGET x\r\n",
+    ]
+    for talk in talks:
+        got = []
+        for node in (cluster.leader(), cluster.follower()):
+            with _raw(cluster, node) as link:
+                link.sendall(talk + b"ECHO end\r\n")
+                got.append(_read(link, b"end\r\n"))
+        assert got[0] == got[1], got
+
+
+def the_leader_closes_clients_of_followers(cluster):
+    """Whom CLIENT KILL counts there is closed, be it idle or waiting."""
+    for last in (b"", b"BLPOP nothing 0\r\n"):
+        with _raw(cluster, cluster.follower()) as link, cluster.client(cluster.leader()) as leader:
+            link.sendall(b"CLIENT ID\r\nSET killed 1\r\n" + last)
+            number = int(_read(link, b"+OK\r\n").split()[0][1:])
+            eventually(lambda: not last or leader.info("clients")["blocked_clients"])
+            assert leader.client_kill_filter(_id=number) == 1
+            assert link.recv(100) == b""
+
+
 def state_of_the_connection(cluster):
     """SELECT, HELLO, CLIENT REPLY, CLIENT SETNAME follow the client to the leader."""
     follower, leader = cluster.follower(), cluster.leader()
@@ -311,6 +339,8 @@ CHECKS = [
     transactions_and_watches,
     blocking_commands,
     publish_and_subscribe,
+    subscriptions_that_a_transaction_makes,
+    the_leader_closes_clients_of_followers,
     state_of_the_connection,
     scripts_and_big_replies,
     a_busy_leader_refuses_in_its_own_words,

@@ -11,6 +11,7 @@ use super::list::{ClientType, TYPES, local_address, shown_address};
 use crate::acl::{User, Users};
 use crate::commands::ServerHandler;
 use crate::core::Core;
+use crate::forward::frame::Piece;
 use crate::session::{Closing, Session};
 
 pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
@@ -153,6 +154,11 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
     let mut count = 0;
     for other in core.sessions.iter_mut().filter(|other| filters.fit(other)) {
+        if other.passed.is_some() {
+            other.out.finish_as(Piece::Killed, 0, 0);
+            // A node that does not hear it is owed replies, and tells its client that none will come.
+            drop(other.send(&mut core.stats.traffic));
+        }
         other.closing = Closing::Now;
         other.wake();
         count += 1;

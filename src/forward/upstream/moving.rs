@@ -16,7 +16,7 @@ use crate::core::Core;
 use crate::forward::frame::{HEAD_BYTES, Piece, read_head};
 use crate::forward::report;
 use crate::net::Stream;
-use crate::session::Session;
+use crate::session::{Closing, Session};
 
 /// Buffers larger than this are given back once they are empty.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -37,6 +37,8 @@ pub(crate) fn drive(core: &mut Core, session: &mut Session, context: &mut Contex
             }
         }
         Ok(()) => {}
+        // It was killed, and hears no more.
+        Err(_) if session.closing == Closing::Now => {}
         Err(End::Broken) => upstream.break_off(core, session),
         Err(end) => {
             upstream.note_failed(end);
@@ -151,9 +153,12 @@ impl Upstream {
                     return Err(End::Broken);
                 }
                 if !incoming.is_begun && bytes[0] == b'*' && incoming.left > NIL_BYTES {
-                    let is_its_own = |owed: &&Owed| owed.state_replies + owed.queued_replies == 0;
-                    let answered = self.owed.front().filter(is_its_own);
-                    self.enters = answered.and_then(|owed| owed.selects);
+                    let is_its_own =
+                        |owed: &&mut Owed| owed.state_replies + owed.queued_replies == 0;
+                    let answered = self.owed.front_mut().filter(is_its_own);
+                    if let Some(owed) = answered.filter(|_| incoming.piece == Piece::Reply) {
+                        owed.has_run = true;
+                    }
                 }
                 incoming.is_begun = true;
                 incoming.left -= bytes.len() as u64;
@@ -184,6 +189,7 @@ impl Upstream {
                 Piece::Changed => {
                     self.changed = read_commands(&std::mem::take(&mut self.kept)).pop();
                 }
+                Piece::Killed => session.closing = Closing::Now,
                 Piece::Moved => {}
             }
         }
@@ -215,7 +221,7 @@ impl Upstream {
             Piece::Report | Piece::Changed => return Ok(Fate::Kept),
             Piece::Push => return Ok(Fate::Shown),
             Piece::Moved => return Err(End::Moved),
-            Piece::Waits => return Ok(Fate::Dropped),
+            Piece::Waits | Piece::Killed => return Ok(Fate::Dropped),
             Piece::Reply => {}
         }
         let owed = self.owed.front().ok_or(End::Broken)?;
@@ -248,9 +254,10 @@ impl Upstream {
             owed.queued_replies -= 1;
             return;
         }
-        if let Some(database) = self.enters.take() {
-            session.database = database;
-            self.state.database = database;
+        if let Some(aftermath) = owed.aftermath.take().filter(|_| owed.has_run) {
+            self.is_subscribed |= aftermath.changes_subscriptions();
+            aftermath.mirror(session);
+            self.state.database = session.database;
         }
         let bytes = owed.bytes;
         match &owed.what {
