@@ -126,7 +126,7 @@ def audit(flavour, options, name, syncs, enough, images=None):
     if syncs:
         print(f"  {tally.syncs:,} syncs seen, {tally.changes_undone:,} writes or sectors and {tally.names_undone} names lost")
         if not tally.syncs:
-            print("  !!! no sync went through the shim: the server does not use fdatasync through libc")
+            print("  !!! no sync went through the shim: the server does not sync through libc")
             passed = False
     show(tally, rounds, passed, options)
     return passed

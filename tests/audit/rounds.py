@@ -1,7 +1,7 @@
 """The driver: rounds of load, sudden death, restart and audit. Caller: `__main__.py`.
 
 A death is a SIGKILL; in a round of power cuts the shim then takes back what was not synced. Now and
-then the server dies a second time while it recovers.
+then the server dies a second time while it recovers. The methods of writing the log take turns.
 """
 
 import contextlib
@@ -51,10 +51,9 @@ class Rounds:
         data.mkdir()
         self.shim = Shim(data, syncs, KINDS if flavour.survives_tearing else KINDS[:2]) if syncs else None
         self.lenient_start = flavour.name != "holdfast"
-        if syncs:
-            extra = (*flavour.power_cut, *extra)
+        self.extra = tuple(extra)
         environment = self.shim.environment() if syncs else None
-        self.server = Server(flavour, extra=extra, directory=data, environment=environment)
+        self.server = Server(flavour, directory=data, environment=environment)
         self.tally = Tally()
         self._cast(seed, writers, per_second / (writers * len(firehose.KINDS)))
         self.processes = []
@@ -104,6 +103,8 @@ class Rounds:
         return tally
 
     def _start(self):
+        methods = self.server.flavour.write_methods
+        self.server.extra = (*methods[self.tally.deaths % len(methods)], *self.extra)
         self.server.start()
         self.tally.seconds_to_serve.append(self.server.seconds_to_serve)
         if self.tally.deaths:

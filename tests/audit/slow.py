@@ -72,7 +72,7 @@ def run(flavour, options=()):
     (scratch / "data").mkdir()
     shim = Shim(scratch / "data", "delayed")
     environment = {**shim.environment(), "POWERCUT_DELAY_US": str(int(DELAY_S * 1e6))}
-    server = Server(flavour, extra=(*flavour.power_cut, *options), directory=shim.directory, environment=environment)
+    server = Server(flavour, extra=(*flavour.write_methods[0], *options), directory=shim.directory, environment=environment)
     try:
         server.start()
         complaints += _own_replies(server.port)

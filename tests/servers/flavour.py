@@ -10,10 +10,12 @@ class Flavour:
 
     name: str
     binary: str
+    config_file: str = ""
     durable: tuple = ()
     volatile: tuple = ()
     debug: tuple = ()
-    power_cut: tuple = ()
+    # The options of each way to make a write durable; the first one calls fdatasync.
+    write_methods: tuple = ((),)
     survives_tearing: bool = True
     environment: dict = field(default_factory=dict)
 
@@ -21,7 +23,8 @@ class Flavour:
         """The command line of one server; `mode` is "durable" or "volatile"."""
         modes = {"durable": self.durable, "volatile": self.volatile}
         common = ["--port", str(port), "--bind", "127.0.0.1", "--dir", str(directory)]
-        return [self.binary, *common, *modes[mode], *self.debug, *extra]
+        file = [self.config_file] if self.config_file else []
+        return [self.binary, *file, *common, *modes[mode], *self.debug, *extra]
 
 
 def flavour_of(binary):
@@ -43,6 +46,5 @@ def flavour_of(binary):
         binary=binary,
         # Holdfast has no other mode than a durable one.
         debug=("--enable-debug-command", "yes", "--maxclients", "12000"),
-        # io_uring and O_DIRECT writes go past the preload shim's buffers (RULES.md 24).
-        power_cut=("--wal-method", "fdatasync"),
+        write_methods=(("--wal-method", "fdatasync"), ("--wal-method", "auto")),
     )

@@ -10,7 +10,7 @@
  * sync covers only changes that were complete when it began.
  *
  * Not seen: mapped writes (refused), stdio's writes, raw system calls and io_uring. The server is
- * to use fdatasync through libc in this mode; the driver checks that syncs arrive here.
+ * to write and sync through libc in this mode; the driver checks that syncs arrive here.
  *
  * POWERCUT_NOSYNC=1 makes every sync a lie: the "build without fsync" that the audit must catch.
  * POWERCUT_DELAY_US=n replaces the real sync by a pause, which is kinder to a shared disk; a write to

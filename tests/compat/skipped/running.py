@@ -1,15 +1,18 @@
 """Ports, waiting for replicas, and orderly ends. Caller: `__main__.py`."""
 
+import dataclasses
 import json
 import os
+import pathlib
 import select
 import signal
 import socket
+import tempfile
 import time
 
 import redis
 
-from place import error_of, expect, expect_like, wait_for
+from place import Place, error_of, expect, expect_like, wait_for
 from servers import free_port
 
 
@@ -23,6 +26,22 @@ def wait_alone(place):
         expect(0.15 < time.monotonic() - began < 5, True, "how long it waits")
         expect_like(error_of(link, "WAIT", "-1", "0"), "*", "WAIT for less than nobody")
         expect_like(error_of(link, "WAIT", "1", "-1"), "*timeout is negative*", "WAIT for less than no time")
+
+
+def a_rewritten_file(place):
+    """What CONFIG SET has changed is there after CONFIG REWRITE and a restart, and so are the file's comments."""
+    with place.server() as (_, link):
+        expect_like(error_of(link, "CONFIG", "REWRITE"), "*running without a config file*", "without a file")
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder, "server.conf")
+        file.write_text("# ours\ntimeout 70\nhz 20\n")
+        with Place(dataclasses.replace(place.flavour, config_file=str(file))).server() as (server, link):
+            link.config_set("timeout", 80, "maxmemory-policy", "volatile-ttl")
+            link.config_rewrite()
+            server.kill()
+            found = place.client(server.start()).config_get("timeout", "hz", "maxmemory-policy")
+        expect(found, {"timeout": "80", "hz": "20", "maxmemory-policy": "volatile-ttl"}, "the settings")
+        expect_like(file.read_text(), "# ours\ntimeout 80\n*", "the file")
 
 
 def another_port(place):
@@ -179,5 +198,5 @@ def scripts_across_slots(place):
             expect(link.execute_command("FCALL", "f", 0), "done", f"a function with {flags!r}")
 
 
-TESTS = [wait_alone, another_port, another_address, monitors_leave_keys_alone, shutdown_command, shutdown_whose_save_fails,
-         shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots]
+TESTS = [wait_alone, a_rewritten_file, another_port, another_address, monitors_leave_keys_alone, shutdown_command,
+         shutdown_whose_save_fails, shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots]

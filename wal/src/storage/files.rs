@@ -267,3 +267,21 @@ impl SegmentFile for DiskFile {
         let _ = rustix::fs::fadvise(&self.buffered, offset, NonZeroU64::new(bytes), advice);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_direct_writes_are_refused_only_who_insists_on_them_is() {
+        let directory = tempfile::tempdir().expect("a directory");
+        // No file system that refuses them is at hand, but the file on which they are tried can be made to.
+        std::fs::create_dir(directory.path().join(PROBE_NAME)).expect("a directory");
+        let method = |wanted| {
+            let opened = FileStorage::open(directory.path(), wanted);
+            opened.map(|it| it.method()).map_err(|error| error.kind())
+        };
+        assert_eq!(method(Method::Direct), Err(io::ErrorKind::Unsupported));
+        assert_eq!(method(Method::Auto), Ok(Method::Fdatasync));
+    }
+}
