@@ -29,7 +29,9 @@ pub(super) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'
         .into_iter()
         .filter_map(|(at, access)| Some((*words.get(at)?, words_of(access))))
         .collect();
-    if found.is_empty() && !command.has(Flags::NO_MANDATORY_KEYS) {
+    let is_miscounted = |keys: &KeySpec| keys.is_counted() && keys.positions(words).is_empty();
+    let lacks_keys = found.is_empty() || command.spec.keys.iter().any(is_miscounted);
+    if lacks_keys && !command.has(Flags::NO_MANDATORY_KEYS) {
         return Err(CommandError::InvalidCommandArguments);
     }
     Ok(found)
@@ -174,10 +176,9 @@ mod tests {
         }
         assert_eq!(keys("ping a"), Err(CommandError::NoKeyArguments));
         assert_eq!(keys("get"), Err(CommandError::InvalidCommandArity));
-        assert_eq!(
-            keys("migrate h 1 a 0 5 keys b"),
-            Err(CommandError::InvalidCommandArguments)
-        );
+        for line in ["migrate h 1 a 0 5 keys b", "zunionstore a 5 b"] {
+            assert_eq!(keys(line), Err(CommandError::InvalidCommandArguments));
+        }
         assert_eq!(keys("nosuch a"), Err(CommandError::InvalidCommand));
     }
 }

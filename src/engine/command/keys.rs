@@ -198,6 +198,12 @@ impl KeySpec {
         }
     }
 
+    /// Whether the line says how many keys there are.
+    #[must_use]
+    pub const fn is_counted(&self) -> bool {
+        matches!(self.find, Find::Count { .. })
+    }
+
     fn first(&self, arguments: &[&[u8]]) -> Option<usize> {
         match self.begin {
             Begin::Index(index) => Some(usize::from(index)),
