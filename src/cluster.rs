@@ -17,6 +17,7 @@ use crate::clock::wall_ms;
 use crate::config::Config;
 use crate::identity::Identity;
 use crate::members::Address;
+use crate::net::bind::{Unbound, listen_at_all};
 use crate::server::Port;
 use crate::snapshot;
 use crate::tls::{Handshakes, TlsAccept, TlsDial};
@@ -154,8 +155,8 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     if is_open_to_peers(config) && has_password(config) {
         return Err(OPEN_TO_PEERS.to_owned());
     }
-    let listener = listen(config, port)?;
-    if config.cluster_secret.is_empty() && !listener_is_local(&listener) {
+    let listeners = listen(config, port)?;
+    if config.cluster_secret.is_empty() && !listeners.iter().all(listener_is_local) {
         warn!(
             "`cluster-secret` is empty: whoever reaches the peer port {port} can become a part of this cluster; \
              set the same secret on all nodes"
@@ -165,7 +166,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         own.client_address = announced(config, &own.client_address);
         check_announced(config, &own.client_address);
     }
-    let sockets = TcpAccept(listener);
+    let sockets = TcpAccept(listeners);
     let (accept, dial): (Arc<dyn Accept>, Arc<dyn Dial>) = if config.tls.is_between_nodes() {
         // Two threads: a new leader connects to its followers while all of their clients connect to it.
         let start = || {
@@ -239,15 +240,16 @@ fn announced(config: &Config, listed: &str) -> String {
     }
 }
 
-fn listen(config: &Config, port: u16) -> Result<TcpListener, String> {
-    let bind = config.bind.iter().find(|bind| !bind.starts_with('-'));
-    let host = match bind.map(String::as_str) {
-        None | Some("*") => "0.0.0.0",
-        Some("::*") => "::",
-        Some(host) => host,
-    };
-    TcpListener::bind((host, port))
-        .map_err(|error| format!("cannot listen for peers on {host}:{port}: {error}"))
+fn listen(config: &Config, port: u16) -> Result<Vec<TcpListener>, String> {
+    let listeners = listen_at_all(config, port).map_err(|Unbound { address, source }| {
+        format!("cannot listen for peers on {address}: {source}")
+    })?;
+    if listeners.is_empty() {
+        return Err(format!(
+            "cannot listen for peers at port {port} of any address of `bind`"
+        ));
+    }
+    Ok(listeners)
 }
 
 fn listener_is_local(listener: &TcpListener) -> bool {

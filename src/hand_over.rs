@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use crate::core::{Core, Shared};
-use crate::members::answering_voters;
+use crate::members::fit_voters;
 use crate::replication::Phase;
 use crate::session::SessionId;
 
@@ -19,6 +19,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(2);
 /// How long this node waits to see that it no longer leads.
 const STOP_MAX: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+/// How long after no node could lead they are asked again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after it tried to hand over because of its disk a leader tries again.
 const UNFIT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -107,15 +109,16 @@ impl Core {
     /// What is wrong with the disk, if another leader would help.
     fn disk_trouble(&self) -> Option<&'static str> {
         let status = self.replication.raft().status();
-        let others_count = answering_voters(&status).count();
-        if self.replication.lacks_room() && others_count > 0 {
+        // Nodes answer once they have synced. Where the others are no majority, any leader would wait for this disk.
+        if fit_voters(&status).count() <= status.voters.len() / 2 {
+            return None;
+        }
+        if self.replication.lacks_room() {
             return Some("the disk is full");
         }
         let limit = self.config.laggards.leader_sync_max;
         let hangs = !limit.is_zero() && status.wal.sync_running > limit;
-        // Nodes answer once they have synced. Where no majority does, any leader would wait for this disk.
-        let others_suffice = others_count > status.voters.len() / 2;
-        (hangs && others_suffice).then_some("a sync takes longer than holdfast-leader-sync-max")
+        hangs.then_some("a sync takes longer than holdfast-leader-sync-max")
     }
 }
 
@@ -137,19 +140,52 @@ pub(crate) async fn attend(shared: Shared, mut wishes: UnboundedReceiver<Wish>) 
     }
 }
 
-async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
-    let began = Instant::now();
-    let refused = |why: &str| ChangeError::Refused(why.to_owned());
-    let to = wish
-        .to
-        .or_else(|| shared.borrow().replication.best_successor());
-    let to = to.ok_or_else(|| refused("no other voter answers"))?;
-    let drain_max = wish.timeout.unwrap_or(DRAIN_MAX);
-    while !shared.borrow_mut().is_drained() {
-        let hand_over = shared.borrow().hand_over.unwrap_or_default();
-        if hand_over.is_aborted {
-            return Err(refused("it was aborted"));
+fn refused(why: &str) -> ChangeError {
+    ChangeError::Refused(why.to_owned())
+}
+
+async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
+    let (done, outcome) = oneshot::channel();
+    let tell = move |changed| drop(done.send(changed));
+    shared.borrow().replication.raft().change(change, tell);
+    let outcome = outcome.await;
+    outcome.unwrap_or_else(|_| Err(refused("this node ends")))
+}
+
+/// Returns at a FAILOVER ABORT.
+async fn aborted(shared: &Shared) {
+    while !shared.borrow().hand_over.is_some_and(|one| one.is_aborted) {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+}
+
+/// The first node that could lead now. Only a wish with a timeout waits for one.
+async fn find_successor(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, ChangeError> {
+    loop {
+        let candidates = match wish.to {
+            Some(to) => vec![to],
+            None => shared.borrow().replication.successors(),
+        };
+        let mut failure = refused("no other voter answers and has room");
+        for to in candidates {
+            match change(shared, Change::TryTransfer { to }).await {
+                Err(error @ ChangeError::NotReady(..)) => failure = error,
+                tried => return tried.map(|()| to),
+            }
         }
+        let is_leading = shared.borrow().replication.phase() == Phase::Leading;
+        if !is_leading || began.elapsed() >= wish.timeout.unwrap_or_default() {
+            return Err(failure);
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// All that can still be aborted. Returns who is to lead.
+async fn prepare(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, ChangeError> {
+    let to = find_successor(shared, wish, began).await?;
+    let drain_max = wish.timeout.unwrap_or(began.elapsed() + DRAIN_MAX);
+    while !shared.borrow_mut().is_drained() {
         if began.elapsed() >= drain_max {
             if wish.is_forced {
                 break;
@@ -158,22 +194,23 @@ async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
-    let (done, outcome) = oneshot::channel();
-    {
-        let mut core = shared.borrow_mut();
-        core.hand_over = Some(HandOver {
-            is_under_way: true,
-            is_aborted: false,
-        });
-        core.replication
-            .raft()
-            .change(Change::Transfer { to }, move |transferred| {
-                drop(done.send(transferred));
-            });
-    }
-    outcome
-        .await
-        .unwrap_or_else(|_| Err(refused("this node ends")))?;
+    Ok(to)
+}
+
+async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
+    let began = Instant::now();
+    let prepared = tokio::select! {
+        prepared = prepare(shared, wish, began) => Some(prepared?),
+        () = aborted(shared) => None,
+    };
+    let to = match (prepared, &mut shared.borrow_mut().hand_over) {
+        (Some(to), Some(hand_over)) if !hand_over.is_aborted => {
+            hand_over.is_under_way = true;
+            to
+        }
+        _ => return Err(refused("it was aborted")),
+    };
+    change(shared, Change::Transfer { to }).await?;
     // The log says it in its own order: until then nothing may run here.
     let told = Instant::now();
     while shared.borrow().replication.phase() == Phase::Leading && told.elapsed() < STOP_MAX {
@@ -187,8 +224,7 @@ async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
 pub(crate) async fn before_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if core.replication.phase() != Phase::Leading || core.replication.best_successor().is_none()
-        {
+        if core.replication.phase() != Phase::Leading || core.replication.successors().is_empty() {
             return;
         }
         core.ask_hand_over(Wish::default());

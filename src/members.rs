@@ -21,6 +21,9 @@ const COUNTED_EVERY: Duration = Duration::from_millis(100);
 /// What `min-replicas-to-write` answers.
 const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
+/// What a leader answers that has room itself.
+const OTHER_DISKS_FULL: &str = "MISCONF The disks of other nodes are full: writes are refused until a majority has room again. Their logs say more.";
+
 /// Where clients reach a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Address {
@@ -79,12 +82,12 @@ pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
         .is_some_and(|silence| silence < crate::forward::GRACE)
 }
 
-/// The other voters that have answered of late.
-pub(crate) fn answering_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+/// The other voters that have answered of late, and have room on their disks.
+pub(crate) fn fit_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     status
         .peers
         .iter()
-        .filter(|peer| is_heard(peer) && status.voters.contains(&peer.id))
+        .filter(|peer| is_heard(peer) && !peer.is_full && status.voters.contains(&peer.id))
 }
 
 impl Core {
@@ -258,6 +261,8 @@ impl Core {
             Err(TOO_FEW_REPLICAS)
         } else if self.replication.lacks_room() {
             Err(DISK_FULL)
+        } else if self.replication.others_lack_room() {
+            Err(OTHER_DISKS_FULL)
         } else {
             Ok(())
         }

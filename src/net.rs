@@ -1,5 +1,6 @@
 //! Sockets of clients, TCP with or without TLS, or Unix, without blocking: what `connection` and `session` need of them.
 
+pub(crate) mod bind;
 pub(crate) mod blocking;
 mod tls;
 

@@ -224,6 +224,11 @@ impl Replication {
         self.phase == Phase::Leading && self.raft.is_disk_full()
     }
 
+    /// Whether this node leads, and each majority has another one whose disk is so.
+    pub(crate) fn others_lack_room(&self) -> bool {
+        self.phase == Phase::Leading && self.raft.are_other_disks_full()
+    }
+
     /// The node that leads and where it is, if that is another one, known, and heard of late.
     pub fn leader_now(&self) -> Option<&(u64, Node)> {
         self.leader.present(&self.raft)

@@ -62,7 +62,7 @@ pub enum RaftError {
     },
     /// A cluster knows this node by another data directory, and it was not started to rejoin.
     #[error(
-        "the data directory of node {node} is empty, and its cluster knows it by another one (dir_id): the disk was lost, or is not \
+        "the data directory of node {node} is new, and its cluster knows it by another one (dir_id): the disk was lost, or is not \
          mounted. If it is lost, start the node with --rejoin, and see RAFT REPLACE"
     )]
     Wiped {

@@ -16,6 +16,7 @@ use crate::machine::{self, Delivered};
 use crate::node::{Control, OpenRaft};
 use crate::outbox::{Outbox, Request};
 use crate::peer::front::Front;
+use crate::peer::rooms::Rooms;
 use crate::proposal::{Proposal, Proposals};
 use crate::queue::Events;
 use crate::store::LogStore;
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) front: Front,
+    pub(crate) rooms: Rooms,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
     pub(crate) heard: Heard,
@@ -154,7 +156,12 @@ impl Raft {
             .applied_end
             .load(Ordering::Acquire)
             .checked_sub(1);
-        let known = status::status_of(&metrics.borrow_watched(), applied, self.shared.wal.stats());
+        let known = status::status_of(
+            &metrics.borrow_watched(),
+            applied,
+            self.shared.wal.stats(),
+            &self.shared.rooms,
+        );
         Status {
             // openraft may not have heard of the last ones yet.
             last_log_index: self.log_end().checked_sub(1),
@@ -261,6 +268,11 @@ impl Raft {
     /// Whether the disk is full but for the reserve, as `space` says; cheap enough to ask before each write.
     pub fn is_disk_full(&self) -> bool {
         self.shared.wal.is_exhausted()
+    }
+
+    /// Whether the disks of so many other nodes are full that no majority is without one; as cheap. Only a leader knows.
+    pub fn are_other_disks_full(&self) -> bool {
+        self.shared.rooms.is_lacking()
     }
 
     /// A snapshot lacked space on the disk: used files of the log make way, and are not kept any more.

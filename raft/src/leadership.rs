@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use crate::lease::{Awake, Lease};
 use crate::peer::front::Front;
+use crate::peer::rooms::Rooms;
 use crate::queue::EventQueue;
 use crate::types::{Members, TypeConfig, Vote};
 use crate::{Event, Node, RaftError};
@@ -58,6 +59,7 @@ pub(crate) struct Leadership {
     /// Wakes the watching task after leadership has started.
     pub(crate) changed: Notify,
     pub(crate) front: Front,
+    pub(crate) rooms: Rooms,
 }
 
 impl Leadership {
@@ -76,6 +78,7 @@ impl Leadership {
             state: Mutex::default(),
             changed: Notify::new(),
             front: Front::default(),
+            rooms: Rooms::default(),
         })
     }
 
@@ -99,6 +102,7 @@ impl Leadership {
     /// A membership is in force from now on, committed or not.
     pub(crate) fn members_changed(&self, members: &Members) {
         self.front.members_changed(members, self.node_id);
+        self.rooms.members_changed(members);
         let mut state = self.lock();
         let was_sole = state.sole_voter;
         state.sole_voter = is_sole_voter(members, self.node_id);
@@ -178,7 +182,7 @@ impl Leadership {
     pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
-        if state.leading == state.given_away || state.sole_voter {
+        if state.leading == state.given_away || state.sole_voter || self.rooms.is_closed() {
             return;
         }
         let was_held = self.lease.is_valid_in(term);
@@ -186,6 +190,12 @@ impl Leadership {
         if !was_held && self.lease.is_valid_in(term) {
             self.queue.push(Event::LeaseHeld);
         }
+    }
+
+    /// Whether this node leads, and a majority stands behind it.
+    pub(crate) fn holds_lease(&self) -> bool {
+        let leading = self.lock().leading;
+        leading.is_some_and(|term| self.lease.is_valid_in(term))
     }
 
     /// For how long it is not worth the while to renew the lease.

@@ -25,6 +25,11 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// Who has not answered for so long is taken for dead.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
+/// A newcomer that is silent for so long is not waited for.
+const NEWCOMER_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// Who waits for a change is told after so long without a majority; a hand-over has ended by then.
+const STALLED_MAX: Duration = Duration::from_secs(3);
+
 /// How long a node may take to answer before leadership is handed over to it.
 const PROBE_MAX: Duration = Duration::from_millis(250);
 /// How long a change waits for another one to be committed.
@@ -62,6 +67,11 @@ pub enum Change {
     /// Another voter leads.
     Transfer {
         /// Its id.
+        to: u64,
+    },
+    /// Nothing changes: it fails where [`Change::Transfer`] would before it gives anything away.
+    TryTransfer {
+        /// The id of the other voter.
         to: u64,
     },
     /// The first half of a removal, as a leader leaves it that goes before the second.
@@ -103,6 +113,14 @@ pub enum ChangeError {
         /// What it answered.
         reason: String,
     },
+    /// The other node cannot vote or lead now, and may later.
+    #[error("node {0} {1}")]
+    NotReady(u64, &'static str),
+    /// The change may be in the log, and nobody knows whether it counts.
+    #[error(
+        "no majority answers: the change may be made once one does, which RAFT STATUS will show"
+    )]
+    Unknown,
     /// openraft did not do it.
     #[error("{0}")]
     Refused(String),
@@ -124,6 +142,29 @@ fn refused(error: impl Display) -> ChangeError {
     ChangeError::Refused(error.to_string())
 }
 
+/// Runs a change to its end, which a lost majority may put off for ever: `done` is called before that.
+pub(crate) async fn see_through(
+    changing: impl Future<Output = Result<(), ChangeError>>,
+    leadership: &Leadership,
+    done: Done,
+) {
+    let mut changing = std::pin::pin!(changing);
+    let mut held_at = Instant::now();
+    while held_at.elapsed() < STALLED_MAX {
+        if let Ok(outcome) = tokio::time::timeout(PROBE_MAX, &mut changing).await {
+            return done(outcome);
+        }
+        if leadership.holds_lease() {
+            held_at = Instant::now();
+        }
+    }
+    done(Err(ChangeError::Unknown));
+    match changing.await {
+        Ok(()) => tracing::info!("the change that waited for a majority was made"),
+        Err(error) => tracing::warn!(%error, "the change that waited for a majority has ended"),
+    }
+}
+
 /// Makes one change.
 pub(crate) async fn change(
     raft: OpenRaft,
@@ -136,7 +177,7 @@ pub(crate) async fn change(
         return Err(ChangeError::NotLeader);
     }
     let mut guard = None;
-    if !matches!(change, Change::Transfer { .. }) {
+    if !matches!(change, Change::Transfer { .. } | Change::TryTransfer { .. }) {
         guard = Some(wait_for(&turn).await?);
         finish_begun(&raft).await?;
     }
@@ -144,7 +185,7 @@ pub(crate) async fn change(
         Change::Add { id, peer_address } => add(&raft, here, id, peer_address).await,
         Change::Promote { id } => {
             member(&raft, id)?;
-            ready(&raft, id).await?;
+            ready(&raft, id, Duration::ZERO).await?;
             commit(
                 &raft,
                 ChangeMembers::AddVoterIds(BTreeSet::from([id])),
@@ -160,7 +201,11 @@ pub(crate) async fn change(
             }
             Ok(())
         }
-        Change::Transfer { to } => transfer(&raft, &leadership, here, to).await,
+        Change::TryTransfer { to } => may_lead(&raft, &leadership, here, to).await,
+        Change::Transfer { to } => {
+            may_lead(&raft, &leadership, here, to).await?;
+            transfer(&raft, &leadership, to).await
+        }
         #[cfg(test)]
         Change::HalfRemove { id } => remove_half(&raft, id).await,
     }
@@ -356,7 +401,11 @@ async fn replace(
 
 async fn vote_again(raft: &OpenRaft, turn: &Turn, id: u64) -> Result<(), ChangeError> {
     let votes = async {
-        caught_up(raft, id).await?;
+        tokio::select! {
+            biased;
+            has_all = caught_up(raft, id) => has_all?,
+            () = falls_silent(raft, id) => return Err(ChangeError::NotReady(id, "does not answer")),
+        }
         let _guard = wait_for(turn).await?;
         commit(raft, ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
     };
@@ -367,20 +416,29 @@ async fn vote_again(raft: &OpenRaft, turn: &Turn, id: u64) -> Result<(), ChangeE
     })
 }
 
-/// Whether a node is this one, or has answered of late.
-fn answers(raft: &OpenRaft, id: u64) -> bool {
+/// Returns once a node has not answered for [`NEWCOMER_SILENCE_MAX`].
+async fn falls_silent(raft: &OpenRaft, id: u64) {
+    tokio::time::sleep(NEWCOMER_SILENCE_MAX).await;
+    while answers(raft, id, NEWCOMER_SILENCE_MAX) {
+        tokio::time::sleep(SILENCE_MAX).await;
+    }
+}
+
+/// Whether a node is this one, or has answered something that was sent to it within this time.
+fn answers(raft: &OpenRaft, id: u64, within: Duration) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let heard = metrics.heartbeat.as_ref().and_then(|all| *all.get(&id)?);
-    id == metrics.id || heard.is_some_and(|at| at.into_inner().elapsed() < SILENCE_MAX)
+    id == metrics.id || heard.is_some_and(|at| at.into_inner().elapsed() < within)
 }
 
-/// Waits until most of these nodes have answered: a new leader has heard of one other at first. If they do not, fails with the
-/// number of those that did.
+/// Waits until most of these nodes have answered anew: one may have died a moment ago. If they do not, fails with the number
+/// of those that did.
 async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> {
     let began = Instant::now();
     loop {
-        let count = voters.iter().filter(|voter| answers(raft, **voter)).count();
+        let is_alive = |voter: &&u64| answers(raft, **voter, began.elapsed());
+        let count = voters.iter().filter(is_alive).count();
         if count > voters.len() / 2 {
             return Ok(());
         }
@@ -391,22 +449,20 @@ async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> 
     }
 }
 
-/// Whether a node answers and soon has what the log holds now: only then may it vote or lead.
-async fn ready(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
+/// Whether a node soon has what the log holds now, and answers, or did so long `before` at most: only then may it vote or lead.
+async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeError> {
+    let began = Instant::now();
     let mut metrics = raft.metrics();
     let is_ready = async {
         caught_up(raft, id).await?;
-        while !answers(raft, id) {
+        while !answers(raft, id, before + began.elapsed()) {
             metrics.changed().await.map_err(refused)?;
         }
         Ok(())
     };
     let ready = tokio::time::timeout(CATCH_UP_MAX, is_ready).await;
-    ready.unwrap_or_else(|_| {
-        Err(refused(format!(
-            "node {id} does not answer, or lacks a part of the log"
-        )))
-    })
+    let lacking = ChangeError::NotReady(id, "does not answer, or lacks a part of the log");
+    ready.unwrap_or(Err(lacking))
 }
 
 /// Waits until a learner has what was in the log when this was called.
@@ -430,7 +486,8 @@ async fn caught_up(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
     }
 }
 
-async fn transfer(
+/// Whether leadership could be handed to this node now.
+async fn may_lead(
     raft: &OpenRaft,
     leadership: &Leadership,
     here: Option<Here>,
@@ -446,10 +503,16 @@ async fn transfer(
         let probing = here.connect_member(to, &node, Purpose::Probe);
         let probed = tokio::time::timeout(PROBE_MAX, probing).await;
         if !matches!(probed, Ok(Ok(_))) {
-            return Err(refused(format!("node {to} does not answer")));
+            return Err(ChangeError::NotReady(to, "does not answer"));
         }
     }
-    ready(raft, to).await?;
+    if !leadership.rooms.is_enough_at(to) {
+        return Err(ChangeError::NotReady(to, "has a full disk"));
+    }
+    ready(raft, to, SILENCE_MAX).await
+}
+
+async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(), ChangeError> {
     leadership.give_away();
     raft.trigger().transfer_leader(to).await.map_err(refused)?;
     let mut metrics = raft.server_metrics();

@@ -140,6 +140,7 @@ pub(crate) async fn build(
         here: parts.here.clone(),
         untold: store.untold.clone(),
         front: parts.leadership.front.clone(),
+        rooms: parts.leadership.rooms.clone(),
         retention: store.retention.clone(),
     };
     store.start_building();
@@ -175,8 +176,9 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                     change,
                 );
                 let pause = parts.outbox.pause(&raft);
+                let leadership = Arc::clone(&parts.leadership);
                 tokio::spawn(async move {
-                    done(changing.await);
+                    membership::see_through(changing, &leadership, done).await;
                     drop(pause);
                 });
             }
@@ -269,11 +271,7 @@ async fn bootstrap(
     parts: &Parts,
 ) -> Result<Option<JoinHandle<()>>, RaftError> {
     if parts.store.is_pristine() && parts.delivered.end() == 0 {
-        if let Some(here) = parts
-            .here
-            .clone()
-            .filter(|here| here.options.list.len() > 1)
-        {
+        if let Some(here) = parts.here.clone() {
             let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
             let wal = parts.wal.clone();
             let forming = async move {
@@ -284,11 +282,9 @@ async fn bootstrap(
             };
             return Ok(Some(tokio::spawn(forming)));
         }
-        let listed = parts.here.as_ref().and_then(|here| here.listed(here.id));
         let node = Node {
-            address: listed.map_or_else(String::new, |listed| listed.peer_address.clone()),
-            client_address: listed.map_or_else(String::new, |listed| listed.client_address.clone()),
             dir_id: options.wal.log_id,
+            ..Node::default()
         };
         let members = BTreeMap::from([(options.node_id, node)]);
         raft.initialize(members)

@@ -8,6 +8,7 @@
 //! | `standing.rs` | what a node knows of its own place in the cluster |
 //! | `whereabouts.rs` | where other members may be reached |
 //! | `clocks.rs` | what the wall clocks of other nodes say |
+//! | `rooms.rs` | how full their disks are |
 //! | `client.rs` | what openraft asks of other nodes |
 //! | `server.rs`, `gate.rs` | what other nodes ask of this one, and who may |
 //! | `claims.rs` | what a leader has said of its log, against what it says next |
@@ -41,6 +42,7 @@ pub(crate) mod hello;
 mod message;
 pub(crate) mod passing;
 pub(crate) mod refusals;
+pub(crate) mod rooms;
 pub(crate) mod server;
 mod snapshot;
 mod standing;
@@ -187,27 +189,32 @@ pub trait Accept: Send + Sync {
     fn incoming(&self) -> io::Result<Incoming>;
 }
 
-/// Connections over TCP, to this socket.
+/// Connections over TCP, to any of these sockets.
 #[derive(Debug)]
-pub struct TcpAccept(pub std::net::TcpListener);
+pub struct TcpAccept(pub Vec<std::net::TcpListener>);
 
 impl Accept for TcpAccept {
     fn incoming(&self) -> io::Result<Incoming> {
-        let listener = self.0.try_clone()?;
-        listener.set_nonblocking(true)?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        let accept = |listener: tokio::net::TcpListener| async move {
-            let accepted = listener.accept().await.map(|(stream, address)| {
-                if let Err(error) = stream.set_nodelay(true) {
-                    tracing::debug!(%address, "a peer's socket takes no option: {error}");
-                }
-                let stream: Box<dyn PeerStream> = Box::new(stream);
-                stream
-            });
-            Some((accepted, listener))
-        };
-        Ok(Box::pin(futures_util::stream::unfold(listener, accept)))
+        let each: io::Result<Vec<Incoming>> = self.0.iter().map(incoming_at).collect();
+        Ok(Box::pin(futures_util::stream::select_all(each?)))
     }
+}
+
+fn incoming_at(listener: &std::net::TcpListener) -> io::Result<Incoming> {
+    let listener = listener.try_clone()?;
+    listener.set_nonblocking(true)?;
+    let listener = tokio::net::TcpListener::from_std(listener)?;
+    let accept = |listener: tokio::net::TcpListener| async move {
+        let accepted = listener.accept().await.map(|(stream, address)| {
+            if let Err(error) = stream.set_nodelay(true) {
+                tracing::debug!(%address, "a peer's socket takes no option: {error}");
+            }
+            let stream: Box<dyn PeerStream> = Box::new(stream);
+            stream
+        });
+        Some((accepted, listener))
+    };
+    Ok(Box::pin(futures_util::stream::unfold(listener, accept)))
 }
 
 /// This node among its peers: what it says of itself, and how it reaches others. Clones share everything.

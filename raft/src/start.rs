@@ -21,6 +21,7 @@ use crate::node::{self, Control, OpenRaft, Parts};
 use crate::outbox::Outbox;
 use crate::peer::front::Front;
 use crate::peer::refusals::Refusals;
+use crate::peer::rooms::Rooms;
 use crate::peer::whereabouts::Whereabouts;
 use crate::peer::{Here, Standing};
 use crate::proposal::Proposals;
@@ -65,6 +66,7 @@ pub(crate) struct Rest {
     proposals: Arc<Proposals>,
     outbox: Arc<Outbox>,
     front: Front,
+    rooms: Rooms,
     proposals_count_max: usize,
     lease: Lease,
     heard: Heard,
@@ -88,6 +90,7 @@ impl Rest {
             proposals: self.proposals,
             outbox: self.outbox,
             front: self.front,
+            rooms: self.rooms,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
             heard: self.heard,
@@ -159,7 +162,7 @@ pub(crate) fn prepare(
     let proposals = Proposals::new(queue.clone());
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
     let (control, receiver) = mpsc::unbounded_channel();
-    let front = leadership.front.clone();
+    let (front, rooms) = (leadership.front.clone(), leadership.rooms.clone());
     let parts = Parts {
         turn: Arc::default(),
         here: here_of(&options, &queue),
@@ -180,6 +183,7 @@ pub(crate) fn prepare(
         proposals,
         outbox,
         front,
+        rooms,
         proposals_count_max: options.proposals_count_max,
         lease,
         heard,

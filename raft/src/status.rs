@@ -6,6 +6,7 @@ use holdfast_wal::WalStats;
 use openraft::alias::LogIdOf;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 
+use crate::peer::rooms::Rooms;
 use crate::types::TypeConfig;
 
 /// The node's state at one moment.
@@ -66,6 +67,8 @@ pub struct PeerStatus {
     pub lag_entries: u64,
     /// How long ago it last answered; `None` if it never did.
     pub silence: Option<Duration>,
+    /// Whether it has said that its disk is full.
+    pub is_full: bool,
 }
 
 /// openraft's metrics in our words.
@@ -73,6 +76,7 @@ pub(crate) fn status_of(
     metrics: &RaftMetrics<TypeConfig>,
     applied_index: Option<u64>,
     wal: WalStats,
+    rooms: &Rooms,
 ) -> Status {
     let index = |log_id: Option<LogIdOf<TypeConfig>>| log_id.map(|log_id| log_id.index);
     let members = metrics.membership_config.membership();
@@ -109,6 +113,7 @@ pub(crate) fn status_of(
                     matched_index,
                     lag_entries: log_end.saturating_sub(matched_end),
                     silence: answered.map(|at| at.into_inner().elapsed()),
+                    is_full: !rooms.is_enough_at(*id),
                 }
             })
             .collect(),

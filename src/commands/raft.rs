@@ -190,7 +190,7 @@ fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 /// Begins a change that removes node `id`. If that is this one, the next leader does it: so no command of a client is cut off.
 fn take_out(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
-    if id != core.replication.raft().id() || core.replication.best_successor().is_none() {
+    if id != core.replication.raft().id() || core.replication.successors().is_empty() {
         return begin(core, session, args, change);
     }
     wait(core, session, args);
@@ -258,6 +258,9 @@ impl Core {
         }
         match outcome {
             Ok(()) => self.unblock_with(id, holdfast_resp::Reply::ok),
+            Err(error @ ChangeError::Unknown) => {
+                self.unblock_with_error(id, &format!("UNKNOWN {error}"));
+            }
             Err(error) => {
                 let text = match error {
                     ChangeError::NotLeader => {

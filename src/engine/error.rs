@@ -682,6 +682,8 @@ pub enum CommandError {
     FailoverAlone,
     #[error("ERR FAILOVER already in progress.")]
     FailoverInProgress,
+    #[error("ERR FAILOVER cannot be aborted any more: the other node has been told to lead.")]
+    FailoverUnderWay,
     #[error("ERR No failover in progress.")]
     NoFailover,
     #[error("ERR FAILOVER timeout must be greater than 0")]

@@ -255,7 +255,8 @@ fn queued_in<'a>(
 /// This node was taken for the leader by another one. It says so once, and the connection ends: what came behind that
 /// command is not executed either.
 fn decline(core: &mut Core, session: &mut Session) -> Flow {
-    if core.replication.is_about_to_lead() {
+    // It may lack the majority for its first entry.
+    if core.replication.is_about_to_lead() && core.replication.leaderless_for() < GRACE {
         core.park(session.id);
         return Flow::Park;
     }

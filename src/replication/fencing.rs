@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication};
-use crate::members::answering_voters;
+use crate::members::fit_voters;
 
 /// A leader whose lease has been over for so long is fenced: with the 60 % of a lease that it may use, this is the whole one.
 const FENCE_AFTER: Duration = Duration::from_millis(240);
@@ -42,16 +42,17 @@ impl Replication {
         Some(Change::Frozen)
     }
 
-    /// The other voter that is furthest, and answers.
-    pub(crate) fn best_successor(&self) -> Option<u64> {
-        answering_voters(&self.raft.status())
-            .max_by_key(|peer| (peer.matched_index, std::cmp::Reverse(peer.id)))
-            .map(|peer| peer.id)
+    /// The other voters that could lead, the furthest first.
+    pub(crate) fn successors(&self) -> Vec<u64> {
+        let status = self.raft.status();
+        let mut fit: Vec<_> = fit_voters(&status).collect();
+        fit.sort_by_key(|peer| std::cmp::Reverse(peer.matched_index));
+        fit.iter().map(|peer| peer.id).collect()
     }
 
     /// This node leads, but has thrown away what it executed: another one must lead (RULES.md 2).
     fn hand_over(&self) {
-        if let Some(to) = self.best_successor() {
+        if let Some(&to) = self.successors().first() {
             self.raft
                 .change(holdfast_raft::Change::Transfer { to }, move |outcome| {
                     if let Err(error) = outcome {

@@ -6,12 +6,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::ToSocketAddrs;
 use std::rc::Rc;
 use std::time::Duration;
 
 use rustix::net::Shutdown;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener};
+use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
@@ -20,6 +19,7 @@ use super::ServerError;
 use crate::config::Config;
 use crate::connection::Connection;
 use crate::core::{Core, Shared};
+use crate::net::bind::{Unbound, listen_at_all};
 use crate::net::{Stream, TlsStream};
 use crate::session::{Closing, Session};
 
@@ -154,50 +154,26 @@ fn log_failure(action: &str, result: rustix::io::Result<()>) {
 /// Listens on the addresses of `bind` at a port.
 pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, ServerError> {
     let number = port.number(config);
+    let failed = |Unbound { address, source }| ServerError::Listen { address, source };
+    let bound = match number {
+        0 => Vec::new(),
+        _ => listen_at_all(config, number).map_err(failed)?,
+    };
     let mut sockets = Vec::new();
-    let addresses = config.bind.iter().filter(|_| number != 0);
-    for bind in addresses {
-        let (bind, is_optional) = bind
-            .strip_prefix('-')
-            .map_or((bind.as_str(), false), |bind| (bind, true));
-        match (listen_tcp(bind, number, config.tcp_backlog), port) {
-            (Ok(socket), Port::Plain) => sockets.push(Listener::Tcp(Rc::new(socket))),
-            (Ok(socket), Port::Tls) => sockets.push(Listener::Tls(Rc::new(socket))),
-            (Err(error), _) if is_optional => info!(bind, %error, "not listening there"),
-            (Err(source), _) => {
-                let address = format!("{bind}:{number}");
-                return Err(ServerError::Listen { address, source });
-            }
-        }
+    for socket in bound {
+        let address = format!("port {number}");
+        let socket = TcpListener::from_std(socket);
+        let socket = Rc::new(socket.map_err(|source| ServerError::Listen { address, source })?);
+        sockets.push(match port {
+            Port::Plain => Listener::Tcp(socket),
+            Port::Tls => Listener::Tls(socket),
+        });
     }
     if port == Port::Plain || number != 0 {
         let with_tls = port == Port::Tls;
         info!(port = number, with_tls, dir = %config.dir.display(), "listening");
     }
     Ok(Listeners { port, sockets })
-}
-
-fn listen_tcp(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
-    let host = match bind {
-        "*" => "0.0.0.0",
-        "::*" => "::",
-        host => host,
-    };
-    let address = (host, port)
-        .to_socket_addrs()?
-        .next()
-        .ok_or_else(|| io::Error::from(io::ErrorKind::AddrNotAvailable))?;
-    let socket = if address.is_ipv4() {
-        TcpSocket::new_v4()?
-    } else {
-        let socket = TcpSocket::new_v6()?;
-        // Otherwise `::` would take the port of `0.0.0.0` as well.
-        rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
-        socket
-    };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(backlog)
 }
 
 pub(super) fn listen_unix(config: &Config) -> Result<Option<Listener>, ServerError> {

@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import failover  # noqa: E402
 import hand_over  # noqa: E402
+import mishaps  # noqa: E402
 import moving  # noqa: E402
 import one_server  # noqa: E402
 import operating  # noqa: E402
@@ -104,7 +105,7 @@ def sentinel_part(options):
 
 def operating_part(options):
     """Clusters that are started, rescued and fed."""
-    return all([checked(check, options.server) for check in chosen_of(options, operating.CHECKS)])
+    return all([checked(check, options.server) for check in chosen_of(options, operating.CHECKS + mishaps.CHECKS)])
 
 
 def chosen_of(options, checks):

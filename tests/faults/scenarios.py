@@ -75,6 +75,32 @@ def a_leader_without_room_lets_another_lead(cluster):
     cluster.start()
 
 
+def a_majority_without_room_refuses_writes_and_serves_reads(cluster):
+    """Be the leader a part of it or not. Nobody is left waiting."""
+    for is_leader_full in (False, True):
+        leader = cluster.leader(SECONDS_MAX)
+        write_anywhere([leader], "SET", "scenario", "kept")
+        full = [node for node in cluster.nodes if is_leader_full or node is not leader]
+        for node in full:
+            node.control.order(is_full=1)
+        refusal, deadline = "", time.monotonic() + SECONDS_MAX
+        with Link(leader.host, PORT, SECONDS_MAX) as link:
+            while not refusal:
+                assert time.monotonic() < deadline, "writes go on without room"
+                try:
+                    link.call("SET", "filler:0", "x" * 100_000)
+                except Refused as error:
+                    refusal = str(error)
+        assert refusal.startswith("MISCONF"), refusal
+        time.sleep(2)
+        for node in cluster.nodes:
+            with Link(node.host, PORT, SECONDS_MAX) as link:
+                assert link.call("STRLEN", "scenario") == len("kept")
+        for node in full:
+            node.control.order(is_full=0)
+        write_anywhere(cluster.nodes, "SET", "scenario", "healed")
+
+
 def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     """It started with that clock, and no other node's agrees."""
     old = cluster.leader(SECONDS_MAX)
@@ -154,6 +180,7 @@ SCENARIOS = (
     a_cut_off_leader_answers_no_read_once_another_may_lead,
     a_cut_off_leader_with_undecided_work_is_sent_a_snapshot,
     a_leader_without_room_lets_another_lead,
+    a_majority_without_room_refuses_writes_and_serves_reads,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )

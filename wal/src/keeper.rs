@@ -68,6 +68,8 @@ pub(crate) struct Keeper {
     recycled_max: usize,
     /// Whether `space` is `ReserveOnly`, for those who ask before each write.
     is_exhausted: AtomicBool,
+    /// Whether a segment of the reserve has been taken, too.
+    is_drawn_on: AtomicBool,
     /// So much of the disk no new segment may take.
     left_free_bytes: AtomicU64,
     stock: Mutex<Stock>,
@@ -101,6 +103,7 @@ impl Keeper {
             reserve_count: options.reserve_count,
             recycled_max: options.recycled_max,
             is_exhausted: AtomicBool::new(false),
+            is_drawn_on: AtomicBool::new(false),
             left_free_bytes: AtomicU64::new(0),
             stock: Mutex::new(stock),
             changed: Condvar::new(),
@@ -194,9 +197,16 @@ impl Keeper {
         self.is_exhausted.load(Ordering::Relaxed)
     }
 
+    /// Whether the reserve is all that is left, and not whole any more. Costs no lock.
+    pub(crate) fn is_drawn_on(&self) -> bool {
+        self.is_drawn_on.load(Ordering::Relaxed)
+    }
+
     fn note_space(&self, stock: &Stock) {
         let is_exhausted = self.space_of(stock) == Space::ReserveOnly;
         self.is_exhausted.store(is_exhausted, Ordering::Relaxed);
+        let is_drawn_on = is_exhausted && stock.spares.len() < self.reserve_count;
+        self.is_drawn_on.store(is_drawn_on, Ordering::Relaxed);
     }
 
     pub(crate) fn counts(&self) -> (usize, u64) {

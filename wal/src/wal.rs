@@ -361,6 +361,11 @@ impl Wal {
         self.inner.keeper.is_exhausted()
     }
 
+    /// Whether the log [is exhausted](Wal::is_exhausted), and has taken a segment of its reserve since. It costs no lock.
+    pub fn has_drawn_on_reserve(&self) -> bool {
+        self.inner.keeper.is_drawn_on()
+    }
+
     /// Others lack the space that used segments take while they wait to be used again: those beyond the
     /// spares are removed, and no more are kept until the log is opened anew. Kept again, they would be
     /// in the way again.

@@ -26,6 +26,7 @@ use crate::machine::SnapshotFile;
 use crate::peer::frame::{Frame, Link, malformed};
 use crate::peer::front::Front;
 use crate::peer::message::{self, kind};
+use crate::peer::rooms::Rooms;
 use crate::peer::{Here, Purpose, snapshot};
 use crate::store::{Retention, Untold};
 use crate::types::TypeConfig;
@@ -45,6 +46,7 @@ pub(crate) struct Network {
     /// Waits for answers.
     pub(crate) untold: Untold,
     pub(crate) front: Front,
+    pub(crate) rooms: Rooms,
     pub(crate) retention: Retention,
 }
 
@@ -53,6 +55,7 @@ pub(crate) struct Peer {
     here: Option<Here>,
     untold: Untold,
     front: Front,
+    rooms: Rooms,
     retention: Retention,
     target: u64,
     node: Node,
@@ -77,6 +80,7 @@ impl Peer {
             here: network.here.clone(),
             untold: network.untold.clone(),
             front: network.front.clone(),
+            rooms: network.rooms.clone(),
             retention: network.retention.clone(),
             target,
             node: node.clone(),

@@ -5,6 +5,9 @@
 //! waits until that cluster's leader calls it, which happens only if the membership names this very directory. A node in whose
 //! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
 //! voters that lost their disks never elect an empty cluster.
+//!
+//! A node whose list names only itself has nobody to ask, and may have been the first of a cluster that has grown since. It listens
+//! for a call before it forms one, and stops at a call that comes later (`Gate::check_founding`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +21,8 @@ use crate::{Node, RaftError};
 
 /// How long after one look around the next one follows.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// For how long a node with nobody to ask listens: a leader calls a member that it misses twice a second.
+const LISTENING: Duration = Duration::from_secs(1);
 /// How often the log says what is waited for.
 const TELL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -61,6 +66,9 @@ impl Wait {
 /// # Errors
 /// openraft or the data directory failed; or this node has lost its disk, and was not started to rejoin.
 pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> {
+    if here.options.list.len() == 1 {
+        tokio::time::sleep(LISTENING).await;
+    }
     let mut told = Instant::now();
     loop {
         if raft.is_initialized().await.map_err(node::fatal)? {

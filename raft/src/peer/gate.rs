@@ -223,6 +223,25 @@ impl Gate {
         })
     }
 
+    /// Whether this node was right to form a cluster of itself alone, for which it had nobody to ask.
+    ///
+    /// # Errors
+    /// It was not, and must stop: another cluster looks here for the directory that it had before.
+    pub(crate) fn check_founding(&self, caller: &Caller) -> Result<(), RaftError> {
+        let (here, about) = (&self.here, &caller.about);
+        let metrics = self.raft.metrics();
+        let members = &metrics.borrow_watched().membership_config;
+        let was_always_alone = members.log_id().is_some_and(|at| at.index == 0)
+            && members.membership().nodes().count() == 1;
+        let is_sought = caller.to == here.id
+            && about.cluster.is_some()
+            && about.expected_dir_id.is_some_and(|id| id != here.dir_id);
+        match was_always_alone && is_sought {
+            true => Err(RaftError::Wiped { node: here.id }),
+            false => Ok(()),
+        }
+    }
+
     fn check_membership(&self, caller: &Caller) -> Result<(), String> {
         if caller.purpose == Purpose::Probe {
             return Ok(());

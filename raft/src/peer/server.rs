@@ -23,6 +23,7 @@ use crate::peer::greetings::Greetings;
 use crate::peer::hello::Caller;
 use crate::peer::message::{self, kind};
 use crate::peer::refusals::{STRANGER, Side};
+use crate::peer::rooms::Room;
 use crate::peer::{CONNECT_MAX, ClientLink, Here, Incoming, Purpose, hello, passing, snapshot};
 use crate::types::TypeConfig;
 
@@ -118,6 +119,9 @@ impl Service {
         };
         if let Err(reason) = admitted {
             self.tell_refusal(caller.id, &reason);
+            if let Err(error) = self.gate.check_founding(&caller) {
+                self.leadership.failed(error);
+            }
             answer.refuse(link, &reason).await?;
             return Ok(None);
         }
@@ -162,6 +166,7 @@ impl Service {
         });
         let mut answers = pin!(self.raft.stream_append(input));
         let mut pending = VecDeque::new();
+        let mut told_room = None;
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
             tokio::select! {
@@ -173,6 +178,10 @@ impl Service {
                         None => return Err(io::Error::other("openraft answers no more")),
                     };
                     let seq = pending.pop_front().unwrap_or_default();
+                    let room = Room::of(&self.wal);
+                    if told_room.replace(room) != Some(room) {
+                        link.push(kind::ROOM, 0, |out| out.put_u8(room as u8))?;
+                    }
                     answer_append(&mut link, seq, &result)?;
                     // Who lacks entries has a leader all the same.
                     if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
@@ -205,7 +214,7 @@ impl Service {
         match frame.kind {
             kind::APPEND => {
                 let mut request = message::take_append(frame.body)?;
-                if !request.entries.is_empty() && self.wal.is_exhausted() {
+                if !request.entries.is_empty() && Room::of(&self.wal) == Room::Closed {
                     return Err(full(link, frame.seq).await);
                 }
                 if let Err(error) = self.gate.check_append(caller, &mut request).await {

@@ -277,7 +277,7 @@ impl Cluster {
             may_form: self.may_form,
             secret: self.secret.clone(),
             belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
-            accept: Some(Arc::new(TcpAccept(listener))),
+            accept: Some(Arc::new(TcpAccept(vec![listener]))),
             dial: Arc::new(CuttableDial {
                 from: id,
                 nodes: self

@@ -138,8 +138,11 @@ fn failover(
 ) -> Result<(), CommandError> {
     let asked = read(args)?;
     if asked.aborts {
-        let hand_over = core.hand_over.as_mut();
-        hand_over.ok_or(CommandError::NoFailover)?.is_aborted = true;
+        let hand_over = core.hand_over.as_mut().ok_or(CommandError::NoFailover)?;
+        if hand_over.is_under_way {
+            return Err(CommandError::FailoverUnderWay);
+        }
+        hand_over.is_aborted = true;
         session.out.reply.ok();
         return Ok(());
     }

@@ -14,6 +14,7 @@ use crate::peer::SILENCE_MAX;
 use crate::peer::frame::{Frame, malformed};
 use crate::peer::front::Patience;
 use crate::peer::message::{self, Asked, kind};
+use crate::peer::rooms::Room;
 use crate::peer::standing::Confirmed;
 use crate::types::{LogId, TypeConfig};
 
@@ -317,6 +318,11 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     fn answered(&mut self, frame: Frame) -> io::Result<Option<StreamAppendResult<TypeConfig>>> {
         if frame.kind == kind::UNAVAILABLE {
             expect(frame, kind::APPENDED)?;
+            return Ok(None);
+        }
+        if frame.kind == kind::ROOM {
+            let room = Room::read(&frame.body)?;
+            self.peer.rooms.hear(self.peer.target, room);
             return Ok(None);
         }
         // Otherwise it is the answer to a request of a stream that was dropped.

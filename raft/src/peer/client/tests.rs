@@ -45,6 +45,7 @@ async fn received_in(
     let (here, there) = tokio::io::duplex(1 << 16);
     let mut peer = Peer::new(
         &Network {
+            rooms: Rooms::default(),
             here: None,
             untold: Untold::default(),
             front: front.clone(),

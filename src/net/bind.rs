@@ -1,0 +1,63 @@
+//! Listening sockets on the addresses of `bind`: for clients and for peers alike.
+
+use std::io;
+use std::net::{TcpListener, ToSocketAddrs as _};
+
+use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+use tracing::info;
+
+use crate::config::Config;
+
+/// An address of `bind` that cannot be had.
+#[derive(Debug)]
+pub(crate) struct Unbound {
+    /// As `host:port`.
+    pub(crate) address: String,
+    pub(crate) source: io::Error,
+}
+
+/// Listens at `port` of each address, without blocking. One with a `-` before it is passed over if it cannot be had.
+///
+/// # Errors
+/// Another one cannot.
+pub(crate) fn listen_at_all(config: &Config, port: u16) -> Result<Vec<TcpListener>, Unbound> {
+    let mut sockets = Vec::new();
+    for bind in &config.bind {
+        let (bind, is_optional) = bind
+            .strip_prefix('-')
+            .map_or((bind.as_str(), false), |bind| (bind, true));
+        match listen_at(bind, port, config.tcp_backlog) {
+            Ok(socket) => sockets.push(socket),
+            Err(error) if is_optional => info!(bind, port, %error, "not listening there"),
+            Err(source) => {
+                let address = format!("{bind}:{port}");
+                return Err(Unbound { address, source });
+            }
+        }
+    }
+    Ok(sockets)
+}
+
+fn listen_at(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
+    let host = match bind {
+        "*" => "0.0.0.0",
+        "::*" => "::",
+        host => host,
+    };
+    let address = (host, port).to_socket_addrs()?.next();
+    let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    let family = match address.is_ipv4() {
+        true => AddressFamily::INET,
+        false => AddressFamily::INET6,
+    };
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+    if address.is_ipv6() {
+        // Otherwise `::` would take the port of `0.0.0.0` as well.
+        sockopt::set_ipv6_v6only(&socket, true)?;
+    }
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    rustix::net::bind(&socket, &address)?;
+    rustix::net::listen(&socket, i32::try_from(backlog).unwrap_or(i32::MAX))?;
+    Ok(socket.into())
+}

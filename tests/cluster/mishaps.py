@@ -1,0 +1,118 @@
+"""Operators' commands that meet a mishap. As in `operating.py`, each check makes a cluster of its own."""
+
+import shutil
+import socket
+import time
+
+import redis
+
+from nodes import Cluster, eventually
+
+
+def the_first_node_of_a_grown_cluster_forms_none_when_it_is_wiped(binary):
+    """Its command line still names only itself. It stops before it serves, or at the first call if that comes late."""
+    with Cluster(binary, count=1) as cluster:
+        own_list = ("--cluster", f"1=127.0.0.1:{cluster.ports[1]}:{cluster.peers[1]}")
+        others = [cluster.start_another() for _ in range(2)]
+        for node in others:
+            cluster.add(node, cluster.client(1))
+            eventually(lambda: not _refusal(cluster.client(1), "RAFT", "PROMOTE", node))  # noqa: B023
+        cluster.client(1).execute_command("RAFT", "TRANSFER", others[0])
+        for is_late in (False, True):
+            if 1 in cluster.processes:
+                cluster.kill(1)
+            shutil.rmtree(cluster.directory / "node1")
+            for node in others * is_late:
+                cluster.pause(node)
+            cluster.start(1, *own_list)
+            if is_late:
+                cluster.leader(among=[1])
+            for node in others * is_late:
+                cluster.resume(node)
+            cluster.refuses_to_start(1)
+            assert cluster.log(1).read_text().count("its cluster knows it by another one") >= 1 + is_late
+
+
+def a_leader_hands_over_though_a_follower_has_just_died(binary):
+    """The one that it would have chosen."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        old = cluster.leader()
+        dead, living = sorted(cluster.ports.keys() - {old})
+        leader = cluster.client(old)
+        leader.wait(2, 10_000)
+        cluster.kill(dead)
+        leader.execute_command("FAILOVER")
+        assert cluster.leader(among=[living]) == living
+
+
+def a_voter_is_not_removed_when_another_has_just_died(binary):
+    """The last two would be no majority."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        leader = cluster.client(cluster.leader())
+        dead, living = cluster.ports.keys() - {cluster.leader()}
+        cluster.kill(dead)
+        assert "no majority would answer" in _refusal(leader, "RAFT", "REMOVE", living)
+        assert leader.set("goes", "on")
+
+
+def a_change_that_loses_its_majority_is_answered(binary):
+    """With what is known: nothing."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        leading = cluster.leader()
+        leader, learner = cluster.client(leading), cluster.start_another()
+        cluster.add(learner, leader)
+        for node in cluster.ports.keys() - {leading, learner}:
+            cluster.pause(node)
+        # On a machine that stood still it has been fenced before.
+        assert _refusal(leader, "RAFT", "REMOVE", learner).startswith(("UNKNOWN", "CLUSTERDOWN"))
+
+
+def a_failover_waits_for_its_target_unless_it_is_aborted(binary):
+    """As that of Redis does."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        old, target = cluster.leader(), cluster.follower()
+        leader = cluster.client(old)
+        for aborts in (True, False):
+            cluster.pause(target)
+            leader.execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[target], "TIMEOUT", 20_000)
+            time.sleep(1)
+            assert leader.info("replication")["master_failover_state"] == "waiting-for-sync"
+            if aborts:
+                leader.execute_command("FAILOVER", "ABORT")
+            cluster.resume(target)
+            eventually(lambda: leader.info("replication")["master_failover_state"] == "no-failover")
+            assert cluster.leader() == (old if aborts else target)
+
+
+def peers_are_heard_where_clients_are(binary):
+    """At each address of `bind`, be it optional or not, and at no other."""
+    with Cluster(binary) as cluster:
+        node = cluster.follower()
+        for bind in ("127.0.0.2 127.0.0.1", "-127.0.0.1"):
+            cluster.kill(node)
+            cluster.start(node, "--bind", bind)
+            cluster.all_follow()
+            with socket.socket() as stranger:
+                assert stranger.connect_ex(("127.0.0.3", cluster.peers[node])), f"peers are let in beside {bind}"
+
+
+def _refusal(client, *words):
+    try:
+        client.execute_command(*words)
+    except redis.ResponseError as error:
+        return str(error)
+    return ""
+
+
+CHECKS = [
+    the_first_node_of_a_grown_cluster_forms_none_when_it_is_wiped,
+    a_leader_hands_over_though_a_follower_has_just_died,
+    a_voter_is_not_removed_when_another_has_just_died,
+    a_change_that_loses_its_majority_is_answered,
+    a_failover_waits_for_its_target_unless_it_is_aborted,
+    peers_are_heard_where_clients_are,
+]
