@@ -68,7 +68,8 @@ fn after_a_failed_write_or_sync_nothing_is_reported_any_more() {
 #[test]
 fn a_full_disk_is_told_ahead_and_a_purge_brings_space_back() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
-    disk.limit_bytes(8 * options().segment_bytes);
+    // A purge frees the log in steps of 64 KiB: this holds two of them, however the frames fall.
+    disk.limit_bytes(16 * options().segment_bytes);
     let mut options = options();
     // What is on its way while the disk turns out to be full goes into the reserve too.
     options.reserve_count = 2;
