@@ -158,6 +158,8 @@ pub struct Core {
     pub(crate) sync_waits: SyncWaits,
     /// Sessions that wait until so many entries are executed here.
     pub(crate) applied_waiters: Vec<(u64, SessionId)>,
+    /// How many were executed when one of them began to wait, and when that was.
+    pub(crate) behind_since: Option<(u64, Instant)>,
     /// The leader that Sentinel's clients were last told of.
     pub(crate) announced_leader: BTreeMap<Port, Address>,
     /// Batches and the sessions with replies held for them, oldest batch first.
@@ -267,6 +269,7 @@ impl Core {
             change_answers: outlets.change_answers,
             sync_waits: SyncWaits::default(),
             applied_waiters: Vec::new(),
+            behind_since: None,
             announced_leader: BTreeMap::new(),
             waiting: VecDeque::new(),
             parked: Vec::new(),
@@ -558,7 +561,7 @@ impl Core {
 
     fn freeze(&mut self) -> Result<(), ReplicationError> {
         // What was drained before leadership was handed over can go on at the next leader.
-        let is_drained = self.hand_over.is_some() && self.replication.phase() == Phase::Following;
+        let is_drained = self.is_handing_over() && self.replication.phase() == Phase::Following;
         if self.scripts.is_busy() {
             self.drop_suspended();
             let (keyspace, table) = (&mut self.keyspace, &self.engine_table);

@@ -497,7 +497,7 @@ fn must_wait_for_room(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    if core.hand_over.is_some() && !command.has(Flags::LOCAL) {
+    if core.is_handing_over() && !command.has(Flags::LOCAL) {
         // It runs here if nothing comes of that, or is passed on to the next leader.
         core.park(session.id);
         return true;

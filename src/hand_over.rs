@@ -24,6 +24,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long after it tried to hand over because of its disk a leader tries again.
 const UNFIT_INTERVAL: Duration = Duration::from_secs(5);
 
+const ABORTED: &str = "it was aborted";
+
 /// What is asked for.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Wish {
@@ -39,12 +41,24 @@ pub(crate) struct Wish {
     pub(crate) moves_asker: bool,
 }
 
+/// How far a hand-over is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stage {
+    /// A node that could lead is looked for, while commands go on.
+    #[default]
+    Seeking,
+    /// Commands wait, until those before them are answered.
+    Draining,
+    /// The other node has been told to lead: this cannot be stopped any more.
+    Told,
+}
+
 /// A hand-over that is under way.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HandOver {
-    /// The other node has been told to lead: this cannot be stopped any more.
-    pub is_under_way: bool,
-    /// FAILOVER ABORT.
+    /// How far it is.
+    pub stage: Stage,
+    /// It is given up, unless the other node has been told.
     pub is_aborted: bool,
 }
 
@@ -72,15 +86,29 @@ impl Core {
     }
 
     /// The word of Redis for how far a FAILOVER is.
-    pub(crate) const fn failover_state(&self) -> &'static str {
-        match self.hand_over {
+    pub(crate) fn failover_state(&self) -> &'static str {
+        match self.hand_over_stage() {
             None => "no-failover",
-            Some(HandOver {
-                is_under_way: false,
-                ..
-            }) => "waiting-for-sync",
-            Some(_) => "failover-in-progress",
+            Some(Stage::Seeking | Stage::Draining) => "waiting-for-sync",
+            Some(Stage::Told) => "failover-in-progress",
         }
+    }
+
+    /// How far the hand-over is, if there is one.
+    pub(crate) fn hand_over_stage(&self) -> Option<Stage> {
+        self.hand_over.map(|one| one.stage)
+    }
+
+    /// Whether commands wait for the end of a hand-over.
+    pub(crate) fn is_handing_over(&self) -> bool {
+        matches!(self.hand_over_stage(), Some(Stage::Draining | Stage::Told))
+    }
+
+    /// Takes the hand-over to its next stage, unless it was aborted.
+    fn enter(&mut self, stage: Stage) -> Result<(), ChangeError> {
+        let hand_over = self.hand_over.as_mut().filter(|one| !one.is_aborted);
+        hand_over.ok_or_else(|| refused(ABORTED))?.stage = stage;
+        Ok(())
     }
 
     /// Whether everything that was executed is committed and on its way to its client.
@@ -152,7 +180,7 @@ async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
     outcome.unwrap_or_else(|_| Err(refused("this node ends")))
 }
 
-/// Returns at a FAILOVER ABORT.
+/// Returns once it is given up.
 async fn aborted(shared: &Shared) {
     while !shared.borrow().hand_over.is_some_and(|one| one.is_aborted) {
         tokio::time::sleep(LOOK_INTERVAL).await;
@@ -184,6 +212,7 @@ async fn find_successor(shared: &Shared, wish: Wish, began: Instant) -> Result<u
 /// All that can still be aborted. Returns who is to lead.
 async fn prepare(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, ChangeError> {
     let to = find_successor(shared, wish, began).await?;
+    shared.borrow_mut().enter(Stage::Draining)?;
     let drain_max = wish.timeout.unwrap_or(began.elapsed() + DRAIN_MAX);
     while !shared.borrow_mut().is_drained() {
         if began.elapsed() >= drain_max {
@@ -199,17 +228,11 @@ async fn prepare(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, Cha
 
 async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
     let began = Instant::now();
-    let prepared = tokio::select! {
-        prepared = prepare(shared, wish, began) => Some(prepared?),
-        () = aborted(shared) => None,
+    let to = tokio::select! {
+        prepared = prepare(shared, wish, began) => prepared?,
+        () = aborted(shared) => return Err(refused(ABORTED)),
     };
-    let to = match (prepared, &mut shared.borrow_mut().hand_over) {
-        (Some(to), Some(hand_over)) if !hand_over.is_aborted => {
-            hand_over.is_under_way = true;
-            to
-        }
-        _ => return Err(refused("it was aborted")),
-    };
+    shared.borrow_mut().enter(Stage::Told)?;
     change(shared, Change::Transfer { to }).await?;
     // The log says it in its own order: until then nothing may run here.
     let told = Instant::now();
@@ -222,6 +245,11 @@ async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
 
 /// A leader's process is to end: another node leads before it does, if there is one.
 pub(crate) async fn before_end(shared: &Shared) {
+    // A FAILOVER may be waiting for a node that never comes.
+    if let Some(hand_over) = &mut shared.borrow_mut().hand_over {
+        hand_over.is_aborted = true;
+    }
+    until_none(shared).await;
     {
         let mut core = shared.borrow_mut();
         if core.replication.phase() != Phase::Leading || core.replication.successors().is_empty() {
@@ -229,6 +257,10 @@ pub(crate) async fn before_end(shared: &Shared) {
         }
         core.ask_hand_over(Wish::default());
     }
+    until_none(shared).await;
+}
+
+async fn until_none(shared: &Shared) {
     while shared.borrow().hand_over.is_some() {
         tokio::time::sleep(LOOK_INTERVAL).await;
     }

@@ -308,7 +308,7 @@ async fn carry_out(shared: Shared, order: Order) {
     };
     // What the DEL must not come in between.
     until(&shared, |core| {
-        !core.scripts.is_busy() && !core.pause.is_active() && core.hand_over.is_none()
+        !core.scripts.is_busy() && !core.pause.is_active() && !core.is_handing_over()
     })
     .await;
     shared.borrow_mut().end_migration(id, sent, originals);

@@ -51,7 +51,7 @@ struct State {
 /// log's callbacks.
 #[derive(Debug)]
 pub(crate) struct Leadership {
-    node_id: u64,
+    pub(crate) node_id: u64,
     lease: Lease,
     lease_length: Duration,
     queue: EventQueue,
@@ -182,7 +182,7 @@ impl Leadership {
     pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
-        if state.leading == state.given_away || state.sole_voter || self.rooms.is_closed() {
+        if state.leading == state.given_away || state.sole_voter {
             return;
         }
         let was_held = self.lease.is_valid_in(term);

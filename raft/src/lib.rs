@@ -8,7 +8,7 @@
 //! | `handle.rs`, `start.rs`, `start/seam.rs` | [`Raft`], what the server calls, and how the node comes into being |
 //! | `queue.rs`, `event.rs` | [`Events`], what the server's core drains, and the [`Event`]s in it |
 //! | `heard.rs` | when the leader was last heard |
-//! | `lease.rs` | [`Lease`], the leader's right to answer reads |
+//! | `lease.rs`, `stall.rs` | [`Lease`], the leader's right to answer reads, which ends when nothing is committed |
 //! | `options.rs`, `status.rs`, `error.rs` | what goes in and out of [`Raft::start`] and [`Raft::status`] |
 //! | `node.rs` | the raft thread: first membership, first election, purges, the end |
 //! | `leadership.rs` | whether this node leads, decided in one place |
@@ -39,6 +39,7 @@ mod queue;
 mod runtime;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod stall;
 mod start;
 mod status;
 mod store;

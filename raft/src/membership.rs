@@ -23,7 +23,7 @@ const TRANSFER_MAX: Duration = Duration::from_millis(1500);
 /// How long a node that is to vote or to lead may take to have all that the log holds.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// Who has not answered for so long is taken for dead.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// A newcomer that is silent for so long is not waited for.
 const NEWCOMER_SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -506,7 +506,7 @@ async fn may_lead(
             return Err(ChangeError::NotReady(to, "does not answer"));
         }
     }
-    if !leadership.rooms.is_enough_at(to) {
+    if leadership.rooms.is_full(to) {
         return Err(ChangeError::NotReady(to, "has a full disk"));
     }
     ready(raft, to, SILENCE_MAX).await

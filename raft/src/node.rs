@@ -17,14 +17,14 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use openraft::metrics::RaftDataMetrics;
 use openraft::metrics::RaftServerMetrics;
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, Instant as _, SnapshotPolicy};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::heard::Heard;
 use crate::leadership::{self, Leadership};
 use crate::machine::{Delivered, StateMachine};
-use crate::membership::{self, Change, Done, Turn};
+use crate::membership::{self, Change, Done, SILENCE_MAX, Turn};
 use crate::moves::Moves;
 use crate::outbox::Outbox;
 use crate::peer::Here;
@@ -34,6 +34,7 @@ use crate::peer::gate::Gate;
 use crate::peer::greetings::Greetings;
 use crate::peer::passing::{self, Connected};
 use crate::peer::server::Service;
+use crate::stall::Stall;
 use crate::store::LogStore;
 use crate::types::{LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
@@ -401,7 +402,7 @@ async fn tell_snapshot(
 async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) {
     let mut server = raft.server_metrics();
     let mut data = raft.data_metrics();
-    let mut has_news = true;
+    let (mut has_news, mut stall) = (true, Stall::default());
     loop {
         if has_news {
             observe(&server.borrow_watched(), &leadership, here.as_ref());
@@ -420,10 +421,7 @@ async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) 
                 Err(_) => break,
             },
         };
-        let acked = data.borrow_watched().last_quorum_acked;
-        if let Some(acked) = acked {
-            leadership.quorum_acked(acked.into_inner());
-        }
+        note_answers(&data.borrow_watched(), &leadership, &mut stall);
     }
     let state = raft.metrics().borrow_watched().running_state.clone();
     let error = state.err().map_or_else(
@@ -431,6 +429,20 @@ async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) 
         fatal,
     );
     leadership.failed(error);
+}
+
+/// Passes on who has answered.
+fn note_answers(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
+    let heard = data.heartbeat.iter().flatten();
+    let silent = heard.filter(|(id, at)| {
+        **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= SILENCE_MAX)
+    });
+    leadership.rooms.note_silent(silent.map(|(id, _)| *id));
+    let [committed, last] = [data.cluster_committed, data.last_log].map(|at| at.map(|at| at.index));
+    let stands_still = stall.has_lasted(committed, last, tokio::time::Instant::now());
+    if let Some(acked) = data.last_quorum_acked.filter(|_| !stands_still) {
+        leadership.quorum_acked(acked.into_inner());
+    }
 }
 
 /// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.

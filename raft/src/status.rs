@@ -113,7 +113,7 @@ pub(crate) fn status_of(
                     matched_index,
                     lag_entries: log_end.saturating_sub(matched_end),
                     silence: answered.map(|at| at.into_inner().elapsed()),
-                    is_full: !rooms.is_enough_at(*id),
+                    is_full: rooms.is_full(*id),
                 }
             })
             .collect(),

@@ -1,5 +1,7 @@
 //! Reads on a node that follows which show all that was acknowledged before them. `route` asks here.
 
+use std::time::{Duration, Instant};
+
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
@@ -9,7 +11,10 @@ use super::upstream::What;
 use crate::core::Core;
 use crate::dispatch::{self, Flow, Refusal};
 use crate::registry::Registered;
-use crate::session::Session;
+use crate::session::{Session, SessionId};
+
+/// Entries of which none has come for so long are not waited for.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 /// Commands about this node that show all that was acknowledged before: a backup, and what DEBUG tells of single values.
 pub(super) fn shows_data(command: &Registered, arguments: &[&[u8]]) -> bool {
@@ -57,7 +62,7 @@ pub(super) fn has_written(session: &Session) -> bool {
 
 /// For commands about this node that depend on what the client has changed itself. They are answered without a leader, too.
 pub(super) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
-    give_up_without_leader(core, session);
+    give_up_if_in_vain(core, session);
     if let Some(upstream) = &mut session.upstream
         && matches!(upstream.log_end, Some(Err(_)))
     {
@@ -77,7 +82,7 @@ pub(super) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool
 /// A read that is to see all that was acknowledged before it: asks the leader where its log ends, and runs here once this node
 /// has executed that far.
 pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
-    give_up_without_leader(core, session);
+    give_up_if_in_vain(core, session);
     let end = session
         .upstream
         .as_mut()
@@ -119,14 +124,38 @@ pub(super) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
     Some(Flow::Park)
 }
 
-/// The entries that a read waits for do not come once their leader has gone, and no other follows.
-fn give_up_without_leader(core: &Core, session: &mut Session) {
-    if let Some(upstream) = &mut session.upstream
-        && let Some(Ok(end)) = upstream.log_end
-        && core.replication.applied_end() < end
-        && core.replication.leaderless_for() >= GRACE
-    {
-        let error = format!("-{}\r\n", Refusal::NoLeader);
-        upstream.log_end = Some(Err(error.into_bytes()));
+/// The entries that a read waits for do not come once their leader has gone and no other follows, or while this node takes none.
+fn give_up_if_in_vain(core: &Core, session: &mut Session) {
+    let Some(upstream) = &mut session.upstream else {
+        return;
+    };
+    if !matches!(upstream.log_end, Some(Ok(end)) if core.replication.applied_end() < end) {
+        return;
+    }
+    let refusal = if core.replication.leaderless_for() >= GRACE {
+        Refusal::NoLeader
+    } else if core.is_stuck() {
+        Refusal::Loading
+    } else {
+        return;
+    };
+    upstream.log_end = Some(Err(format!("-{refusal}\r\n").into_bytes()));
+}
+
+impl Core {
+    /// Has a session woken once this node has executed so many entries.
+    fn await_applied(&mut self, end: u64, id: SessionId) {
+        let applied_end = self.replication.applied_end();
+        self.behind_since.take_if(|(at, _)| *at != applied_end);
+        self.behind_since
+            .get_or_insert((applied_end, Instant::now()));
+        self.applied_waiters.push((end, id));
+    }
+
+    /// Whether somebody has waited for entries of which none came: the disk may be full, or a snapshot on its way.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.behind_since.is_some_and(|(at, since)| {
+            at == self.replication.applied_end() && since.elapsed() >= STUCK_AFTER
+        })
     }
 }

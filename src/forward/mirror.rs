@@ -26,9 +26,12 @@ impl Aftermath {
             };
             // The user may have lost the right since it was queued.
             let is_allowed = || session.user.check(command, &words).is_ok();
+            // SSUBSCRIBE is refused inside of a transaction.
+            let subscribes =
+                dispatch::announces_subscriptions(command) && command.full_name != "ssubscribe";
             if command.full_name == "select" && is_allowed() {
                 aftermath.database = selected(core, &words).or(aftermath.database);
-            } else if dispatch::announces_subscriptions(command) && is_allowed() {
+            } else if subscribes && is_allowed() {
                 let change = (command.full_name, owned.clone());
                 aftermath.subscriptions.push(change);
             }

@@ -114,6 +114,7 @@ fn read_here_or_pass(
         // What was passed on once is passed on again: here it would wait for the commands behind it.
         (Reads::Linearizable, Run::Engine(Handler::Read(_)))
             if !session.is_retrying
+                && !core.is_stuck()
                 && !depends_on_time(&core.keyspace, session.database, command, arguments) =>
         {
             return read_at_log_end(core, session, owes);
@@ -561,11 +562,6 @@ impl Core {
             }
         }
         self.flush_others();
-    }
-
-    /// Has a session woken once this node has executed so many entries.
-    pub(crate) fn await_applied(&mut self, end: u64, id: crate::session::SessionId) {
-        self.applied_waiters.push((end, id));
     }
 
     /// Wakes those whose entries have been executed.

@@ -36,7 +36,7 @@ impl Replication {
         }
         warn!(
             term = self.term,
-            "no majority of the nodes answers: this node stops serving"
+            "no majority of the nodes answers, or takes entries: this node stops serving"
         );
         self.phase = Phase::Frozen;
         Some(Change::Frozen)

@@ -6,6 +6,7 @@ use holdfast_engine::comparison;
 use tracing::error;
 
 use crate::core::{Core, Shared};
+use crate::hand_over::Stage;
 use crate::latency::Event;
 use crate::memory;
 use crate::replication::{Phase, ReplicationError};
@@ -32,7 +33,7 @@ pub(super) async fn look_after(shared: Shared) {
 
 impl Core {
     fn watch_lease(&mut self) -> Result<(), ReplicationError> {
-        if self.hand_over.is_some_and(|one| one.is_under_way) {
+        if self.hand_over_stage() == Some(Stage::Told) {
             // The lease was given away, and commands wait where they are until another node leads, or this one again.
             return Ok(());
         }
@@ -77,7 +78,7 @@ impl Core {
     pub(crate) fn must_keep_still(&self) -> bool {
         self.scripts.is_busy()
             || self.pause.is_active()
-            || self.hand_over.is_some()
+            || self.is_handing_over()
             || self.is_draining
     }
 
@@ -86,6 +87,7 @@ impl Core {
         let is_importing = self.importing || self.is_fed();
         self.replication.may_serve()
             && !self.replication.is_full()
+            && !self.replication.others_lack_room()
             && !is_importing
             && !self.must_keep_still()
     }

@@ -81,11 +81,23 @@ def a_failover_waits_for_its_target_unless_it_is_aborted(binary):
             leader.execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[target], "TIMEOUT", 20_000)
             time.sleep(1)
             assert leader.info("replication")["master_failover_state"] == "waiting-for-sync"
+            assert leader.get("served meanwhile") is None
             if aborts:
                 leader.execute_command("FAILOVER", "ABORT")
             cluster.resume(target)
             eventually(lambda: leader.info("replication")["master_failover_state"] == "no-failover")
             assert cluster.leader() == (old if aborts else target)
+
+
+def the_end_of_a_leader_waits_for_no_failover(binary):
+    """It hands over to a node that is there."""
+    with Cluster(binary) as cluster:
+        cluster.all_follow()
+        old, dead = cluster.leader(), cluster.follower()
+        cluster.kill(dead)
+        cluster.client(old).execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[dead], "TIMEOUT", 600_000)
+        assert cluster.terminate(old) == 0
+        assert "leadership was handed over" in cluster.log(old).read_text()
 
 
 def peers_are_heard_where_clients_are(binary):
@@ -114,5 +126,6 @@ CHECKS = [
     a_voter_is_not_removed_when_another_has_just_died,
     a_change_that_loses_its_majority_is_answered,
     a_failover_waits_for_its_target_unless_it_is_aborted,
+    the_end_of_a_leader_waits_for_no_failover,
     peers_are_heard_where_clients_are,
 ]

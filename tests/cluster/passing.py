@@ -117,6 +117,7 @@ def subscriptions_that_a_transaction_makes(cluster):
         b"MULTI\r\nSUBSCRIBE a\r\nEXEC\r\nPING\r\nGET x\r\nUNSUBSCRIBE\r\n",
         b"MULTI\r\nPSUBSCRIBE a*\r\nSELECT 1\r\nPUNSUBSCRIBE\r\nEXEC\r\nPING\r\nGET x\r\n",
         b"WATCH x\r\nSET x 1\r\nMULTI\r\nSUBSCRIBE a\r\nSELECT 1\r\nEXEC\r\nPING\r\nGET x\r\n",
+        b"MULTI\r\nSSUBSCRIBE a\r\nEXEC\r\nGET x\r\n",
         b"MULTI\r\nSELECT 01\r\nEXEC\r\nGET x\r\n",
     ]
     for talk in talks:

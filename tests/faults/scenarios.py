@@ -101,6 +101,29 @@ def a_majority_without_room_refuses_writes_and_serves_reads(cluster):
         write_anywhere(cluster.nodes, "SET", "scenario", "healed")
 
 
+def nobody_waits_for_a_follower_without_room(cluster):
+    """Neither its own clients, nor those of the leader once that needs it."""
+    leader = cluster.leader(SECONDS_MAX)
+    full, other = (node for node in cluster.nodes if node is not leader)
+    full.control.order(is_full=1)
+    for _ in range(200):
+        write_anywhere([leader], "SET", "filler:0", "x" * 100_000)
+    with Link(full.host, PORT, SECONDS_MAX) as link:
+        link.call("READONLY", "LINEARIZABLE")
+        link.call("SET", "scenario", "newest")
+        link.call("INFO")
+        assert link.call("STRLEN", "scenario") == len("newest")
+    other.kill()
+    with Link(leader.host, PORT, SECONDS_MAX) as link:
+        try:
+            raise AssertionError(f"a write without a majority was answered: {link.call('SET', 'scenario', 'alone')}")
+        except (Refused, LinkBroken) as error:
+            assert str(error).startswith(("UNKNOWN", "MISCONF")), error
+    full.control.order(is_full=0)
+    write_anywhere(cluster.nodes, "SET", "scenario", "healed")
+    cluster.start()
+
+
 def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     """It started with that clock, and no other node's agrees."""
     old = cluster.leader(SECONDS_MAX)
@@ -181,6 +204,7 @@ SCENARIOS = (
     a_cut_off_leader_with_undecided_work_is_sent_a_snapshot,
     a_leader_without_room_lets_another_lead,
     a_majority_without_room_refuses_writes_and_serves_reads,
+    nobody_waits_for_a_follower_without_room,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )

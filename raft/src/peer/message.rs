@@ -30,8 +30,9 @@ pub(crate) mod kind {
     pub(crate) const CONFLICT: u8 = 12;
     /// The follower knows a newer vote.
     pub(crate) const HIGHER_VOTE: u8 = 13;
-    /// Before an answer, unasked: how much room the follower has; see `peer/rooms.rs`.
+    /// Before an answer, unasked: the follower has room, or is full; see `peer/rooms.rs`.
     pub(crate) const ROOM: u8 = 14;
+    pub(crate) const FULL: u8 = 15;
     pub(crate) const VOTE: u8 = 20;
     pub(crate) const PRE_VOTE: u8 = 21;
     pub(crate) const VOTED: u8 = 22;

@@ -23,7 +23,6 @@ use crate::peer::greetings::Greetings;
 use crate::peer::hello::Caller;
 use crate::peer::message::{self, kind};
 use crate::peer::refusals::{STRANGER, Side};
-use crate::peer::rooms::Room;
 use crate::peer::{CONNECT_MAX, ClientLink, Here, Incoming, Purpose, hello, passing, snapshot};
 use crate::types::TypeConfig;
 
@@ -166,7 +165,7 @@ impl Service {
         });
         let mut answers = pin!(self.raft.stream_append(input));
         let mut pending = VecDeque::new();
-        let mut told_room = None;
+        let mut told_full = None;
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
             tokio::select! {
@@ -178,9 +177,9 @@ impl Service {
                         None => return Err(io::Error::other("openraft answers no more")),
                     };
                     let seq = pending.pop_front().unwrap_or_default();
-                    let room = Room::of(&self.wal);
-                    if told_room.replace(room) != Some(room) {
-                        link.push(kind::ROOM, 0, |out| out.put_u8(room as u8))?;
+                    let is_full = self.wal.is_exhausted();
+                    if told_full.replace(is_full) != Some(is_full) {
+                        link.push(if is_full { kind::FULL } else { kind::ROOM }, 0, |_| {})?;
                     }
                     answer_append(&mut link, seq, &result)?;
                     // Who lacks entries has a leader all the same.
@@ -214,7 +213,7 @@ impl Service {
         match frame.kind {
             kind::APPEND => {
                 let mut request = message::take_append(frame.body)?;
-                if !request.entries.is_empty() && Room::of(&self.wal) == Room::Closed {
+                if !request.entries.is_empty() && self.wal.has_drawn_on_reserve() {
                     return Err(full(link, frame.seq).await);
                 }
                 if let Err(error) = self.gate.check_append(caller, &mut request).await {

@@ -9,7 +9,7 @@ use holdfast_engine::{Args, CommandError};
 use super::FACTS;
 use crate::commands::ServerHandler;
 use crate::core::Core;
-use crate::hand_over::Wish;
+use crate::hand_over::{Stage, Wish};
 use crate::members::Address;
 use crate::replication::Phase;
 use crate::session::{Reads, Session};
@@ -139,7 +139,7 @@ fn failover(
     let asked = read(args)?;
     if asked.aborts {
         let hand_over = core.hand_over.as_mut().ok_or(CommandError::NoFailover)?;
-        if hand_over.is_under_way {
+        if hand_over.stage == Stage::Told {
             return Err(CommandError::FailoverUnderWay);
         }
         hand_over.is_aborted = true;

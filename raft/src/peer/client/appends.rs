@@ -14,7 +14,6 @@ use crate::peer::SILENCE_MAX;
 use crate::peer::frame::{Frame, malformed};
 use crate::peer::front::Patience;
 use crate::peer::message::{self, Asked, kind};
-use crate::peer::rooms::Room;
 use crate::peer::standing::Confirmed;
 use crate::types::{LogId, TypeConfig};
 
@@ -320,9 +319,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             expect(frame, kind::APPENDED)?;
             return Ok(None);
         }
-        if frame.kind == kind::ROOM {
-            let room = Room::read(&frame.body)?;
-            self.peer.rooms.hear(self.peer.target, room);
+        if matches!(frame.kind, kind::ROOM | kind::FULL) {
+            let is_full = frame.kind == kind::FULL;
+            self.peer.rooms.hear(self.peer.target, is_full);
             return Ok(None);
         }
         // Otherwise it is the answer to a request of a stream that was dropped.

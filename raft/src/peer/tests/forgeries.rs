@@ -41,8 +41,13 @@ impl Forger {
                     .expect("the node is there"),
             };
             link.push(kind, 1, put).expect("room");
-            let answer = tokio::time::timeout(PATIENCE, link.exchange()).await;
-            let frame = answer.expect("the node hangs").ok()?;
+            let frame = loop {
+                let answer = tokio::time::timeout(PATIENCE, link.exchange()).await;
+                let frame = answer.expect("the node hangs").ok()?;
+                if frame.kind != kind::ROOM {
+                    break frame;
+                }
+            };
             self.link = [kind::APPENDED, kind::VOTED]
                 .contains(&frame.kind)
                 .then_some(link);
