@@ -123,6 +123,9 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
 /// How often a member of a cluster looks whether its log has room.
 const SPACE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// For how long a node whose disk is full leaves the election to others.
+const FULL_CAMPAIGNS_AFTER: Duration = Duration::from_secs(3);
+
 /// Room in openraft's queue beside the proposals, for its own few messages.
 const API_CHANNEL_RESERVE: u64 = 1024;
 
@@ -274,10 +277,10 @@ async fn bootstrap(
     if parts.store.is_pristine() && parts.delivered.end() == 0 {
         if let Some(here) = parts.here.clone() {
             let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
-            let wal = parts.wal.clone();
+            let (wal, heard) = (parts.wal.clone(), parts.heard.clone());
             let forming = async move {
                 match formation::form(&here, &raft).await {
-                    Ok(()) => campaign_while_there_is_room(&raft, &wal).await,
+                    Ok(()) => campaign_while_there_is_room(&raft, &wal, &heard).await,
                     Err(error) => leadership.failed(error),
                 }
             };
@@ -321,17 +324,20 @@ async fn bootstrap(
     // openraft forgets at a restart whom it promised a lease. The transport drops vote requests for the same time.
     raft.runtime_config().elect(false);
     let promise = promise(options);
-    let (raft, wal) = (raft.clone(), parts.wal.clone());
+    let (raft, wal, heard) = (raft.clone(), parts.wal.clone(), parts.heard.clone());
     Ok(Some(tokio::spawn(async move {
         tokio::time::sleep(promise).await;
-        campaign_while_there_is_room(&raft, &wal).await;
+        campaign_while_there_is_room(&raft, &wal, &heard).await;
     })))
 }
 
-/// Lets the node campaign, but for the times when its disk is full: it could be elected and not lead (RULES.md 17).
-async fn campaign_while_there_is_room(raft: &OpenRaft, wal: &Wal) {
+/// Lets the node campaign. With a full disk it could serve reads only, so it does when no other has; and not once it has drawn on
+/// its reserve, as it could be elected and not lead (RULES.md 17).
+async fn campaign_while_there_is_room(raft: &OpenRaft, wal: &Wal, heard: &Heard) {
     loop {
-        raft.runtime_config().elect(!wal.is_exhausted());
+        let is_last_resort = !wal.has_drawn_on_reserve() && heard.silence() >= FULL_CAMPAIGNS_AFTER;
+        raft.runtime_config()
+            .elect(!wal.is_exhausted() || is_last_resort);
         tokio::time::sleep(SPACE_INTERVAL).await;
     }
 }

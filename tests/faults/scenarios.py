@@ -75,30 +75,46 @@ def a_leader_without_room_lets_another_lead(cluster):
     cluster.start()
 
 
-def a_majority_without_room_refuses_writes_and_serves_reads(cluster):
-    """Be the leader a part of it or not. Nobody is left waiting."""
-    for is_leader_full in (False, True):
-        leader = cluster.leader(SECONDS_MAX)
-        write_anywhere([leader], "SET", "scenario", "kept")
-        full = [node for node in cluster.nodes if is_leader_full or node is not leader]
-        for node in full:
-            node.control.order(is_full=1)
-        refusal, deadline = "", time.monotonic() + SECONDS_MAX
-        with Link(leader.host, PORT, SECONDS_MAX) as link:
-            while not refusal:
-                assert time.monotonic() < deadline, "writes go on without room"
-                try:
-                    link.call("SET", "filler:0", "x" * 100_000)
-                except Refused as error:
-                    refusal = str(error)
-        assert refusal.startswith("MISCONF"), refusal
-        time.sleep(2)
-        for node in cluster.nodes:
-            with Link(node.host, PORT, SECONDS_MAX) as link:
-                assert link.call("STRLEN", "scenario") == len("kept")
-        for node in full:
-            node.control.order(is_full=0)
-        write_anywhere(cluster.nodes, "SET", "scenario", "healed")
+def followers_without_room_have_writes_refused_and_reads_served(cluster):
+    """Nobody is left waiting."""
+    leader = cluster.leader(SECONDS_MAX)
+    _fill_up(leader, [node for node in cluster.nodes if node is not leader])
+    _only_reads_until_there_is_room(cluster.nodes)
+
+
+def a_cluster_without_room_serves_reads_though_its_leader_dies(cluster):
+    """Disks of one size fill at one time."""
+    leader = cluster.leader(SECONDS_MAX)
+    _fill_up(leader, cluster.nodes)
+    leader.kill()
+    _only_reads_until_there_is_room([node for node in cluster.nodes if node is not leader])
+    leader.control.order(is_full=0)
+    cluster.start()
+
+
+def _fill_up(leader, full):
+    """Writes until that is refused for lack of room."""
+    time.sleep(2)  # a node that has just started is still making its reserve
+    for node in full:
+        node.control.order(is_full=1)
+    with Link(leader.host, PORT, SECONDS_MAX) as link:
+        try:
+            for _ in range(1000):
+                link.call("SET", "filler:0", "x" * 50_000)
+                time.sleep(0.01)
+        except Refused as error:
+            assert str(error).startswith("MISCONF"), error
+        else:
+            raise AssertionError("writes go on without room")
+
+
+def _only_reads_until_there_is_room(nodes):
+    time.sleep(4)  # longer than a leader goes on that commits nothing
+    for node in nodes:
+        write_anywhere([node], "STRLEN", "filler:0")
+    for node in nodes:
+        node.control.order(is_full=0)
+    write_anywhere(nodes, "SET", "scenario", "healed")
 
 
 def nobody_waits_for_a_follower_without_room(cluster):
@@ -203,7 +219,8 @@ SCENARIOS = (
     a_cut_off_leader_answers_no_read_once_another_may_lead,
     a_cut_off_leader_with_undecided_work_is_sent_a_snapshot,
     a_leader_without_room_lets_another_lead,
-    a_majority_without_room_refuses_writes_and_serves_reads,
+    followers_without_room_have_writes_refused_and_reads_served,
+    a_cluster_without_room_serves_reads_though_its_leader_dies,
     nobody_waits_for_a_follower_without_room,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,

@@ -223,7 +223,7 @@ impl Service {
                 return Ok(Some(request));
             }
             kind::VOTE | kind::PRE_VOTE => self.vote(link, caller, frame).await?,
-            kind::TRANSFER if self.wal.is_exhausted() => {
+            kind::TRANSFER if self.wal.has_drawn_on_reserve() => {
                 return Err(full(link, frame.seq).await);
             }
             kind::TRANSFER => {
