@@ -255,7 +255,11 @@ pub(crate) async fn before_end(shared: &Shared) {
         if core.replication.phase() != Phase::Leading || core.replication.successors().is_empty() {
             return;
         }
-        core.ask_hand_over(Wish::default());
+        // What does not end in time would not be answered either way.
+        core.ask_hand_over(Wish {
+            is_forced: true,
+            ..Wish::default()
+        });
     }
     until_none(shared).await;
 }

@@ -26,7 +26,7 @@ impl Heard {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The leader has sent something that was accepted.
+    /// The leader has sent something.
     pub(crate) fn note(&self) {
         self.at_ms.store(self.now_ms(), Ordering::Relaxed);
     }

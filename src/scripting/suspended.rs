@@ -166,14 +166,14 @@ pub(crate) async fn go_on(shared: Shared) {
 /// Gives the suspended script a slice; says whether it needs another.
 fn goes_on(shared: &Shared) -> bool {
     let mut core = shared.borrow_mut();
-    core.shutdown.is_none() && core.go_on()
+    !core.is_draining && core.go_on()
 }
 
 /// Waits until a script is suspended.
 async fn wait_for_one(shared: &Shared) {
     std::future::poll_fn(|context: &mut Context<'_>| {
         let mut core = shared.borrow_mut();
-        if core.shutdown.is_none() && core.scripts.is_busy() {
+        if !core.is_draining && core.scripts.is_busy() {
             return Poll::Ready(());
         }
         core.scripts.waker = Some(context.waker().clone());

@@ -100,6 +100,21 @@ def the_end_of_a_leader_waits_for_no_failover(binary):
         assert "leadership was handed over" in cluster.log(old).read_text()
 
 
+def the_end_of_a_leader_is_handed_over_amid_a_script(binary):
+    """One that ends in time is answered, and one that does not is given up."""
+    waits = "local began = redis.call('time')[1] while redis.call('time')[1] - began < tonumber(ARGV[1]) do end return 'done'"
+    for seconds in (1, 1000):
+        with Cluster(binary, options=("--busy-reply-threshold", "10")) as cluster:
+            cluster.all_follow()
+            old, link = cluster.leader(), cluster.client(cluster.follower()).connection_pool.get_connection("EVAL")
+            time.sleep(1.05 - time.time() % 1)
+            link.send_command("EVAL", waits, 0, seconds)
+            eventually(lambda: _refusal(cluster.client(old), "PING") or link.can_read())  # noqa: B023
+            assert cluster.terminate(old) == 0
+            assert "leadership was handed over" in cluster.log(old).read_text()
+            assert seconds > 1 or link.read_response() == "done"
+
+
 def peers_are_heard_where_clients_are(binary):
     """At each address of `bind`, be it optional or not, and at no other."""
     with Cluster(binary) as cluster:
@@ -127,5 +142,6 @@ CHECKS = [
     a_change_that_loses_its_majority_is_answered,
     a_failover_waits_for_its_target_unless_it_is_aborted,
     the_end_of_a_leader_waits_for_no_failover,
+    the_end_of_a_leader_is_handed_over_amid_a_script,
     peers_are_heard_where_clients_are,
 ]

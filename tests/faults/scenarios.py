@@ -140,6 +140,19 @@ def nobody_waits_for_a_follower_without_room(cluster):
     cluster.start()
 
 
+def a_follower_whose_disk_hangs_passes_commands_on(cluster):
+    """It answers its leader late, but hears it."""
+    leader = cluster.leader(SECONDS_MAX)
+    slow = next(node for node in cluster.nodes if node is not leader)
+    write_anywhere([slow], "SET", "scenario", "before")
+    slow.control.order(sync_pause_us=2_500_000)
+    with Link(slow.host, PORT, SECONDS_MAX) as link:
+        for _ in range(10):
+            link.call("SET", "scenario", "meanwhile")
+            time.sleep(0.3)
+    slow.control.order(sync_pause_us=0)
+
+
 def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     """It started with that clock, and no other node's agrees."""
     old = cluster.leader(SECONDS_MAX)
@@ -222,6 +235,7 @@ SCENARIOS = (
     followers_without_room_have_writes_refused_and_reads_served,
     a_cluster_without_room_serves_reads_though_its_leader_dies,
     nobody_waits_for_a_follower_without_room,
+    a_follower_whose_disk_hangs_passes_commands_on,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )

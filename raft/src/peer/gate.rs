@@ -55,6 +55,11 @@ impl Gate {
         message::check_leap(self.store.voted_in(), vote)
     }
 
+    /// Whether this node has not voted in a later term.
+    pub(crate) fn is_current(&self, vote: &Vote) -> bool {
+        vote.leader_id.term >= self.store.voted_in()
+    }
+
     /// Refuses entries that could not be applied, or contradict what is known. Then the request must go to openraft.
     pub(crate) async fn check_append(
         &self,

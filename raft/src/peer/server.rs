@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::BufMut as _;
 use futures_util::StreamExt as _;
 use holdfast_wal::Wal;
-use openraft::raft::StreamAppendError;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc;
 
@@ -182,10 +181,6 @@ impl Service {
                         link.push(if is_full { kind::FULL } else { kind::ROOM }, 0, |_| {})?;
                     }
                     answer_append(&mut link, seq, &result)?;
-                    // Who lacks entries has a leader all the same.
-                    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-                        self.heard.note();
-                    }
                     if result.is_err() {
                         // openraft ends its stream here; the caller begins another one.
                         return link.flush().await;
@@ -218,6 +213,10 @@ impl Service {
                 }
                 if let Err(error) = self.gate.check_append(caller, &mut request).await {
                     return Err(unavailable(link, frame.seq, &error.to_string()).await);
+                }
+                // The answer waits for the disk, and clients need not.
+                if self.gate.is_current(&request.vote) {
+                    self.heard.note();
                 }
                 pending.push_back(frame.seq);
                 return Ok(Some(request));
