@@ -20,7 +20,7 @@ use crate::replication::Phase;
 use crate::snapshot::InstallError;
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::place::Place;
-use crate::snapshot::reading::{self, LoadProgress};
+use crate::snapshot::reading::{self, LoadProgress, Occasion};
 
 /// How often the log tells how far the start is.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -150,7 +150,11 @@ impl Core {
 }
 
 /// Reads a snapshot on a thread of its own.
-async fn read(shared: &Shared, path: PathBuf) -> Result<(Replacement, Place), InstallError> {
+async fn read(
+    shared: &Shared,
+    path: PathBuf,
+    occasion: Occasion,
+) -> Result<(Replacement, Place), InstallError> {
     let (sender, receiver) = oneshot::channel();
     {
         let core = shared.borrow();
@@ -161,7 +165,7 @@ async fn read(shared: &Shared, path: PathBuf) -> Result<(Replacement, Place), In
         let spawned = std::thread::Builder::new()
             .name("loader".to_owned())
             .spawn(move || {
-                let loaded = reading::load(&path, &encodings, owner, &progress, empty);
+                let loaded = reading::load(&path, occasion, &encodings, owner, &progress, empty);
                 // The start may have been given up meanwhile.
                 drop(sender.send(loaded));
             });
@@ -195,7 +199,7 @@ impl Core {
 
 /// Reads a snapshot and puts it into the keyspace. Says whether the start may go on.
 pub(crate) async fn load(shared: &Shared, generation: Generation) -> bool {
-    let loaded = read(shared, generation.path.clone()).await;
+    let loaded = read(shared, generation.path.clone(), Occasion::Start).await;
     let mut core = shared.borrow_mut();
     match loaded {
         Ok((replacement, place)) => {
@@ -220,7 +224,7 @@ pub(crate) async fn install(shared: &Shared, index: u64, path: PathBuf, ticket: 
         core.keyspace.reset();
         core.settle_effects();
     }
-    let loaded = read(shared, path.clone()).await;
+    let loaded = read(shared, path.clone(), Occasion::Transfer).await;
     let mut core = shared.borrow_mut();
     let placed = loaded.and_then(|(replacement, place)| {
         if place.position.index != index {

@@ -127,7 +127,8 @@ impl ServerError {
     /// A snapshot did not load. The number of a database may be what is damaged in it.
     fn of_snapshot(path: PathBuf, source: InstallError) -> Self {
         match source {
-            InstallError::Database(number) => match reading::check(&path) {
+            InstallError::Database(number) => match reading::check(&path, reading::Occasion::Start)
+            {
                 Ok(()) => Self::TooFewDatabases(number),
                 Err(source) => Self::Snapshot { path, source },
             },

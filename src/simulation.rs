@@ -164,7 +164,14 @@ impl Node {
         let (encodings, empty) = (self.keyspace.encodings, self.keyspace.replacement());
         let progress = Arc::new(LoadProgress::default());
         let owner = self.replication.owner();
-        let loaded = reading::load(path, &encodings, owner, &progress, empty);
+        let loaded = reading::load(
+            path,
+            reading::Occasion::Start,
+            &encodings,
+            owner,
+            &progress,
+            empty,
+        );
         let (replacement, place) = loaded.map_err(|error| error.to_string())?;
         if place.position.index != generation.index {
             return Err(format!("{} is of another entry", path.display()));

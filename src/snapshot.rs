@@ -49,11 +49,22 @@ use beside::Beside;
 /// What nodes send to each other where the log does not reach.
 pub(crate) const SENT_FILES: SnapshotFiles = SnapshotFiles {
     path: files::path_of,
-    check: |path| reading::check(path).map_err(io::Error::other),
+    check: |path| reading::check(path, reading::Occasion::Transfer).map_err(io::Error::other),
     check_place: |path, cluster, at| {
         files::check_place(path, cluster, at).map_err(io::Error::other)
     },
 };
+
+/// How much a thread that writes or reads beside others gives way, from 0 to 19.
+const NICE: i32 = 10;
+
+/// Lets the threads that serve have the processor first.
+fn give_way() {
+    let thread = rustix::thread::gettid();
+    if let Err(error) = rustix::process::setpriority_process(Some(thread), NICE) {
+        tracing::warn!(%error, "snapshots are written and read with the priority of commands");
+    }
+}
 
 /// Why a snapshot cannot be read back.
 #[derive(Debug, Error)]

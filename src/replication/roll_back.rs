@@ -26,7 +26,14 @@ impl Replication {
             }
             let (encodings, empty) = (keyspace.encodings, keyspace.replacement());
             let progress = Arc::new(LoadProgress::default());
-            match reading::load(&generation.path, &encodings, self.owner, &progress, empty) {
+            match reading::load(
+                &generation.path,
+                reading::Occasion::Start,
+                &encodings,
+                self.owner,
+                &progress,
+                empty,
+            ) {
                 Ok((replacement, place)) => {
                     keyspace.install(replacement);
                     self.lineage = Lineage::from(place.batch);

@@ -66,7 +66,7 @@ pub(super) fn accept_loss(
         }
     }
     for generation in generations {
-        if let Err(source) = reading::check(&generation.path) {
+        if let Err(source) = reading::check(&generation.path, reading::Occasion::Start) {
             let path = generation.path.clone();
             last = ServerError::Snapshot { path, source };
             error!(error = %last, "the snapshot does not help");

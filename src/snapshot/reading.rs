@@ -55,12 +55,22 @@ impl<R: Read> Read for Watched<'_, R> {
     }
 }
 
-/// Reads the snapshot at `path` into `into`.
+/// Why a snapshot is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occasion {
+    /// Clients wait for it.
+    Start,
+    /// A leader has sent it, and serves meanwhile, maybe on this machine: the reading gives way, and fills no page cache.
+    Transfer,
+}
+
+/// Reads the snapshot at `path` into `into`. After a transfer, the calling thread keeps its lower priority.
 ///
 /// # Errors
 /// It is damaged, incomplete, or of another log; `into` is of no further use then.
 pub fn load(
     path: &Path,
+    occasion: Occasion,
     encodings: &Encodings,
     owner: Owner,
     progress: &Arc<LoadProgress>,
@@ -72,7 +82,7 @@ pub fn load(
     progress.read_bytes.store(0, Ordering::Relaxed);
     progress.keys_count.store(0, Ordering::Relaxed);
     let watched = Watched {
-        stream: file,
+        stream: stream_for(occasion, file),
         progress,
     };
     let access = into.keyspace().access.clone();
@@ -91,6 +101,16 @@ pub fn load(
     }
     read.beside.put(&mut into);
     Ok((into, read.place))
+}
+
+fn stream_for(occasion: Occasion, file: File) -> Box<dyn Read> {
+    match occasion {
+        Occasion::Start => Box::new(file),
+        Occasion::Transfer => {
+            super::give_way();
+            Box::new(ReadOnce::new(file))
+        }
+    }
 }
 
 /// Takes a key that was read.
@@ -199,12 +219,20 @@ pub(super) fn verify(
 ///
 /// # Errors
 /// It is damaged or incomplete.
-pub(crate) fn check(path: &Path) -> Result<(), InstallError> {
+pub(crate) fn check(path: &Path, occasion: Occasion) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
-    let encodings = Encodings::default();
-    let read = read_all(file, size, &encodings, |_, _, _| Ok(()));
-    read.map(drop).map_err(|error| located(path, error))
+    let read = || {
+        let stream = stream_for(occasion, file);
+        read_all(stream, size, &Encodings::default(), |_, _, _| Ok(())).map(drop)
+    };
+    // A thread that has given way cannot take that back.
+    let read = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("checker".to_owned());
+        let joined = thread.spawn_scoped(scope, read)?.join();
+        joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    });
+    read.map_err(|error| located(path, error))
 }
 
 /// What a whole file says of itself.

@@ -32,9 +32,6 @@ const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
 /// How often the log tells how far a snapshot is.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How much this thread gives way, from 0 to 19.
-const NICE: i32 = 10;
-
 /// What the core sends.
 #[derive(Debug)]
 pub(super) enum Message {
@@ -135,7 +132,7 @@ impl SaveError {
 /// # Errors
 /// See [`SaveError`]; the half-written file is removed.
 pub(super) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, SaveError> {
-    give_way();
+    super::give_way();
     let result = write_and_publish(job, messages);
     if result.is_err()
         && let Err(error) = files::remove_temporaries(&job.dir)
@@ -143,14 +140,6 @@ pub(super) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, 
         warn!(%error, "a half-written snapshot cannot be removed");
     }
     result
-}
-
-/// Lets the threads that serve have the processor first.
-fn give_way() {
-    let thread = rustix::thread::gettid();
-    if let Err(error) = rustix::process::setpriority_process(Some(thread), NICE) {
-        warn!(%error, "snapshots are written with the priority of commands");
-    }
 }
 
 /// Without giving way, and without removing what is half written.
