@@ -25,8 +25,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// Who has not answered for so long is taken for dead.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// A newcomer that is silent for so long is not waited for.
-const NEWCOMER_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// A newcomer that cannot be reached for so long is not waited for.
+const NEWCOMER_AWAY_MAX: Duration = Duration::from_secs(10);
 /// Who waits for a change is told after so long without a majority; a hand-over has ended by then.
 const STALLED_MAX: Duration = Duration::from_secs(3);
 
@@ -195,9 +195,10 @@ pub(crate) async fn change(
         }
         Change::Remove { id } => remove(&raft, id).await,
         Change::Replace { id, peer_address } => {
-            if replace(&raft, here, id, peer_address).await? {
+            let here = here.ok_or(ChangeError::Alone)?;
+            if replace(&raft, &here, id, peer_address).await? {
                 drop(guard); // it may take long to catch up
-                vote_again(&raft, &turn, id).await?;
+                vote_again(&raft, &here, &turn, id).await?;
             }
             Ok(())
         }
@@ -364,7 +365,7 @@ async fn remove_half(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
 /// The old member leaves first, so that it never counts twice. Returns whether the new one is to vote once it has caught up.
 async fn replace(
     raft: &OpenRaft,
-    here: Option<Here>,
+    here: &Here,
     id: u64,
     address: String,
 ) -> Result<bool, ChangeError> {
@@ -376,8 +377,7 @@ async fn replace(
     let lost = member(raft, id)?;
     let (voters, _) = members(raft);
     let was_voter = voters.contains(&id);
-    let newcomer = here.as_ref().ok_or(ChangeError::Alone)?;
-    let probed = newcomer.connect(id, &address, None, Purpose::Probe).await;
+    let probed = here.connect(id, &address, None, Purpose::Probe).await;
     let reason = match probed {
         Ok((_, about)) if about.dir_id == lost.dir_id => Some(format!(
             "it is that member; RAFT PROMOTE {id} gives it a vote"
@@ -395,16 +395,17 @@ async fn replace(
         });
     }
     remove(raft, id).await?;
-    add(raft, here, id, address).await?;
+    add(raft, Some(here.clone()), id, address).await?;
     Ok(was_voter)
 }
 
-async fn vote_again(raft: &OpenRaft, turn: &Turn, id: u64) -> Result<(), ChangeError> {
+async fn vote_again(raft: &OpenRaft, here: &Here, turn: &Turn, id: u64) -> Result<(), ChangeError> {
     let votes = async {
+        let address = member(raft, id)?.address;
         tokio::select! {
             biased;
             has_all = caught_up(raft, id) => has_all?,
-            () = falls_silent(raft, id) => return Err(ChangeError::NotReady(id, "does not answer")),
+            () = goes_away(here, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
         }
         let _guard = wait_for(turn).await?;
         commit(raft, ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
@@ -416,11 +417,15 @@ async fn vote_again(raft: &OpenRaft, turn: &Turn, id: u64) -> Result<(), ChangeE
     })
 }
 
-/// Returns once a node has not answered for [`NEWCOMER_SILENCE_MAX`].
-async fn falls_silent(raft: &OpenRaft, id: u64) {
-    tokio::time::sleep(NEWCOMER_SILENCE_MAX).await;
-    while answers(raft, id, NEWCOMER_SILENCE_MAX) {
+/// Returns once a node cannot be reached any more. Silence says nothing: one that loads a snapshot answers no heartbeat.
+async fn goes_away(here: &Here, address: &str) {
+    let mut reached_at = Instant::now();
+    while reached_at.elapsed() < NEWCOMER_AWAY_MAX {
         tokio::time::sleep(SILENCE_MAX).await;
+        let dialing = tokio::time::timeout(SILENCE_MAX, here.options.dial.dial(address));
+        if matches!(dialing.await, Ok(Ok(_))) {
+            reached_at = Instant::now();
+        }
     }
 }
 

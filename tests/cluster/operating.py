@@ -256,6 +256,23 @@ def a_transfer_goes_on_where_it_broke(binary):
         eventually(lambda: re.search(r"receiving a snapshot.* there=[1-9]", cluster.log(follower).read_text()), _SECONDS_MAX)
 
 
+def a_replacement_whose_newcomer_dies_is_answered(binary):
+    """It is still being sent the snapshot."""
+    with _follower_behind_the_log(binary) as (cluster, follower):
+        link = cluster.client(cluster.leader(), socket_timeout=_SECONDS_MAX).connection_pool.get_connection("RAFT")
+        cluster.start(follower, "--rejoin")
+        eventually(lambda: _answer(cluster.ports[follower], ["READONLY"]))
+        link.send_command("RAFT", "REPLACE", follower, f"127.0.0.1:{cluster.ports[follower]}:{cluster.peers[follower]}")
+        eventually(lambda: "receiving a snapshot" in cluster.log(follower).read_text(), _SECONDS_MAX)
+        cluster.kill(follower)
+        # On a machine that stood still the snapshot may have come meanwhile.
+        try:
+            link.read_response()
+        except redis.ResponseError as error:
+            assert "has no vote yet" in str(error), error
+        cluster.start(follower)
+
+
 def a_read_waits_for_no_entries_of_a_leader_that_has_gone(binary):
     """The follower has been told where the log ends, and is still being sent the snapshot."""
     with _follower_behind_the_log(binary) as (cluster, follower):
@@ -325,6 +342,7 @@ CHECKS = [
     shutdown_save_waits_for_no_majority,
     a_snapshot_is_sent_no_faster_than_allowed,
     a_transfer_goes_on_where_it_broke,
+    a_replacement_whose_newcomer_dies_is_answered,
     a_read_waits_for_no_entries_of_a_leader_that_has_gone,
     a_client_of_a_follower_that_has_gone_takes_no_element,
     the_script_starts_three_nodes_and_ends_them,
