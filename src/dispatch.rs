@@ -506,7 +506,8 @@ fn must_wait_for_room(
         core.park(session.id);
         return true;
     }
-    if !core.replication.is_full() {
+    // As in Redis, a write behind FAILOVER is answered when that is over.
+    if !core.replication.is_full() && core.hand_over.is_none() {
         return false;
     }
     let writes = command.spec.name == "exec" || may_write(core, command, arguments);

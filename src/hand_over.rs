@@ -44,7 +44,7 @@ pub(crate) struct Wish {
 /// How far a hand-over is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// A node that could lead is looked for, while commands go on.
+    /// A node that could lead is looked for, while reads go on.
     #[default]
     Seeking,
     /// Commands wait, until those before them are answered.
