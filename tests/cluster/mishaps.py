@@ -67,7 +67,8 @@ def a_change_that_loses_its_majority_is_answered(binary):
         for node in cluster.ports.keys() - {leading, learner}:
             cluster.pause(node)
         # On a machine that stood still it has been fenced before.
-        assert _refusal(leader, "RAFT", "REMOVE", learner).startswith(("UNKNOWN", "CLUSTERDOWN"))
+        refusal = _refusal(leader, "RAFT", "REMOVE", learner)
+        assert refusal.startswith(("UNKNOWN", "CLUSTERDOWN")), refusal
 
 
 def a_failover_waits_for_its_target_unless_it_is_aborted(binary):

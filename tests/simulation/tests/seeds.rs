@@ -79,9 +79,10 @@ fn any_shows(runs: &[Run], what: impl Fn(&[Report]) -> bool) -> bool {
     runs.chunks(2).any(|some| what(&run_all(some)))
 }
 
-/// Whether one of some seeds shows that the nodes do something wrong.
+/// Whether one of some seeds shows that the nodes do something wrong. Reads without a lease show in one of eight, and which
+/// those are changes with every message that nodes exchange.
 fn is_convicted(mutant: Mutant) -> bool {
-    let runs: Vec<Run> = (200..212).map(|seed| of_seed(seed, Some(mutant))).collect();
+    let runs: Vec<Run> = (200..260).map(|seed| of_seed(seed, Some(mutant))).collect();
     any_shows(&runs, has_violations)
 }
 
