@@ -103,6 +103,8 @@ class Cluster:
     def pause(self, node):
         """Stops a node where it is, as a hypervisor might."""
         self.processes[node].send_signal(signal.SIGSTOP)
+        # Until one thread has taken the signal, the others go on.
+        os.waitid(os.P_PID, self.processes[node].pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self, node):
         """Lets it go on."""
