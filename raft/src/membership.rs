@@ -460,7 +460,7 @@ async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeE
     let mut metrics = raft.metrics();
     let is_ready = async {
         caught_up(raft, id).await?;
-        while !answers(raft, id, before + began.elapsed()) {
+        while !answers(raft, id, before.max(began.elapsed())) {
             metrics.changed().await.map_err(refused)?;
         }
         Ok(())
