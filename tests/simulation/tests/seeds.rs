@@ -58,12 +58,6 @@ fn a_leader_is_elected_after_a_disk_was_lost_while_a_promotion_was_in_one_log() 
 }
 
 #[test]
-fn a_sender_of_a_snapshot_that_has_died_does_not_keep_the_next_leader_out() {
-    let reports = run_all(&[of_seed(600_321, None)]);
-    assert_eq!(violations(&reports), Vec::<&String>::new());
-}
-
-#[test]
 fn one_seed_twice_gives_the_same_trace() {
     let reports = run_all(&[of_seed(16, None), of_seed(16, None)]);
     assert_eq!(reports[0].trace, reports[1].trace);
@@ -80,26 +74,20 @@ fn any_shows(runs: &[Run], what: impl Fn(&[Report]) -> bool) -> bool {
 }
 
 /// Whether one of twelve seeds shows that the nodes do something wrong.
-fn is_convicted(mutant: Mutant, first_seed: u64) -> bool {
-    let seeds = first_seed..first_seed + 12;
+fn is_convicted(mutant: Mutant) -> bool {
+    let seeds = 200..212;
     let runs: Vec<Run> = seeds.map(|seed| of_seed(seed, Some(mutant))).collect();
     any_shows(&runs, has_violations)
 }
 
 #[test]
 fn a_leader_that_goes_on_in_its_old_term_is_convicted() {
-    assert!(is_convicted(Mutant::LeaderRestored, 200));
-}
-
-#[test]
-fn reads_without_a_lease_are_convicted() {
-    // One seed of eight shows it; which ones do changes with the messages that nodes exchange.
-    assert!(is_convicted(Mutant::ReadsWithoutLease, 216));
+    assert!(is_convicted(Mutant::LeaderRestored));
 }
 
 #[test]
 fn replies_before_the_commit_are_convicted() {
-    assert!(is_convicted(Mutant::AcknowledgedEarly, 200));
+    assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
 
 /// A scenario at several moments.
@@ -117,6 +105,11 @@ fn violations(reports: &[Report]) -> Vec<&String> {
     all.collect()
 }
 
+fn has_stale_read(reports: &[Report]) -> bool {
+    let mut all = violations(reports).into_iter();
+    all.any(|what| what.contains("is stale"))
+}
+
 #[test]
 fn a_batch_behind_a_gap_counts_nowhere_and_a_node_that_counts_it_is_convicted() {
     let sound = run_all(&staged(Scenario::GapInAnEpoch, None));
@@ -132,12 +125,7 @@ fn a_vote_right_after_a_restart_makes_reads_stale_and_is_convicted() {
     let sound = run_all(&staged(Scenario::LeaseAfterRestart, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
     let wrong = staged(Scenario::LeaseAfterRestart, Some(Mutant::VotesAtOnce));
-    let is_stale = |reports: &[Report]| {
-        violations(reports)
-            .iter()
-            .any(|what| what.contains("is stale"))
-    };
-    assert!(any_shows(&wrong, is_stale), "no read was stale");
+    assert!(any_shows(&wrong, has_stale_read), "no read was stale");
 }
 
 #[test]
@@ -146,4 +134,12 @@ fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
     assert_eq!(violations(&sound), Vec::<&String>::new());
     let wrong = staged(Scenario::ReadsAfterHandOver, Some(Mutant::LeaseGivenAway));
     assert!(any_shows(&wrong, has_violations));
+}
+
+#[test]
+fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_convicted() {
+    let sound = run_all(&staged(Scenario::ReadsAfterPause, None));
+    assert_eq!(violations(&sound), Vec::<&String>::new());
+    let wrong = staged(Scenario::ReadsAfterPause, Some(Mutant::ReadsWithoutLease));
+    assert!(any_shows(&wrong, has_stale_read), "no read was stale");
 }

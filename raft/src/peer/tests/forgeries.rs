@@ -5,6 +5,7 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use super::refusals::{Stranger, named_at};
 use super::*;
+use crate::peer::Purpose;
 use crate::peer::frame::{Frame, Link};
 use crate::peer::message::{self, kind};
 use crate::types::{EntryPayload, LogEntry, LogId, Members, Payload, TypeConfig, Vote};
@@ -13,6 +14,7 @@ use crate::types::{EntryPayload, LogEntry, LogId, Members, Payload, TypeConfig, 
 struct Forger {
     stranger: Stranger,
     to: u64,
+    purpose: Purpose,
     runtime: tokio::runtime::Runtime,
     link: Option<Link>,
 }
@@ -23,6 +25,7 @@ impl Forger {
         Self {
             stranger: Stranger::second_of(cluster),
             to,
+            purpose: Purpose::Append,
             runtime: builder.enable_all().build().expect("a runtime"),
             link: None,
         }
@@ -36,7 +39,7 @@ impl Forger {
                 Some(link) => link,
                 None => (self
                     .stranger
-                    .connect(cluster, self.to, self.to, dir_id)
+                    .connect(cluster, self.to, self.to, dir_id, self.purpose)
                     .await)
                     .expect("the node is there"),
             };
@@ -48,7 +51,7 @@ impl Forger {
                     break frame;
                 }
             };
-            self.link = [kind::APPENDED, kind::VOTED]
+            self.link = [kind::APPENDED, kind::VOTED, kind::SNAPSHOT_ACCEPT]
                 .contains(&frame.kind)
                 .then_some(link);
             Some(frame)
@@ -129,6 +132,34 @@ fn what_would_stop_a_node_is_refused_by_name_and_the_cluster_goes_on() {
     cluster.start(3);
     cluster.write("after", &[1, 3]);
     assert_eq!(cluster.nodes[&3].payloads, ["before", "sound", "after"]);
+}
+
+#[test]
+fn a_sender_of_a_snapshot_that_has_died_does_not_keep_the_next_one_out() {
+    let (cluster, last) = left_alone();
+    let offer = serde_json::json!({
+        "term": last.leader_id.term + 5,
+        "leader": 2,
+        "position": applied_at(&cluster.nodes[&1]),
+        "size": 1000,
+        "written_ns": 0,
+    });
+    let [mut dead, mut next] = [(); 2].map(|()| Forger {
+        purpose: Purpose::Snapshot,
+        ..Forger::of(&cluster, 1)
+    });
+    let is_accepted = |sender: &mut Forger| {
+        let put = |out: &mut BytesMut| out.extend_from_slice(offer.to_string().as_bytes());
+        let answer = sender.say(&cluster, kind::SNAPSHOT_OFFER, put);
+        answer.is_some_and(|frame| frame.kind == kind::SNAPSHOT_ACCEPT)
+    };
+    assert!(is_accepted(&mut dead));
+    assert!(!is_accepted(&mut next), "two would write one file");
+    let began = Instant::now();
+    while !is_accepted(&mut next) {
+        assert!(began.elapsed() < PATIENCE, "the dead one keeps its turn");
+        std::thread::sleep(Duration::from_millis(200));
+    }
 }
 
 /// xorshift64.

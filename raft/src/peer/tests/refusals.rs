@@ -31,7 +31,10 @@ impl Stranger {
 
     /// What node 1 answers who takes it for the node `to` on the directory `expected`.
     async fn call(&self, cluster: &Cluster, to: u64, expected: [u8; 16]) -> String {
-        match self.connect(cluster, 1, to, expected).await {
+        match self
+            .connect(cluster, 1, to, expected, Purpose::Append)
+            .await
+        {
             Ok(_) => "welcome".to_owned(),
             Err(error) => error.to_string(),
         }
@@ -44,6 +47,7 @@ impl Stranger {
         called: u64,
         to: u64,
         expected: [u8; 16],
+        purpose: Purpose,
     ) -> io::Result<Link> {
         let own = cluster.disks[&1].dir.path().to_owned();
         let options = PeerOptions {
@@ -71,7 +75,7 @@ impl Stranger {
             refusals: Refusals::default(),
         };
         let address = &here.listed(called).expect("a listed node").peer_address;
-        let connecting = here.connect(to, address, Some(expected), Purpose::Append);
+        let connecting = here.connect(to, address, Some(expected), purpose);
         connecting.await.map(|(link, _)| link)
     }
 }

@@ -21,6 +21,8 @@ pub enum Scenario {
     LeaseAfterRestart,
     /// Leadership is handed over by a leader that then hears nobody: another node is elected while it holds a lease.
     ReadsAfterHandOver,
+    /// A leader stands still until another one has written, and is asked before it hears anybody.
+    ReadsAfterPause,
 }
 
 impl World {
@@ -49,6 +51,7 @@ impl World {
             Scenario::GapInAnEpoch => self.gap_in_an_epoch(leader, late_ms),
             Scenario::LeaseAfterRestart => self.lease_after_restart(leader, late_ms),
             Scenario::ReadsAfterHandOver => self.reads_after_hand_over(leader, late_ms),
+            Scenario::ReadsAfterPause => self.reads_after_pause(leader, late_ms),
         }
         self.pass(REST_MS);
     }
@@ -103,12 +106,31 @@ impl World {
         };
         self.change(leader, Change::Transfer { to });
         self.pass(late_ms / 10);
-        let others = (1..=FOUNDERS_COUNT).filter(|id| *id != leader);
-        let cuts = others.flat_map(|other| faults::cut_between(leader, other));
-        self.add(Kind::Partition, u64::MAX, None, cuts.collect());
+        self.isolate(leader);
         self.write_then_read(to, leader);
         self.pass(REST_MS);
         self.heal();
+    }
+
+    fn reads_after_pause(&mut self, leader: u64, late_ms: u64) {
+        self.isolate(leader);
+        let wakes_ms = self.now_ms + 3 * REST_MS;
+        if let Some(machine) = self.machines.get_mut(&leader) {
+            machine.paused_until_ms = wakes_ms;
+        }
+        self.pass(REST_MS + late_ms);
+        let is_new = |id: &u64| *id != leader && self.may_serve(*id);
+        if let Some(new) = (1..=FOUNDERS_COUNT).find(is_new) {
+            self.write_then_read(new, leader);
+        }
+        self.pass(wakes_ms - self.now_ms + REST_MS);
+        self.heal();
+    }
+
+    fn isolate(&mut self, node: u64) {
+        let others = (1..=FOUNDERS_COUNT).filter(|id| *id != node);
+        let cuts = others.flat_map(|other| faults::cut_between(node, other));
+        self.add(Kind::Partition, u64::MAX, None, cuts.collect());
     }
 
     /// Writes at one node as soon as it leads, and then reads at another that led before.
