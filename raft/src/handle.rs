@@ -285,7 +285,7 @@ impl Raft {
         self.shared.wal.leave_free(bytes);
     }
 
-    /// Changes the cluster; `done` is called on the raft thread with the outcome. Only a leader can.
+    /// Changes the cluster; `done` is called on the raft thread with the outcome. Only a leader can, once there is a cluster.
     pub fn change(
         &self,
         change: crate::Change,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::Node;
 use crate::leadership::Leadership;
 use crate::node::OpenRaft;
-use crate::peer::{Here, Purpose};
+use crate::peer::{Here, Purpose, formation};
 
 /// How long a hand-over may take before it is said to have failed.
 const TRANSFER_MAX: Duration = Duration::from_millis(1500);
@@ -40,6 +40,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 /// A change of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
+    /// This node, which is pristine and lists only itself, becomes a cluster of one.
+    Init,
     /// A pristine node at `peer_address` becomes a learner.
     Add {
         /// Its id.
@@ -138,7 +140,7 @@ async fn wait_for(turn: &Turn) -> Result<MutexGuard<'_, ()>, ChangeError> {
 /// What is called when a change has been made, or not.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), ChangeError>) + Send>;
 
-fn refused(error: impl Display) -> ChangeError {
+pub(crate) fn refused(error: impl Display) -> ChangeError {
     ChangeError::Refused(error.to_string())
 }
 
@@ -173,15 +175,19 @@ pub(crate) async fn change(
     turn: Turn,
     change: Change,
 ) -> Result<(), ChangeError> {
-    if !raft.is_leader() {
+    if change != Change::Init && !raft.is_leader() {
         return Err(ChangeError::NotLeader);
     }
     let mut guard = None;
-    if !matches!(change, Change::Transfer { .. } | Change::TryTransfer { .. }) {
+    if !matches!(
+        change,
+        Change::Init | Change::Transfer { .. } | Change::TryTransfer { .. }
+    ) {
         guard = Some(wait_for(&turn).await?);
         finish_begun(&raft).await?;
     }
     match change {
+        Change::Init => formation::form_alone(&here.ok_or(ChangeError::Alone)?, &raft).await,
         Change::Add { id, peer_address } => add(&raft, here, id, peer_address).await,
         Change::Promote { id } => {
             member(&raft, id)?;

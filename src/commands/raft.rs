@@ -23,7 +23,7 @@ const RAFT: Command<ServerHandler> =
     Command::<ServerHandler>::new("raft", Group::Cluster, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            STATUS, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, INDEX, ADMITS, COUNTS, HELP,
+            STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, INDEX, ADMITS, COUNTS, HELP,
         ])
         .doc(
             "0.1.0",
@@ -67,6 +67,15 @@ const STATUS: Command<ServerHandler> = command("status", status)
         "Answers what this node knows of the cluster.",
         &[],
     );
+
+const INIT: Command<ServerHandler> = change(
+    "init",
+    init,
+    "Makes an empty node that lists only itself a new cluster.",
+    &[],
+)
+.arity(Exactly(2))
+.flags(ANYTIME);
 
 const ADD: Command<ServerHandler> = change(
     "add",
@@ -148,6 +157,11 @@ fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), Com
     let listed =
         cluster::parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
     Ok((id, listed.peer_address))
+}
+
+fn init(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    begin(core, session, args, Change::Init);
+    Ok(())
 }
 
 fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
@@ -361,6 +375,8 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     let lines = [
         "STATUS",
         "    Answers what this node knows of the cluster.",
+        "INIT",
+        "    Makes an empty node that lists only itself a new cluster.",
         "ADD <id> <host>:<port>[:<peer-port>]",
         "    Makes an empty node a member without a vote.",
         "PROMOTE <id>",

@@ -10,7 +10,7 @@ from nodes import Cluster, eventually
 
 
 def the_first_node_of_a_grown_cluster_forms_none_when_it_is_wiped(binary):
-    """Its command line still names only itself. It stops before it serves, or at the first call if that comes late."""
+    """Its command line still names only itself. It serves nothing, and stops at the first call, though it was told RAFT INIT."""
     with Cluster(binary, count=1) as cluster:
         own_list = ("--cluster", f"1=127.0.0.1:{cluster.ports[1]}:{cluster.peers[1]}")
         others = [cluster.start_another() for _ in range(2)]
@@ -18,19 +18,25 @@ def the_first_node_of_a_grown_cluster_forms_none_when_it_is_wiped(binary):
             cluster.add(node, cluster.client(1))
             eventually(lambda: not _refusal(cluster.client(1), "RAFT", "PROMOTE", node))  # noqa: B023
         cluster.client(1).execute_command("RAFT", "TRANSFER", others[0])
-        for is_late in (False, True):
+        for stops_count, is_told in enumerate((False, True), 1):
             if 1 in cluster.processes:
                 cluster.kill(1)
             shutil.rmtree(cluster.directory / "node1")
-            for node in others * is_late:
+            for node in others:
                 cluster.pause(node)
+            said_count = len(cluster.log(1).read_text())
             cluster.start(1, *own_list)
-            if is_late:
+            eventually(lambda: "lists only itself" in cluster.log(1).read_text()[said_count:])  # noqa: B023
+            time.sleep(3)
+            for words in (["SET", "key", "lost"], ["GET", "key"]):
+                assert "no leader is known" in _refusal(cluster.client(1), *words)
+            if is_told:
+                cluster.init(1)
                 cluster.leader(among=[1])
-            for node in others * is_late:
+            for node in others:
                 cluster.resume(node)
             cluster.refuses_to_start(1)
-            assert cluster.log(1).read_text().count("its cluster knows it by another one") >= 1 + is_late
+            assert cluster.log(1).read_text().count("its cluster knows it by another one") >= stops_count
 
 
 def a_leader_hands_over_though_a_follower_has_just_died(binary):

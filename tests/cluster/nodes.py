@@ -31,6 +31,8 @@ class Cluster:
     def __enter__(self):
         for node in self.ports:
             self.start(node)
+        if len(self.ports) == 1:
+            self.init(1)
         self.leader()
         return self
 
@@ -51,6 +53,17 @@ class Cluster:
         (self.directory / f"node{node}").mkdir(exist_ok=True)
         with open(self.log(node), "ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL)
+
+    def init(self, node):
+        """Makes a new cluster of a node that lists only itself, as soon as it answers."""
+
+        def is_formed():
+            try:
+                return self.client(node).execute_command("RAFT", "INIT") == "OK"
+            except redis.ConnectionError:
+                return False
+
+        eventually(is_formed)
 
     def start_another(self):
         """Starts a node that is no member yet; returns its id."""

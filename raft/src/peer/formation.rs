@@ -6,8 +6,8 @@
 //! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
 //! voters that lost their disks never elect an empty cluster.
 //!
-//! A node whose list names only itself has nobody to ask, and may have been the first of a cluster that has grown since. It listens
-//! for a call before it forms one, and stops at a call that comes later (`Gate::check_founding`).
+//! A node whose list names only itself has nobody to ask, and may have been the first of a cluster that has grown since. So it forms
+//! none until it is told to ([`form_alone`]): by a command, as an option would still stand there when the disk is lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,14 +15,13 @@ use std::time::Duration;
 use openraft::errors::{InitializeError, RaftError as OpenRaftError};
 use tokio::time::Instant;
 
+use crate::membership::refused;
 use crate::node::{self, OpenRaft};
 use crate::peer::{ClusterId, Here, Listed, Purpose};
-use crate::{Node, RaftError};
+use crate::{ChangeError, Node, RaftError};
 
 /// How long after one look around the next one follows.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// For how long a node with nobody to ask listens: a leader calls a member that it misses twice a second.
-const LISTENING: Duration = Duration::from_secs(1);
 /// How often the log says what is waited for.
 const TELL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -41,6 +40,8 @@ enum Wait {
     Forms,
     /// This node was started to rejoin a cluster.
     Rejoins,
+    /// This node has nobody to ask.
+    Alone,
 }
 
 impl Wait {
@@ -57,6 +58,10 @@ impl Wait {
             ),
             Self::Forms => format!("node {id} forms the cluster"),
             Self::Rejoins => format!("node {id} waits to be taken in (RAFT REPLACE)"),
+            Self::Alone => format!(
+                "node {id} lists only itself, and cannot tell a first start from a lost disk \
+                 (RAFT INIT here makes it a new, empty cluster)"
+            ),
         }
     }
 }
@@ -66,10 +71,10 @@ impl Wait {
 /// # Errors
 /// openraft or the data directory failed; or this node has lost its disk, and was not started to rejoin.
 pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> {
-    if here.options.list.len() == 1 {
-        tokio::time::sleep(LISTENING).await;
+    let mut tell_at = Instant::now();
+    if !is_alone(here) {
+        tell_at += TELL_INTERVAL;
     }
-    let mut told = Instant::now();
     loop {
         if raft.is_initialized().await.map_err(node::fatal)? {
             return Ok(());
@@ -80,16 +85,43 @@ pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> 
             return Err(RaftError::Wiped { node: here.id });
         }
         let waits = match look_around(here).await {
+            Ok(_) if is_alone(here) => vec![(here.id, Wait::Alone)],
             Ok(members) => return found(here, raft, members).await,
             Err(waits) => waits,
         };
-        if told.elapsed() >= TELL_INTERVAL {
-            told = Instant::now();
-            let words: Vec<String> = waits.iter().map(|(id, wait)| wait.words(*id)).collect();
-            tracing::warn!("no cluster yet: {}", words.join("; "));
+        if Instant::now() >= tell_at {
+            tell_at = Instant::now() + TELL_INTERVAL;
+            tracing::warn!("no cluster yet: {}", in_words(&waits));
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
+}
+
+/// Makes a pristine node that lists only itself a cluster of one.
+///
+/// # Errors
+/// It lists others; it is in a cluster, or was; its directory cannot be written.
+pub(crate) async fn form_alone(here: &Here, raft: &OpenRaft) -> Result<(), ChangeError> {
+    if let Some(cluster) = here.options.belonging.cluster() {
+        return Err(refused(format!("this node is in cluster {cluster}")));
+    }
+    if !is_alone(here) {
+        return Err(refused(
+            "this node lists others, and forms a cluster with them by itself",
+        ));
+    }
+    let members = look_around(here).await;
+    let members = members.map_err(|waits| refused(in_words(&waits)))?;
+    found(here, raft, members).await.map_err(refused)
+}
+
+fn is_alone(here: &Here) -> bool {
+    here.options.list.len() == 1
+}
+
+fn in_words(waits: &[(u64, Wait)]) -> String {
+    let words: Vec<String> = waits.iter().map(|(id, wait)| wait.words(*id)).collect();
+    words.join("; ")
 }
 
 /// The members of the cluster that this node is to form, or what stands in the way.

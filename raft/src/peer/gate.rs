@@ -228,7 +228,7 @@ impl Gate {
         })
     }
 
-    /// Whether this node was right to form a cluster of itself alone, for which it had nobody to ask.
+    /// Whether it was right to tell this node to form a cluster of itself alone.
     ///
     /// # Errors
     /// It was not, and must stop: another cluster looks here for the directory that it had before.

@@ -378,8 +378,12 @@ impl Cluster {
 
     fn change(&mut self, change: Change) -> Result<(), ChangeError> {
         let leader = self.leader();
+        self.change_at(leader, change)
+    }
+
+    fn change_at(&mut self, id: u64, change: Change) -> Result<(), ChangeError> {
         let (sender, receiver) = std::sync::mpsc::channel();
-        self.nodes[&leader].raft.change(change, move |outcome| {
+        self.nodes[&id].raft.change(change, move |outcome| {
             sender.send(outcome).expect("the test waits");
         });
         let began = Instant::now();
@@ -686,6 +690,7 @@ fn a_lone_node_takes_another_in_and_lets_it_go_while_it_is_written_to() {
     let mut cluster = Cluster::of(2);
     let alone = cluster.list[..1].to_vec();
     cluster.start_with(1, alone);
+    cluster.change_at(1, Change::Init).expect("it is formed");
     let leader = cluster.leader();
     let node = cluster.nodes.get_mut(&leader).expect("it runs");
     node.is_changing = true;

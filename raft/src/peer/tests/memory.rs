@@ -98,7 +98,36 @@ fn voters_that_lost_their_disks_never_elect_an_empty_cluster() {
     );
 }
 
+#[test]
+fn a_node_that_lists_only_itself_forms_a_cluster_when_it_is_told_to_and_only_once() {
+    let mut cluster = Cluster::started(1);
+    cluster.assert_that_nothing_is_formed();
+    cluster.change_at(1, Change::Init).expect("it is formed");
+    cluster.write("precious", &[1]);
+    assert!(cluster.refusal_to_form(1).contains("is in cluster"));
+    cluster.stop(1);
+    cluster.disks.insert(1, Disk::new(101));
+    cluster.start(1);
+    cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn a_node_that_lists_others_or_is_to_rejoin_forms_none_alone() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(1);
+    assert!(cluster.refusal_to_form(1).contains("lists others"));
+    cluster.may_form = false;
+    cluster.start_with(2, cluster.list[1..2].to_vec());
+    assert!(cluster.refusal_to_form(2).contains("waits to be taken in"));
+    cluster.assert_that_nothing_is_formed();
+}
+
 impl Cluster {
+    fn refusal_to_form(&mut self, id: u64) -> String {
+        let outcome = self.change_at(id, Change::Init);
+        outcome.expect_err("it is refused").to_string()
+    }
+
     /// Waits until a node cannot go on.
     fn failure_of(&mut self, id: u64) -> RaftError {
         let began = Instant::now();
