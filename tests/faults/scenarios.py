@@ -141,13 +141,13 @@ def nobody_waits_for_a_follower_without_room(cluster):
 
 
 def a_follower_whose_disk_hangs_passes_commands_on(cluster):
-    """It answers its leader late, but hears it."""
+    """It answers its leader late, but hears it: for longer than a connection holds heartbeats without an answer."""
     leader = cluster.leader(SECONDS_MAX)
     slow = next(node for node in cluster.nodes if node is not leader)
     write_anywhere([slow], "SET", "scenario", "before")
-    slow.control.order(sync_pause_us=2_500_000)
+    slow.control.order(sync_pause_us=15_000_000)
     with Link(slow.host, PORT, SECONDS_MAX) as link:
-        for _ in range(10):
+        for _ in range(40):
             link.call("SET", "scenario", "meanwhile")
             time.sleep(0.3)
     slow.control.order(sync_pause_us=0)

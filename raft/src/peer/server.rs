@@ -167,6 +167,10 @@ impl Service {
         let mut told_full = None;
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
+            if !may_take && caller.purpose == Purpose::Control {
+                // The disk hangs. Nobody waits for these answers any more, and the next heartbeats are to be heard.
+                return Err(unavailable(&mut link, 0, "its disk does not answer").await);
+            }
             tokio::select! {
                 biased;
                 answer = answers.next(), if !pending.is_empty() => {
