@@ -40,7 +40,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 /// A change of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// This node, which is pristine and lists only itself, becomes a cluster of one.
+    /// The listed nodes, which are pristine and too few to do so by themselves, become a cluster.
     Init,
     /// A pristine node at `peer_address` becomes a learner.
     Add {
@@ -187,7 +187,7 @@ pub(crate) async fn change(
         finish_begun(&raft).await?;
     }
     match change {
-        Change::Init => formation::form_alone(&here.ok_or(ChangeError::Alone)?, &raft).await,
+        Change::Init => init(&raft, &leadership, here).await,
         Change::Add { id, peer_address } => add(&raft, here, id, peer_address).await,
         Change::Promote { id } => {
             member(&raft, id)?;
@@ -216,6 +216,20 @@ pub(crate) async fn change(
         #[cfg(test)]
         Change::HalfRemove { id } => remove_half(&raft, id).await,
     }
+}
+
+/// Ends when the first membership is committed, and this node serves or follows.
+async fn init(
+    raft: &OpenRaft,
+    leadership: &Leadership,
+    here: Option<Here>,
+) -> Result<(), ChangeError> {
+    formation::form_when_told(&here.ok_or(ChangeError::Alone)?, raft).await?;
+    let is_committed = || raft.with_raft_state(|state| state.local_committed().is_some());
+    while !is_committed().await.map_err(refused)? || raft.is_leader() && !leadership.holds_lease() {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Finishes the change that a former leader has left half made. Fails where that, or a change before, has removed this node: it

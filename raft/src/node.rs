@@ -278,8 +278,9 @@ async fn bootstrap(
         if let Some(here) = parts.here.clone() {
             let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
             let (wal, heard) = (parts.wal.clone(), parts.heard.clone());
+            let listening = options.election_timeout_max.saturating_mul(2);
             let forming = async move {
-                match formation::form(&here, &raft).await {
+                match formation::form(&here, &raft, listening).await {
                     Ok(()) => campaign_while_there_is_room(&raft, &wal, &heard).await,
                     Err(error) => leadership.failed(error),
                 }
@@ -466,7 +467,12 @@ async fn next_answers(
 fn observe(metrics: &RaftServerMetrics<TypeConfig>, leadership: &Leadership, here: Option<&Here>) {
     let members = &metrics.membership_config;
     if let Some(here) = here {
+        let named_at = here.standing.named_at();
         here.standing.learn(members, here.id, &here.dir_id);
+        let is_settled = members.membership().get_joint_config().len() == 1;
+        if is_settled && here.standing.named_at() != named_at {
+            formation::warn_of_unlisted(here, members.membership());
+        }
         here.whereabouts.learn(members);
     }
     leadership.observed(metrics.state, &metrics.vote);

@@ -253,6 +253,7 @@ impl Here {
             confirmed: expected_dir_id.and_then(|expected| self.standing.confirmed_by(&expected)),
             cluster: self.options.belonging.cluster(),
             former_cluster: self.standing.former_cluster(),
+            rejoins: !self.options.may_form,
             named_at: self.standing.named_at(),
             list: self.list_checksum(),
             client_address: own.map_or_else(String::new, |own| own.client_address.clone()),

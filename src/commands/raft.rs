@@ -71,7 +71,7 @@ const STATUS: Command<ServerHandler> = command("status", status)
 const INIT: Command<ServerHandler> = change(
     "init",
     init,
-    "Makes an empty node that lists only itself a new cluster.",
+    "Makes a new cluster of one or two empty nodes.",
     &[],
 )
 .arity(Exactly(2))
@@ -376,7 +376,7 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "STATUS",
         "    Answers what this node knows of the cluster.",
         "INIT",
-        "    Makes an empty node that lists only itself a new cluster.",
+        "    Makes a new cluster of one or two empty nodes.",
         "ADD <id> <host>:<port>[:<peer-port>]",
         "    Makes an empty node a member without a vote.",
         "PROMOTE <id>",

@@ -26,13 +26,13 @@ def the_first_node_of_a_grown_cluster_forms_none_when_it_is_wiped(binary):
                 cluster.pause(node)
             said_count = len(cluster.log(1).read_text())
             cluster.start(1, *own_list)
-            eventually(lambda: "lists only itself" in cluster.log(1).read_text()[said_count:])  # noqa: B023
+            eventually(lambda: "RAFT INIT here" in cluster.log(1).read_text()[said_count:])  # noqa: B023
             time.sleep(3)
             for words in (["SET", "key", "lost"], ["GET", "key"]):
                 assert "no leader is known" in _refusal(cluster.client(1), *words)
             if is_told:
                 cluster.init(1)
-                cluster.leader(among=[1])
+                assert cluster.client(1).set("key", "served at once")
             for node in others:
                 cluster.resume(node)
             cluster.refuses_to_start(1)

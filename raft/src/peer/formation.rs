@@ -6,8 +6,9 @@
 //! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
 //! voters that lost their disks never elect an empty cluster.
 //!
-//! A node whose list names only itself has nobody to ask, and may have been the first of a cluster that has grown since. So it forms
-//! none until it is told to ([`form_alone`]): by a command, as an option would still stand there when the disk is lost.
+//! The list may be that of a cluster that has grown since, whose other members nobody here can ask. So the listed nodes listen for
+//! a call before they form anything. And fewer than [`LISTED_COUNT_MIN`] are too easily lost together: they form nothing until they
+//! are told to ([`form_when_told`]), by a command, as an option would still stand there when the disks are lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,8 +19,11 @@ use tokio::time::Instant;
 use crate::membership::refused;
 use crate::node::{self, OpenRaft};
 use crate::peer::{ClusterId, Here, Listed, Purpose};
+use crate::types::Members;
 use crate::{ChangeError, Node, RaftError};
 
+/// So many listed nodes form a cluster by themselves.
+const LISTED_COUNT_MIN: usize = 3;
 /// How long after one look around the next one follows.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the log says what is waited for.
@@ -38,10 +42,12 @@ enum Wait {
     Replaced(ClusterId),
     /// It has the lowest id, so it forms the cluster.
     Forms,
-    /// This node was started to rejoin a cluster.
+    /// It was started to rejoin a cluster.
     Rejoins,
-    /// This node has nobody to ask.
-    Alone,
+    /// This node would form the cluster, but lists too few others.
+    Untold,
+    /// This node is in a cluster, and has nothing of its log.
+    Begun(ClusterId),
 }
 
 impl Wait {
@@ -58,23 +64,33 @@ impl Wait {
             ),
             Self::Forms => format!("node {id} forms the cluster"),
             Self::Rejoins => format!("node {id} waits to be taken in (RAFT REPLACE)"),
-            Self::Alone => format!(
-                "node {id} lists only itself, and cannot tell a first start from a lost disk \
-                 (RAFT INIT here makes it a new, empty cluster)"
+            Self::Untold => format!(
+                "node {id} lists fewer than {LISTED_COUNT_MIN} nodes, and cannot tell a first start from lost disks \
+                 (RAFT INIT here makes them a new, empty cluster)"
+            ),
+            Self::Begun(cluster) => format!(
+                "node {id} is in cluster {cluster}, and waits for its leader; if RAFT INIT was broken off instead, \
+                 empty the data directory, which holds nothing yet"
             ),
         }
     }
 }
 
-/// Forms the cluster, or waits until one has called. Returns once this node has a membership.
+/// Forms the cluster once all listed nodes have been ready for `listening`, within which any member of a cluster calls the others;
+/// or waits until one has called. Returns once this node has a membership.
 ///
 /// # Errors
 /// openraft or the data directory failed; or this node has lost its disk, and was not started to rejoin.
-pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> {
+pub(crate) async fn form(
+    here: &Here,
+    raft: &OpenRaft,
+    listening: Duration,
+) -> Result<(), RaftError> {
     let mut tell_at = Instant::now();
-    if !is_alone(here) {
+    if !must_be_told(here) {
         tell_at += TELL_INTERVAL;
     }
+    let mut ready_since = None;
     loop {
         if raft.is_initialized().await.map_err(node::fatal)? {
             return Ok(());
@@ -85,11 +101,20 @@ pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> 
             return Err(RaftError::Wiped { node: here.id });
         }
         let waits = match look_around(here).await {
-            Ok(_) if is_alone(here) => vec![(here.id, Wait::Alone)],
-            Ok(members) => return found(here, raft, members).await,
-            Err(waits) => waits,
+            Ok(_) if must_be_told(here) => {
+                let begun = here.options.belonging.cluster();
+                vec![(here.id, begun.map_or(Wait::Untold, Wait::Begun))]
+            }
+            Ok(members) if ready_since.get_or_insert_with(Instant::now).elapsed() >= listening => {
+                return found(here, raft, members).await;
+            }
+            Ok(_) => Vec::new(),
+            Err(waits) => {
+                ready_since = None;
+                waits
+            }
         };
-        if Instant::now() >= tell_at {
+        if !waits.is_empty() && Instant::now() >= tell_at {
             tell_at = Instant::now() + TELL_INTERVAL;
             tracing::warn!("no cluster yet: {}", in_words(&waits));
         }
@@ -97,26 +122,42 @@ pub(crate) async fn form(here: &Here, raft: &OpenRaft) -> Result<(), RaftError> 
     }
 }
 
-/// Makes a pristine node that lists only itself a cluster of one.
+/// Forms a cluster of too few nodes to do so by themselves.
 ///
 /// # Errors
-/// It lists others; it is in a cluster, or was; its directory cannot be written.
-pub(crate) async fn form_alone(here: &Here, raft: &OpenRaft) -> Result<(), ChangeError> {
-    if let Some(cluster) = here.options.belonging.cluster() {
-        return Err(refused(format!("this node is in cluster {cluster}")));
+/// They are enough; one of them is not ready, or is in a cluster; another one is to form it; the directory cannot be written.
+pub(crate) async fn form_when_told(here: &Here, raft: &OpenRaft) -> Result<(), ChangeError> {
+    let seen = look_around(here).await;
+    let is_initialized = raft.is_initialized().await.map_err(refused)?;
+    match here.options.belonging.cluster() {
+        Some(cluster) if is_initialized => {
+            Err(refused(format!("this node is in cluster {cluster}")))
+        }
+        Some(cluster) => Err(refused(Wait::Begun(cluster).words(here.id))),
+        None if !must_be_told(here) => {
+            Err(refused("the listed nodes form a cluster by themselves"))
+        }
+        None => {
+            let members = seen.map_err(|waits| refused(in_words(&waits)))?;
+            found(here, raft, members).await.map_err(refused)
+        }
     }
-    if !is_alone(here) {
-        return Err(refused(
-            "this node lists others, and forms a cluster with them by itself",
-        ));
-    }
-    let members = look_around(here).await;
-    let members = members.map_err(|waits| refused(in_words(&waits)))?;
-    found(here, raft, members).await.map_err(refused)
 }
 
-fn is_alone(here: &Here) -> bool {
-    here.options.list.len() == 1
+fn must_be_told(here: &Here) -> bool {
+    here.options.list.len() < LISTED_COUNT_MIN
+}
+
+/// Warns of voters that this node could not ask, were it to lose its disk.
+pub(crate) fn warn_of_unlisted(here: &Here, members: &Members) {
+    let is_unlisted = |id: &u64| here.listed(*id).is_none();
+    let unlisted: Vec<u64> = members.voter_ids().filter(is_unlisted).collect();
+    if !unlisted.is_empty() {
+        tracing::warn!(
+            voters = ?unlisted,
+            "`cluster` lacks voters: list them for the next start, so that this node asks them if it has lost its disk"
+        );
+    }
 }
 
 fn in_words(waits: &[(u64, Wait)]) -> String {
@@ -178,6 +219,7 @@ async fn look_at(here: &Here, listed: &Listed) -> Result<Node, Wait> {
     match (about.cluster, about.former_cluster) {
         (Some(cluster), _) => Err(Wait::InCluster(cluster)),
         (None, Some(cluster)) => Err(Wait::Replaced(cluster)),
+        (None, None) if about.rejoins => Err(Wait::Rejoins),
         (None, None) if about.list != here.list_checksum() => Err(Wait::OtherList),
         (None, None) => Ok(Node {
             address: listed.peer_address.clone(),

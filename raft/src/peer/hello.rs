@@ -54,6 +54,9 @@ pub(crate) struct About {
     pub(crate) cluster: Option<ClusterId>,
     /// The cluster that knows the node by another directory.
     pub(crate) former_cluster: Option<ClusterId>,
+    /// Whether it was started to rejoin a cluster: then it is not as pristine as its disk, either.
+    #[serde(default)]
+    pub(crate) rejoins: bool,
     /// The newest membership that it has in its log, if that names its directory.
     pub(crate) named_at: Option<MembershipAt>,
     /// The checksum of the list of nodes that it was started with.
@@ -265,6 +268,7 @@ mod tests {
             confirmed: None,
             cluster: None,
             former_cluster: None,
+            rejoins: false,
             named_at: None,
             list: 0,
             client_address: String::new(),

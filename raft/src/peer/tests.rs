@@ -401,7 +401,7 @@ impl Cluster {
 
     /// Gives the nodes time for several looks around.
     fn assert_that_nothing_is_formed(&self) {
-        std::thread::sleep(Duration::from_millis(1500));
+        std::thread::sleep(Duration::from_millis(2500));
         let mut nodes = self.nodes.values();
         assert!(nodes.all(|node| node.raft.membership().nodes.is_empty()));
     }

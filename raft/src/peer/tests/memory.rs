@@ -112,14 +112,65 @@ fn a_node_that_lists_only_itself_forms_a_cluster_when_it_is_told_to_and_only_onc
 }
 
 #[test]
-fn a_node_that_lists_others_or_is_to_rejoin_forms_none_alone() {
+fn a_node_that_lists_three_or_is_to_rejoin_cannot_be_told_to_form() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
-    assert!(cluster.refusal_to_form(1).contains("lists others"));
+    assert!(cluster.refusal_to_form(1).contains("by themselves"));
     cluster.may_form = false;
     cluster.start_with(2, cluster.list[1..2].to_vec());
     assert!(cluster.refusal_to_form(2).contains("waits to be taken in"));
     cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn nodes_that_are_to_rejoin_are_not_taken_for_pristine() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(1);
+    cluster.may_form = false;
+    cluster.start(2);
+    cluster.start(3);
+    cluster.assert_that_nothing_is_formed();
+}
+
+/// A cluster that `count` nodes have founded and one more has joined. The founders are stopped, and have lost their disks.
+fn with_wiped_founders(count: u64) -> (Cluster, Vec<Listed>) {
+    let mut cluster = Cluster::of(count + 1);
+    let mut founders = cluster.list.clone();
+    let Listed {
+        id, peer_address, ..
+    } = founders.pop().expect("one more");
+    (1..=count).for_each(|id| cluster.start_with(id, founders.clone()));
+    if count < 3 {
+        cluster.change_at(1, Change::Init).expect("it is formed");
+    }
+    cluster.start(id);
+    for change in [Change::Add { id, peer_address }, Change::Promote { id }] {
+        cluster.change(change).expect("it is changed");
+    }
+    cluster.write("precious", &[id]);
+    for id in 1..=count {
+        cluster.stop(id);
+        let disk = Disk::new(u8::try_from(100 + id).expect("small"));
+        cluster.disks.insert(id, disk);
+    }
+    (cluster, founders)
+}
+
+#[test]
+fn two_wiped_founders_of_three_voters_form_nothing_while_the_third_is_down() {
+    let (mut cluster, founders) = with_wiped_founders(2);
+    cluster.stop(3);
+    (1..=2).for_each(|id| cluster.start_with(id, founders.clone()));
+    cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn wiped_founders_hear_a_member_that_they_do_not_list() {
+    let (mut cluster, founders) = with_wiped_founders(3);
+    (1..=3).for_each(|id| cluster.start_with(id, founders.clone()));
+    for id in 1..=3 {
+        assert!(matches!(cluster.failure_of(id), RaftError::Wiped { .. }));
+    }
 }
 
 impl Cluster {

@@ -61,6 +61,7 @@ fn nodes_that_have_all_moved_find_each_other_by_their_lists() {
 #[test]
 fn a_node_that_does_not_know_where_it_is_changes_nothing() {
     let mut cluster = Cluster::started(2);
+    cluster.change_at(1, Change::Init).expect("it is formed");
     cluster.write("before", &[1, 2]);
     let leader = cluster.leader();
     let follower = 3 - leader;

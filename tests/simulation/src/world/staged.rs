@@ -7,6 +7,8 @@ use super::*;
 const LEASE_OVER_MS: u64 = 650;
 /// How long a node goes on campaigning that hears no leader, before the third node begins anew.
 const CAMPAIGN_MS: u64 = 1200;
+/// For how long the founders listen before they form a cluster.
+const FORMATION_MS: u64 = 1400;
 /// Whatever is still under way has come to its end.
 const REST_MS: u64 = 1500;
 
@@ -40,7 +42,7 @@ impl World {
 
     /// Runs a scenario whose decisive moment comes `late_ms` later than the earliest.
     pub(super) fn stage(&mut self, scenario: Scenario, late_ms: u64) {
-        self.pass(REST_MS);
+        self.pass(FORMATION_MS + REST_MS);
         let leader = self.machines.values().find(|machine| machine.may_serve());
         let Some(leader) = leader.map(|machine| machine.id) else {
             return self.observer.oracle.violated("nobody leads".to_owned());
