@@ -375,7 +375,7 @@ pub struct Config {
     pub(crate) redis_replication: RedisReplication,
     /// `node-id`; none for what the data directory says.
     pub node_id: Option<u64>,
-    /// `cluster`: the ids of all nodes at the cluster's first start; none for a node that stays alone.
+    /// `cluster`: the ids of the listed nodes; none for a node that stays alone.
     pub cluster: Vec<u64>,
     /// `cluster-secret`.
     pub cluster_secret: String,

@@ -399,6 +399,9 @@ async fn replace(
     let was_voter = voters.contains(&id);
     let probed = here.connect(id, &address, None, Purpose::Probe).await;
     let reason = match probed {
+        Ok((_, about)) if about.dir_id == lost.dir_id && was_voter => {
+            Some("it is that member, and votes".to_owned())
+        }
         Ok((_, about)) if about.dir_id == lost.dir_id => Some(format!(
             "it is that member; RAFT PROMOTE {id} gives it a vote"
         )),

@@ -76,7 +76,7 @@ impl Wait {
     }
 }
 
-/// Forms the cluster once all listed nodes have been ready for `listening`, within which any member of a cluster calls the others;
+/// Forms the cluster once all listed nodes have been ready for `listening`, within which any voter of a cluster calls the others;
 /// or waits until one has called. Returns once this node has a membership.
 ///
 /// # Errors
@@ -134,7 +134,7 @@ pub(crate) async fn form_when_told(here: &Here, raft: &OpenRaft) -> Result<(), C
             Err(refused(format!("this node is in cluster {cluster}")))
         }
         Some(cluster) => Err(refused(Wait::Begun(cluster).words(here.id))),
-        None if !must_be_told(here) => {
+        None if here.options.may_form && !must_be_told(here) => {
             Err(refused("the listed nodes form a cluster by themselves"))
         }
         None => {
@@ -148,14 +148,18 @@ fn must_be_told(here: &Here) -> bool {
     here.options.list.len() < LISTED_COUNT_MIN
 }
 
-/// Warns of voters that this node could not ask, were it to lose its disk.
+/// Warns of members that this node could not ask, were it to lose its disk.
 pub(crate) fn warn_of_unlisted(here: &Here, members: &Members) {
     let is_unlisted = |id: &u64| here.listed(*id).is_none();
-    let unlisted: Vec<u64> = members.voter_ids().filter(is_unlisted).collect();
+    let unlisted: Vec<u64> = members
+        .nodes()
+        .map(|(id, _)| *id)
+        .filter(is_unlisted)
+        .collect();
     if !unlisted.is_empty() {
         tracing::warn!(
-            voters = ?unlisted,
-            "`cluster` lacks voters: list them for the next start, so that this node asks them if it has lost its disk"
+            nodes = ?unlisted,
+            "`cluster` lacks members: list them for the next start, so that this node asks them if it has lost its disk"
         );
     }
 }

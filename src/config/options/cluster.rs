@@ -21,7 +21,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     words("cluster", readers::plain, "").at_start_unlike_redis().sets(
-        "all nodes at the cluster's first start: id=host:port[:peer-port] for each; empty for a node that stays alone",
+        "all members and this node: id=host:port[:peer-port] for each; three or more form a cluster by themselves, fewer at RAFT INIT; \
+         empty for a node that stays alone",
         |config, value| {
             // Where peer ports lie that are not named, `peer-port` may still say.
             let list = crate::cluster::parse_list(&value.string(), 0)?;
