@@ -1,13 +1,13 @@
 //! The task of one client connection: reads the socket, parses, dispatches, sends what may leave.
 //!
 //! One poll is one connection's share of a turn: at most [`COMMANDS_PER_POLL_MAX`] commands or
-//! [`POLL_MICROS_MAX`], so that no client keeps the others waiting (RULES.md 7).
+//! [`POLL_TIME_MAX`], so that no client keeps the others waiting (RULES.md 7).
 
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError, Stage};
@@ -23,7 +23,7 @@ use crate::net::Stream;
 use crate::session::{Closing, Session, SessionId};
 
 const COMMANDS_PER_POLL_MAX: usize = 64;
-const POLL_MICROS_MAX: u64 = 200;
+const POLL_TIME_MAX: Duration = Duration::from_micros(200);
 /// What is read from a socket at once, in bytes.
 const READ_BYTES: usize = 16 * 1024;
 /// Input buffers larger than this are given back once commands no longer need them.
@@ -285,8 +285,8 @@ impl Connection {
                 break next;
             }
         };
-        let micros = turn.micros(core);
-        core.stats.longest_turn_micros = core.stats.longest_turn_micros.max(micros);
+        let took = core.command_began.saturating_duration_since(turn.began);
+        core.stats.note_turn(took);
         core.end_share(session, turn.commands_count);
         self.consume(turn.at);
         // A share that the last command used up leaves nothing: a client that has hung up is done then.
@@ -467,6 +467,7 @@ impl Connection {
 /// One connection's share of a turn.
 struct Turn {
     began: Instant,
+    ends: Instant,
     commands_count: usize,
     /// How much of the input has been executed.
     at: usize,
@@ -478,15 +479,10 @@ impl Turn {
         core.command_began = began;
         Self {
             began,
+            ends: began + POLL_TIME_MAX,
             commands_count: 0,
             at: 0,
         }
-    }
-
-    /// How long it has taken so far, in microseconds.
-    fn micros(&self, core: &Core) -> u64 {
-        let elapsed = core.command_began.saturating_duration_since(self.began);
-        u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Takes note of a command that ended so in the input; says how to go on if the share is used up.
@@ -497,7 +493,7 @@ impl Turn {
         self.at = end;
         self.commands_count += 1;
         let is_used_up =
-            self.commands_count >= COMMANDS_PER_POLL_MAX || self.micros(core) >= POLL_MICROS_MAX;
+            self.commands_count >= COMMANDS_PER_POLL_MAX || core.command_began >= self.ends;
         match flow {
             Flow::Stop => Some(Next::Wait),
             _ if is_used_up => Some(Next::Again),

@@ -592,7 +592,7 @@ pub fn call(
                 &mut session.out.reply,
             );
             if let Some(block) = outcome.block {
-                blocked::block(core, session, block, arguments);
+                blocked::block(core, session, *block, arguments);
             }
             (outcome.need, outcome.error)
         }

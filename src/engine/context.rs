@@ -143,7 +143,7 @@ pub struct WriteContext<'a> {
     pub caller: Caller,
     effects: &'a mut Effects,
     given: &'a [&'a [u8]],
-    block: Option<Block>,
+    block: Option<Box<Block>>,
 }
 
 impl<'a> WriteContext<'a> {
@@ -164,7 +164,7 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    pub(crate) fn into_block(self) -> Option<Block> {
+    pub(crate) fn into_block(self) -> Option<Box<Block>> {
         self.block
     }
 
@@ -485,7 +485,7 @@ impl<'a> WriteContext<'a> {
             self.caller.may_block,
             "a caller that may not block gets a reply instead"
         );
-        self.block = Some(block);
+        self.block = Some(Box::new(block));
     }
 
     /// The words as the client gave them, the name first.

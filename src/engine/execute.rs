@@ -53,7 +53,7 @@ pub struct Outcome {
     /// The batch that the reply depends on; 0 for none.
     pub need: u64,
     /// The command waits: there is no reply yet.
-    pub block: Option<Block>,
+    pub block: Option<Box<Block>>,
     /// The reply is this error (it has been written).
     pub error: Option<CommandError>,
     /// Whether it recorded effects.
@@ -111,9 +111,11 @@ impl Engine<'_> {
             }
             Handler::Container => Err(CommandError::Syntax),
         };
-        let met = self.keyspace.observed.take_due_fields();
-        self.expire_fields(&met);
-        self.settle_unseen();
+        if self.keyspace.observed.has_met_any() {
+            let met = self.keyspace.observed.take_due_fields();
+            self.expire_fields(&met);
+            self.settle_unseen();
+        }
         if let Err(error) = &result {
             reply.truncate(reply_before);
             reply.error(error.to_string());
@@ -143,6 +145,7 @@ impl Engine<'_> {
 
     /// Removes the expired keys that reads came across, and tells subscribers of those that were
     /// not there.
+    #[inline(never)]
     fn settle_unseen(&mut self) {
         for unseen in self.keyspace.observed.take_unseen() {
             match unseen {

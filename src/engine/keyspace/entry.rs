@@ -378,6 +378,20 @@ impl Entry {
         }
     }
 
+    /// Makes a string this number. Most that are made one are one already, and keep their bytes.
+    pub(crate) fn set_integer(&mut self, integer: i64) {
+        if let Some(compact) = self.0.as_first_mut()
+            && let shape = compact.header().shape
+            && shape.kind() == CompactKind::Integer
+            && let Some(behind_key) = compact.bytes_mut().get_mut(shape.key_len()..)
+            && let Some(bytes) = behind_key.first_chunk_mut()
+        {
+            *bytes = integer.to_le_bytes();
+        } else {
+            self.replace(Contents::String(StringRef::Integer(integer)));
+        }
+    }
+
     /// Replaces the value of a compact entry; says whether it is one.
     fn set_compact(&mut self, value: CompactValue<'_>) -> bool {
         let Some(compact) = self.0.as_first_mut() else {

@@ -85,6 +85,11 @@ impl Observed {
         self.need.replace(0)
     }
 
+    /// Whether there is anything to take but the need; after most commands there is not.
+    pub fn has_met_any(&self) -> bool {
+        self.any_unseen.get() || self.any_due_fields.get()
+    }
+
     /// The keys that reads did not find; starts anew. Allocates nothing when there are none.
     pub fn take_unseen(&self) -> Vec<Unseen> {
         if self.any_unseen.replace(false) {

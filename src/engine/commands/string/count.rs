@@ -122,14 +122,23 @@ fn add(
     increment: i64,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let old = match context.string(key)? {
-        Some(string) => string.as_integer().ok_or(CommandError::NotAnInteger)?,
-        None => 0,
+    let new = if let Some(entry) = context.entry_mut(key) {
+        let Some(string) = entry.string() else {
+            return Err(CommandError::WrongType);
+        };
+        let Some(old) = string.as_integer() else {
+            return Err(CommandError::NotAnInteger);
+        };
+        let Some(new) = old.checked_add(increment) else {
+            return Err(CommandError::IncrementOverflow);
+        };
+        entry.set_integer(new);
+        new
+    } else {
+        let first = StringValue::Integer(increment);
+        context.put(key, Value::String(first), Expiry::Never);
+        increment
     };
-    let new = old
-        .checked_add(increment)
-        .ok_or(CommandError::IncrementOverflow)?;
-    context.put(key, Value::String(StringValue::Integer(new)), Expiry::Keep);
     context.changed(key, NotifyClasses::STRING, "incrby");
     context.log_as_given();
     reply.integer(new);
