@@ -83,7 +83,8 @@ def only_as_many_as_needed(place):
     with place.server() as (server, link):
         link.client_setname("control")
         link.client_no_evict("ON")
-        sizes = {"one": 2, "two": 4, "three": 8, "four": 16}
+        # A buffer may be a little more than twice as large as what it holds, by how that has arrived.
+        sizes = {"one": 1, "two": 6, "three": 8, "four": 20}
         links = [_send(server, name, _large_word(size * _MIB)) for name, size in sizes.items()]
 
         def has_arrived():
