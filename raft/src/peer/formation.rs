@@ -4,11 +4,12 @@
 //! with the lowest id, and no other, writes the first membership. If any of them is in a cluster already, a pristine node
 //! waits until that cluster's leader calls it, which happens only if the membership names this very directory. A node in whose
 //! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
-//! voters that lost their disks never elect an empty cluster.
+//! voters that lost their disks never elect an empty cluster while one listed node has kept its own.
 //!
 //! The list may be that of a cluster that has grown since, whose other members nobody here can ask. So the listed nodes listen for
 //! a call before they form anything. And fewer than [`LISTED_COUNT_MIN`] are too easily lost together: they form nothing until they
 //! are told to ([`form_when_told`]), by a command, as an option would still stand there when the disks are lost.
+//! Where all listed nodes are pristine and no voter calls in time, nothing tells that from a first start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

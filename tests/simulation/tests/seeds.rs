@@ -120,26 +120,37 @@ fn a_batch_behind_a_gap_counts_nowhere_and_a_node_that_counts_it_is_convicted() 
     assert!(any_shows(&wrong, has_violations));
 }
 
+/// The sound nodes pass the scenario at each moment, and the mutant does not.
+fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> bool) {
+    let sound = run_all(&staged(scenario, None));
+    assert_eq!(violations(&sound), Vec::<&String>::new());
+    let wrong = staged(scenario, Some(mutant));
+    assert!(any_shows(&wrong, by), "{mutant:?} passes {scenario:?}");
+}
+
 #[test]
 fn a_vote_right_after_a_restart_makes_reads_stale_and_is_convicted() {
-    let sound = run_all(&staged(Scenario::LeaseAfterRestart, None));
-    assert_eq!(violations(&sound), Vec::<&String>::new());
-    let wrong = staged(Scenario::LeaseAfterRestart, Some(Mutant::VotesAtOnce));
-    assert!(any_shows(&wrong, has_stale_read), "no read was stale");
+    assert_convicted(
+        Scenario::LeaseAfterRestart,
+        Mutant::VotesAtOnce,
+        has_stale_read,
+    );
 }
 
 #[test]
 fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
-    let sound = run_all(&staged(Scenario::ReadsAfterHandOver, None));
-    assert_eq!(violations(&sound), Vec::<&String>::new());
-    let wrong = staged(Scenario::ReadsAfterHandOver, Some(Mutant::LeaseGivenAway));
-    assert!(any_shows(&wrong, has_violations));
+    assert_convicted(
+        Scenario::ReadsAfterHandOver,
+        Mutant::LeaseGivenAway,
+        has_violations,
+    );
 }
 
 #[test]
 fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_convicted() {
-    let sound = run_all(&staged(Scenario::ReadsAfterPause, None));
-    assert_eq!(violations(&sound), Vec::<&String>::new());
-    let wrong = staged(Scenario::ReadsAfterPause, Some(Mutant::ReadsWithoutLease));
-    assert!(any_shows(&wrong, has_stale_read), "no read was stale");
+    assert_convicted(
+        Scenario::ReadsAfterPause,
+        Mutant::ReadsWithoutLease,
+        has_stale_read,
+    );
 }
