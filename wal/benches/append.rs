@@ -1,10 +1,8 @@
 //! How long an append takes to be durable, and how many fit in a second, by method and size.
 //!
 //! `cargo bench -p holdfast-wal --bench append -- DIRECTORY`: the directory must be on the disk in question.
-//! First the bare disk (one write and sync, several threads at once), then the log.
+//! The bare disk is measured by `methods`.
 
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -23,13 +21,6 @@ fn main() {
     let directory = directory.unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").to_string());
     let directory = Path::new(&directory).join("append-bench");
     std::fs::create_dir_all(&directory).expect("the directory is writable");
-    for method in [Method::Fdatasync, Method::Direct] {
-        for bytes in [4096, 65_536, 262_144] {
-            for threads in [1, 2, 4] {
-                bare(&directory, method, bytes, threads);
-            }
-        }
-    }
     for method in [Method::Fdatasync, Method::Direct] {
         for (bytes, window) in [
             (100, 1),
@@ -66,62 +57,6 @@ fn report(name: &str, bytes: usize, mut micros: Vec<u32>, took: Duration, extra:
 
 fn micros(since: Instant) -> u32 {
     u32::try_from(since.elapsed().as_micros()).unwrap_or(u32::MAX)
-}
-
-/// Writes at increasing places of one zero-written file from several threads.
-fn bare(directory: &Path, method: Method, bytes: usize, threads: usize) {
-    const FILE_BYTES: u64 = 64 << 20;
-    let path = directory.join("bare");
-    let zeros = vec![0u8; 1 << 20];
-    let file = File::create(&path).expect("the directory is writable");
-    for piece in 0..FILE_BYTES >> 20 {
-        file.write_all_at(&zeros, piece << 20)
-            .expect("the disk has room");
-    }
-    file.sync_all().expect("the disk works");
-    let flags = if method == Method::Direct {
-        i32::try_from((rustix::fs::OFlags::DIRECT | rustix::fs::OFlags::DSYNC).bits())
-            .expect("small")
-    } else {
-        0
-    };
-    let next = AtomicU64::new(0);
-    let started = Instant::now();
-    let samples: Vec<u32> = std::thread::scope(|scope| {
-        let run = || {
-            let file = OpenOptions::new()
-                .write(true)
-                .custom_flags(flags)
-                .open(&path)
-                .expect("exists");
-            let buffer = vec![1u8; bytes + 4096];
-            let skip = buffer.as_ptr().align_offset(4096);
-            let mut samples = Vec::new();
-            while started.elapsed() < RUN {
-                let place = next.fetch_add(bytes as u64, Ordering::Relaxed) % FILE_BYTES;
-                let begun = Instant::now();
-                file.write_all_at(&buffer[skip..skip + bytes], place)
-                    .expect("the disk works");
-                if method == Method::Fdatasync {
-                    file.sync_data().expect("the disk works");
-                }
-                samples.push(micros(begun));
-            }
-            samples
-        };
-        let handles: Vec<_> = (0..threads).map(|_| scope.spawn(run)).collect();
-        handles
-            .into_iter()
-            .flat_map(|handle| handle.join().expect("no panic"))
-            .collect()
-    });
-    report(
-        &format!("bare {method}, {threads} at once"),
-        bytes,
-        samples,
-        started.elapsed(),
-        "",
-    );
 }
 
 fn options(directory: &Path, method: Method) -> WalOptions {
