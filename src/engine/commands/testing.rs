@@ -16,6 +16,9 @@ use crate::values::encodings::Encodings;
 /// The time at which every test begins, in milliseconds since 1970.
 pub(crate) const START_MS: i64 = 1_700_000_000_000;
 
+/// The replica's clock is past the deadlines that random commands give. Real ones get the batch's time, but effects do not depend on it.
+const REPLICA_AHEAD_MS: i64 = 86_400_123;
+
 /// A keyspace with a client, and a replica of it.
 pub(crate) struct Harness {
     pub(crate) keyspace: Keyspace,
@@ -120,7 +123,7 @@ impl Harness {
             &mut self.replica,
             &self.table,
             &body,
-            self.keyspace.now_ms(),
+            self.keyspace.now_ms() + REPLICA_AHEAD_MS,
         )
         .expect("the effects replay");
         self.commands_count += 1;
