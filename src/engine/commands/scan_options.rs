@@ -25,6 +25,7 @@ impl<'a> ScanOptions<'a> {
         // Clients that keep a cursor in a signed number send large ones as negative.
         let from = match text.strip_prefix('-') {
             Some(digits) => digits.parse().map(u64::wrapping_neg),
+            None if text.is_empty() => Ok(0),
             None => text.parse(),
         };
         Ok(Self {
