@@ -183,7 +183,7 @@ fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
         job.snapshot,
         job.size,
         &job.encodings,
-        |database, record, value| {
+        |database, record, value, _| {
             let result = image.key(database, record, value);
             result.map_err(|error| {
                 let told = io::Error::from(error.kind());

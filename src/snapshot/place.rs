@@ -60,6 +60,11 @@ impl Fields {
         }
     }
 
+    /// [`Place::log_time_ms`], which stands before the keys.
+    pub(super) fn log_time_ms(&self) -> Result<i64, InstallError> {
+        self.number("hf-log-time")
+    }
+
     fn text(&self, name: &'static str) -> Result<&str, InstallError> {
         let value = self.0.get(name.as_bytes());
         value
@@ -109,7 +114,7 @@ impl Place {
             log_id,
             position,
             batch,
-            log_time_ms: fields.number("hf-log-time")?,
+            log_time_ms: fields.log_time_ms()?,
             hash_seed: seed.map_err(|_| InstallError::Field("hf-hash-seed"))?,
         })
     }

@@ -85,11 +85,18 @@ pub fn load(
         stream: stream_for(occasion, file),
         progress,
     };
-    let access = into.keyspace().access.clone();
+    let mut access = into.keyspace().access.clone();
     let read = |put: &mut PutKey<'_>| {
-        read_all(watched, size, encodings, |database, record, value| {
-            put(super::arriving(&access, database, record, value)?)
-        })
+        read_all(
+            watched,
+            size,
+            encodings,
+            |database, record, value, time_ms| {
+                // How keys were used is counted from the snapshot's time, as the log goes on from there.
+                access.set_now_ms(time_ms);
+                put(super::arriving(&access, database, record, value)?)
+            },
+        )
     };
     let (read, mut into) =
         insert_beside(into, progress, read).map_err(|error| located(path, error))?;
@@ -193,7 +200,7 @@ pub(super) fn verify(
     let size = file.metadata()?.len();
     let mut digest = Digest::default();
     let once = ReadOnce::new(file);
-    let read = read_all(once, size, encodings, |database, record, value| {
+    let read = read_all(once, size, encodings, |database, record, value, _| {
         let database = DatabaseIndex(u32::try_from(database).unwrap_or(u32::MAX));
         let value = digest::of_value(value.as_ref());
         let key = digest::of_key(database, &record.key, record.expires_at_ms, value);
@@ -224,7 +231,7 @@ pub(crate) fn check(path: &Path, occasion: Occasion) -> Result<(), InstallError>
     let size = file.metadata()?.len();
     let read = || {
         let stream = stream_for(occasion, file);
-        read_all(stream, size, &Encodings::default(), |_, _, _| Ok(())).map(drop)
+        read_all(stream, size, &Encodings::default(), |_, _, _, _| Ok(())).map(drop)
     };
     // A thread that has given way cannot take that back.
     let read = std::thread::scope(|scope| {
@@ -242,7 +249,7 @@ pub(crate) struct ReadFile {
     pub(crate) beside: Beside,
 }
 
-/// Reads a whole snapshot, key by key.
+/// Reads a whole snapshot, key by key: `each` gets its database, name and value, and the log's time in milliseconds.
 ///
 /// # Errors
 /// It is damaged or incomplete, or `each` says so.
@@ -250,14 +257,14 @@ pub(crate) fn read_all<R: Read>(
     stream: R,
     size: u64,
     encodings: &Encodings,
-    mut each: impl FnMut(u64, &KeyRecord, Value) -> Result<(), InstallError>,
+    mut each: impl FnMut(u64, &KeyRecord, Value, i64) -> Result<(), InstallError>,
 ) -> Result<ReadFile, InstallError> {
     let mut reader = RdbReader::new(stream, Some(size))?;
     let mut fields = Fields::default();
     let mut blocks = Blocks::default();
     let mut beside = Beside::default();
     let mut deadlines = ArrivingDeadlines::default();
-    let (mut database, mut keys_count) = (0, 0);
+    let (mut database, mut keys_count, mut time_ms) = (0, 0, 0);
     loop {
         let before = reader.position();
         let Some(record) = reader.next_record()? else {
@@ -283,8 +290,11 @@ pub(crate) fn read_all<R: Read>(
                 let mut value = builder.finish().ok_or_else(name)?;
                 let given = deadlines.give(&mut value, encodings.seed);
                 given.map_err(|_| name())?;
+                if keys_count == 0 {
+                    time_ms = fields.log_time_ms()?;
+                }
                 keys_count += 1;
-                each(database, &record, value)?;
+                each(database, &record, value, time_ms)?;
             }
             Record::Function(_)
             | Record::SlotInfo { .. }

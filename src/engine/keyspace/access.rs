@@ -72,7 +72,8 @@ impl Default for AccessClock {
 }
 
 impl AccessClock {
-    pub(super) fn set_now_ms(&mut self, now_ms: i64) {
+    /// Sets the time, in milliseconds since 1970.
+    pub fn set_now_ms(&mut self, now_ms: i64) {
         let seconds = u64::try_from(now_ms).unwrap_or(0) / 1000;
         self.seconds = (seconds as u32) & CLOCK_MASK;
         self.minutes = ((seconds / 60) as u32) & 0xffff;
