@@ -20,6 +20,7 @@ use crate::core::{Core, Shared};
 use crate::dispatch::{self, Flow, Refusal};
 use crate::forward::{route, upstream};
 use crate::net::Stream;
+use crate::output_limits::close_for_output;
 use crate::session::{Closing, Session, SessionId};
 
 const COMMANDS_PER_POLL_MAX: usize = 64;
@@ -126,7 +127,12 @@ impl Connection {
         let ran = self.run_commands(core, session);
         session.out.reply.set_bytes_max(usize::MAX);
         if session.out.reply.has_overflowed() {
-            return close_for_output(session);
+            close_for_output(session);
+            return Next::End;
+        }
+        if session.waits_for_keys() {
+            // At the limit nothing more is read, not the input's end either: the next element would go to one who has gone.
+            check_query_buffer(core, session, self.input.len());
         }
         let has_run = session.commands_count != count_before;
         if session.upstream.is_some() && upstream::drive(core, session, context) {
@@ -158,7 +164,8 @@ impl Connection {
             return Next::Again;
         }
         if core.config.output_limits.is_exceeded(session) {
-            return close_for_output(session);
+            close_for_output(session);
+            return Next::End;
         }
         if read == Next::Again || ran == Next::Again {
             Next::Again
@@ -502,15 +509,6 @@ impl Turn {
     }
 }
 
-fn close_for_output(session: &mut Session) -> Next {
-    warn!(
-        id = session.id.0,
-        "connection closed: client-output-buffer-limit reached"
-    );
-    session.closing = Closing::Now;
-    Next::End
-}
-
 /// Whether replies of the leader wait until the client has taken others.
 fn is_held_back(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
@@ -528,7 +526,7 @@ fn limits_of(core: &Core, session: &Session) -> Limits {
     }
 }
 
-/// Closes a connection whose unfinished command has become larger than its buffer may be.
+/// Closes a connection whose input that cannot be executed has become larger than its buffer may be.
 fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) {
     if waiting_bytes >= core.config.query_buffer_bytes_max {
         warn!(

@@ -25,6 +25,7 @@ use crate::clock::LeaderClock;
 use crate::commands::debug::DebugSwitches;
 use crate::commands::raft::ChangeAnswer;
 use crate::config::Config;
+use crate::delivery::Late;
 use crate::expiry::Expiry;
 use crate::forward::frame::Piece;
 use crate::forward::route;
@@ -35,7 +36,7 @@ use crate::loading::Loading;
 use crate::members::Address;
 use crate::memory::Eviction;
 use crate::migration::Migrations;
-use crate::pubsub::{Message, PubSub};
+use crate::pubsub::PubSub;
 use crate::reaper::Reaper;
 use crate::registry::{Found, Registered, Registry};
 use crate::replica_link::ReplicaLinks;
@@ -167,7 +168,7 @@ pub struct Core {
     /// Sessions whose write command waits for room in the queue of uncommitted work.
     parked: Vec<SessionId>,
     /// Messages for a session that was executing when they were made.
-    late_messages: Vec<(SessionId, Message)>,
+    pub(crate) late: Late,
     /// Sessions that were given something to send while another one ran.
     to_flush: Vec<SessionId>,
     /// When batches are closed.
@@ -273,7 +274,7 @@ impl Core {
             announced_leader: BTreeMap::new(),
             waiting: VecDeque::new(),
             parked: Vec::new(),
-            late_messages: Vec::new(),
+            late: Late::default(),
             to_flush: Vec::new(),
             turns: Turns::default(),
         }
@@ -364,70 +365,6 @@ impl Core {
             _ => {
                 let at = self.waiting.partition_point(|(batch, _)| *batch < need);
                 self.waiting.insert(at, (need, vec![id]));
-            }
-        }
-    }
-
-    fn publish_notices(&mut self) {
-        let classes = self.keyspace.notify;
-        for notice in std::mem::take(&mut self.keyspace.notices) {
-            for (channel, payload) in crate::pubsub::notification(&notice, classes) {
-                self.publish(&channel, &payload);
-            }
-        }
-    }
-
-    /// Publishes a message; returns how many sessions get it.
-    pub fn publish(&mut self, channel: &[u8], payload: &[u8]) -> usize {
-        let deliveries = self.pubsub.deliveries(channel, payload);
-        let count = deliveries.len();
-        for (id, message) in deliveries {
-            self.deliver(id, message);
-        }
-        count
-    }
-
-    /// Gives a session a pushed message. It depends on every effect so far (RULES.md 5).
-    pub fn deliver(&mut self, id: SessionId, message: Message) {
-        let need = self.need_of_messages();
-        let committed = self.replication.committed();
-        let Some(session) = self.sessions.get_mut(id) else {
-            self.late_messages.push((id, message));
-            return;
-        };
-        let bytes_before = crate::allocator::own_bytes();
-        message.write_to(session);
-        let begins_waiting = session.out.finish_as(Piece::Push, need, committed);
-        if need > committed {
-            session.out.message_room.extend_since(bytes_before);
-        }
-        if begins_waiting {
-            self.wait_for(need, id);
-        }
-        self.to_flush.push(id);
-    }
-
-    fn need_of_messages(&self) -> u64 {
-        match self.replication.phase() {
-            Phase::Following => 0,
-            _ => self.keyspace.dirty.need_of_all(),
-        }
-    }
-
-    /// Gives a session the messages that were made for it while it was executing.
-    pub(crate) fn deliver_late(&mut self, session: &mut Session) {
-        if self.late_messages.is_empty() {
-            return;
-        }
-        let need = self.need_of_messages();
-        for (id, message) in std::mem::take(&mut self.late_messages) {
-            // A session that is gone gets nothing.
-            if id == session.id {
-                message.write_to(session);
-                let committed = self.replication.committed();
-                if session.out.finish_as(Piece::Push, need, committed) {
-                    self.wait_for(need, id);
-                }
             }
         }
     }

@@ -179,6 +179,7 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
     let flow = finish(core, session, silenced_from, need);
     if core.keyspace.interest.any_touched() && !core.scripts.is_busy() {
         core.after_touch();
+        core.deliver_late(session);
     }
     flow
 }

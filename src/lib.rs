@@ -10,7 +10,7 @@
 //! - `migration/` keys that are sent to other servers · `import/` data that come from them · `replica_link/` servers that follow
 //! - `snapshot/` RDB files · `reaper` frees large values · `latency/` events that took long, and distributions
 //! - `simulation` the core of a node in a simulation, in builds that are made for that
-//! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `info`, `stats`, `sensitive`
+//! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `delivery` of messages · `info`, `stats`, `sensitive`
 //! - `expiry`, `memory` when keys are removed by time, and by `maxmemory` · `allocator`
 
 pub mod acl;
@@ -24,6 +24,7 @@ pub mod commands;
 pub mod config;
 pub mod connection;
 pub mod core;
+mod delivery;
 pub mod dispatch;
 mod expiry;
 pub mod export;

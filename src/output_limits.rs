@@ -1,8 +1,10 @@
-//! `client-output-buffer-limit`: how much a client may leave unread. `connection` closes one that has more.
+//! `client-output-buffer-limit`: how much a client may leave unread. `connection` and `delivery` close one that has more.
 
 use std::time::{Duration, Instant};
 
-use crate::session::Session;
+use tracing::warn;
+
+use crate::session::{Closing, Session};
 
 /// What a client that nobody knows may leave unread, beside what its socket holds.
 const UNAUTHENTICATED_OUTPUT_BYTES_MAX: usize = 1024;
@@ -85,4 +87,13 @@ impl OutputLimits {
         }
         bytes >= limit.bytes_max()
     }
+}
+
+/// Ends a session that has reached its limit, without what it has not read.
+pub(crate) fn close_for_output(session: &mut Session) {
+    warn!(
+        id = session.id.0,
+        "connection closed: client-output-buffer-limit reached"
+    );
+    session.closing = Closing::Now;
 }

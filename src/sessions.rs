@@ -83,11 +83,6 @@ impl Sessions {
         self.all.get_mut(&id)?.as_deref_mut()
     }
 
-    /// Whether there is such a session, being worked on or not.
-    pub fn is_known(&self, id: SessionId) -> bool {
-        self.all.contains_key(&id)
-    }
-
     /// A session that is not being worked on.
     pub fn get(&self, id: SessionId) -> Option<&Session> {
         self.all.get(&id)?.as_deref()

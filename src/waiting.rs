@@ -82,7 +82,7 @@ impl Core {
             !is_done && session.is_none_or(|session| session.blocked.is_some())
         });
         let sessions = &self.sessions;
-        waits.retain(|wait| sessions.is_known(wait.id));
+        waits.retain(|wait| sessions.contains(wait.id));
         let some_wait = !waits.is_empty();
         self.sync_waits.waits.replace(waits);
         for (id, count) in done {

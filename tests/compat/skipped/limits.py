@@ -86,6 +86,32 @@ def output_limits(place):
             expect(wait_for(lambda: link.publish("news", text) == 0, 20), True, "whether the deaf one was cut off")
 
 
+def one_command_with_many_messages(place):
+    """The limit ends a subscriber amid the command, whether that is another client's or its own."""
+    patterns = [b"*" * count for count in range(1, 300)]
+    subscribe = b"HELLO 3\r\nPSUBSCRIBE " + b" ".join(patterns) + b"\r\n"
+    with place.server("--client-output-buffer-limit", "pubsub 2mb 0 0") as (server, link):
+        with socket.create_connection(("127.0.0.1", server.port), timeout=5) as deaf:
+            deaf.sendall(subscribe)
+            expect(wait_for(lambda: link.pubsub_numpat() == len(patterns)), True, "the subscriptions")
+            link.publish("news", "x" * 1_000_000)
+            expect(wait_for(lambda: link.pubsub_numpat() == 0), True, "whether the deaf one was cut off")
+        link.config_set("notify-keyspace-events", "K$")
+        raw(server, subscribe + b"MSET" + b" a b" * 5000 + b"\r\n")
+        expect((link.get("a"), link.pubsub_numpat()), ("b", 0), "what the other one has left")
+        expect(server.status_kib("VmHWM") < 150_000, True, f"{server.status_kib('VmHWM')} KiB at most")
+
+
+def messages_of_clients_that_one_serves(place):
+    """Who pushes for a blocked client hears of that one's pop, too."""
+    with place.server("--notify-keyspace-events", "El") as (server, link):
+        with socket.create_connection(("127.0.0.1", server.port), timeout=5) as waiting:
+            waiting.sendall(b"BLPOP queue 0\r\n")
+            expect(wait_for(lambda: stat(link, "clients", "blocked_clients") == "1"), True, "the wait")
+            heard = raw(server, b"HELLO 3\r\nPSUBSCRIBE *\r\nRPUSH queue x\r\nQUIT\r\n")
+        expect_like(heard, "*:rpush*:lpop*+OK*", "the notifications")
+
+
 def the_soft_output_limit(place):
     """It may be passed for a while."""
     with place.server() as (server, link), socket.create_connection(("127.0.0.1", server.port)) as deaf:
@@ -104,6 +130,14 @@ def the_query_buffer_limit(place):
         expect(link.set("a", "x" * 500_000), True, "a command below the limit")
         expect_like(error_of(link, "SET", "a", "x" * 5_000_000), "closed*", "one above")
         expect(link.strlen("a"), 500_000, "the value")
+
+
+def the_query_buffer_of_a_blocked_client(place):
+    """Commands that pile up behind one that waits end the connection, and it is given no element."""
+    with place.server("--client-query-buffer-limit", "1mb") as (server, link):
+        raw(server, b"BLPOP queue 0\r\n" + b"PING\r\n" * 400_000)
+        expect(wait_for(lambda: stat(link, "clients", "blocked_clients") == "0"), True, "whether it is gone")
+        expect((link.rpush("queue", "x"), link.llen("queue")), (1, 1), "the list")
 
 
 def buffers_take_the_room_of_keys(place):
@@ -215,4 +249,5 @@ def clients_that_send_no_more(place):
 
 TESTS = [too_many_clients, the_memory_limit_holds, nothing_left_to_evict, output_limits, idle_clients, long_words,
          clients_that_send_no_more, the_soft_output_limit, the_query_buffer_limit, buffers_take_the_room_of_keys,
-         invalidations_do_not_feed_eviction, unread_messages_count, keepalive]
+         invalidations_do_not_feed_eviction, unread_messages_count, keepalive, one_command_with_many_messages,
+         messages_of_clients_that_one_serves, the_query_buffer_of_a_blocked_client]
