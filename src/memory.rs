@@ -214,7 +214,7 @@ pub(crate) fn counted_bytes(core: &Core) -> usize {
 }
 
 /// What does not count, as evicting keys would not make it smaller: the log's copies of recent entries, room for messages that
-/// wait for them, and a snapshot's copies of keys that wait to be written (a fork's do not count in Redis, either).
+/// wait for them and for the streams of replicas, and a snapshot's copies of keys that wait to be written (a fork's do not count in Redis, either).
 /// All have bounds of their own.
 pub(crate) fn uncounted_bytes(core: &Core) -> usize {
     log_bytes(core) + crate::allocator::exempt_bytes() + core.snapshot_backlog_bytes()

@@ -21,6 +21,7 @@ pub struct Outgoing {
     pub reply: Reply,
     /// By how much that has grown for messages that were held. An evicted key may cause messages that are larger than it was,
     /// for which all other keys would go: so this counts against `maxmemory` only once the client fails to take them.
+    /// For a replica it covers the whole stream.
     pub(crate) message_room: Exemption,
     /// Bytes that were sent before the buffer's first byte.
     sent: u64,

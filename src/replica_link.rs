@@ -5,6 +5,9 @@
 //! batch boundary on, in its own queue of output with the same holds as a reply: so nothing reaches
 //! it that is not committed. What one command, EXEC or script changed is one unit, in MULTI and EXEC
 //! if it is more than one command, as Redis's replication stream has it.
+//!
+//! What waits for a replica is bounded by `client-output-buffer-limit`, and does not count against `maxmemory`: each key that
+//! was evicted for it would add a DEL to it.
 
 mod unit;
 
@@ -18,6 +21,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tracing::{info, warn};
 
+use crate::allocator::{self, Exemption};
 use crate::core::{Core, Shared};
 use crate::forward::frame;
 use crate::session::{Closing, Session, SessionId};
@@ -54,6 +58,7 @@ pub struct Replica {
     /// piece depends on, and its bytes.
     backlog: Vec<(u64, Bytes)>,
     backlog_bytes: usize,
+    backlog_room: Exemption,
     /// The offset that it has acknowledged.
     pub acknowledged: u64,
 }
@@ -108,6 +113,7 @@ impl Core {
             wants_header,
             backlog: Vec::new(),
             backlog_bytes: 0,
+            backlog_room: Exemption::default(),
             acknowledged: 0,
         }));
         self.replicas.forget(session.id);
@@ -234,12 +240,13 @@ impl Core {
                         session.closing = Closing::Now;
                         session.wake();
                     } else {
-                        replica.backlog.push((need, stream.clone()));
+                        let bytes_before = allocator::own_bytes();
+                        replica.backlog.push((need, Bytes::copy_from_slice(stream)));
+                        replica.backlog_room.extend_since(bytes_before);
                     }
                 }
                 Stage::Following => {
-                    session.out.reply.raw(stream);
-                    if session.out.finish_as(frame::Piece::Push, need, committed) {
+                    if push(session, stream, need, committed) {
                         self.wait_for(need, id);
                     } else {
                         self.flush_later(id);
@@ -247,6 +254,19 @@ impl Core {
                 }
             }
         }
+    }
+
+    /// Bytes that wait to be sent to replicas.
+    pub(crate) fn replica_bytes(&self) -> usize {
+        let sessions = self.replicas.sessions.iter();
+        let waiting = |session: &Session| {
+            let replica = session.replica.as_ref();
+            session.out.len() + replica.map_or(0, |replica| replica.backlog_bytes)
+        };
+        sessions
+            .filter_map(|&id| self.sessions.get(id))
+            .map(waiting)
+            .sum()
     }
 
     /// Ends all links: what other leaders do is not fed, so who followed must begin anew.
@@ -291,8 +311,7 @@ impl Core {
             return None;
         }
         if !piece.is_empty() {
-            session.out.reply.raw(piece);
-            session.out.finish_as(frame::Piece::Push, 0, committed);
+            push(session, piece, 0, committed);
             session.wake();
         }
         Some(session.out.len() < PIECE_BYTES)
@@ -309,10 +328,10 @@ impl Core {
         };
         replica.stage = Stage::Following;
         replica.backlog_bytes = 0;
+        replica.backlog_room.end();
         let mut needs = Vec::new();
         for (need, stream) in std::mem::take(&mut replica.backlog) {
-            session.out.reply.raw(&stream);
-            if session.out.finish_as(frame::Piece::Push, need, committed) {
+            if push(session, &stream, need, committed) {
                 needs.push(need);
             }
         }
@@ -322,6 +341,14 @@ impl Core {
             self.wait_for(need, id);
         }
     }
+}
+
+/// Queues bytes for a replica, which leave once batch `need` is committed. Returns whether it begins to wait for that batch.
+fn push(session: &mut Session, bytes: &[u8], need: u64, committed: u64) -> bool {
+    let bytes_before = allocator::own_bytes();
+    session.out.reply.raw(bytes);
+    session.out.message_room.extend_since(bytes_before);
+    session.out.finish_as(frame::Piece::Push, need, committed)
 }
 
 /// Sends a snapshot to a replica, and lets it follow.

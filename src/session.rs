@@ -400,7 +400,9 @@ impl Session {
                     self.out.advance(count);
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
-                    self.out.message_room.end();
+                    if self.replica.is_none() {
+                        self.out.message_room.end();
+                    }
                     return Ok(false);
                 }
                 Err(error) => return Err(error),

@@ -89,9 +89,11 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let resident = process::resident_bytes();
     let buffers: usize = others_and(core, session)
+        .filter(|one| one.replica.is_none())
         .map(|one| one.out.len() + one.input_bytes)
         .sum();
-    let overhead = buffers + core.startup_bytes;
+    let replica_bytes = core.replica_bytes();
+    let overhead = buffers + replica_bytes + core.startup_bytes;
     let dataset = used.saturating_sub(overhead);
     let share = |part: usize, whole: usize| part as f64 / whole.max(1) as f64;
     text.bytes("used_memory", used);
@@ -131,8 +133,8 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("mem_fragmentation_bytes", extra);
     text.line("mem_not_counted_for_evict", uncounted);
     text.line("mem_replication_backlog", 0);
-    text.line("mem_total_replication_buffers", 0);
-    text.line("mem_clients_slaves", 0);
+    text.line("mem_total_replication_buffers", replica_bytes);
+    text.line("mem_clients_slaves", replica_bytes);
     text.line("mem_clients_normal", buffers);
     text.line("mem_cluster_links", 0);
     text.line("mem_aof_buffer", core.replication.uncommitted_bytes());

@@ -22,6 +22,7 @@ import access  # noqa: E402
 import caching  # noqa: E402
 import counters  # noqa: E402
 import crowds  # noqa: E402
+import evictions  # noqa: E402
 import later  # noqa: E402
 import leaders  # noqa: E402
 import limits  # noqa: E402
@@ -44,7 +45,7 @@ def main():
     options = parser.parse_args()
     place = Place(flavour_of(options.server))
     failed = 0
-    families = (access, caching, counters, crowds, later, leaders, limits, migrations, primaries, renames, replicas, running, secured, users)
+    families = (access, caching, counters, crowds, evictions, later, leaders, limits, migrations, primaries, renames, replicas, running, secured, users)
     for test in [test for family in families for test in family.TESTS]:
         if options.only not in test.__name__:
             continue
