@@ -29,6 +29,7 @@ from servers import flavour_of, target_directory  # noqa: E402
 from shim import ShimMissing  # noqa: E402
 
 _NOSYNC_CUTS_MAX = 10
+_NOSYNC_ATTEMPTS_MAX = 30
 _LONG_CUTS = 200
 _LONG_ACKS = 1_000_000
 _LONG_RATE_MIN = 10_000
@@ -143,13 +144,17 @@ def is_back_soon(tally):
 
 def lie(flavour, options):
     """The check of the check: where syncs do nothing, the audit must find a loss."""
-    rounds = Rounds(flavour, options.seed, "none", options.option, options.writers, options.rate)
-    tally = rounds.run(lambda tally: tally.deaths >= _NOSYNC_CUTS_MAX, load_seconds=(0.5, 1.0))
-    caught = not tally.findings.clean() or bool(tally.refused)
+    for attempt in range(_NOSYNC_ATTEMPTS_MAX):
+        rounds = Rounds(flavour, options.seed + attempt, "none", options.option, options.writers, options.rate)
+        tally = rounds.run(lambda tally: tally.deaths >= _NOSYNC_CUTS_MAX, load_seconds=(0.5, 1.0))
+        if not options.keep:
+            rounds.remove()
+        # A server that finds its files damaged does not start, and shows nothing of the audit.
+        if not (tally.refused and tally.deaths):
+            break
+    caught = tally.findings.lost > 0
     how = "refused to start" if tally.refused else f"{tally.findings.lost} lost, {tally.findings.wrong} wrong"
     print(f"syncs that lie: {'caught' if caught else 'NOT CAUGHT'} after {tally.deaths} power cuts ({how})")
-    if not options.keep:
-        rounds.remove()
     return caught
 
 

@@ -66,13 +66,17 @@ _REVEALING = [
 
 
 def run(flavour, options=()):
-    """All cases; the sentences of what came too early or waited for nothing."""
+    """All cases, under each method of writing; the sentences of what came too early or waited for nothing."""
+    return [f"{' '.join(method)}: {text}" for method in flavour.write_methods for text in _run(flavour, (*method, *options))]
+
+
+def _run(flavour, options):
     complaints = []
     scratch = temporary_directory("slow")
     (scratch / "data").mkdir()
     shim = Shim(scratch / "data", "delayed")
     environment = {**shim.environment(), "POWERCUT_DELAY_US": str(int(DELAY_S * 1e6))}
-    server = Server(flavour, extra=(*flavour.write_methods[0], *options), directory=shim.directory, environment=environment)
+    server = Server(flavour, extra=options, directory=shim.directory, environment=environment)
     try:
         server.start()
         complaints += _own_replies(server.port)
