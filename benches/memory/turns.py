@@ -157,7 +157,7 @@ CASES = [
     (idle, None),
     *[(_deletes(kind, "DEL"), LIMIT_MS) for kind in ("hash", "set", "zset", "list")],
     (_deletes("zset", "UNLINK"), LIMIT_MS),
-    *[(_expires(kind), LIMIT_MS) for kind in ("hash", "zset")],
+    *[(_expires(kind), LIMIT_MS) for kind in ("hash", "set", "zset", "list")],
     (keys_expire, LIMIT_MS),
     (overwriting, None),
     (growth, LIMIT_MS),

@@ -46,6 +46,13 @@ class Run:
             self.failed.append(name)
         self.results[name] = [[asdict(figures) for figures in side.figures] for side in sides]
 
+    def show_disk(self, name, sides):
+        """Each durable run must have written and flushed."""
+        note, durable = report.disk_note(sides)
+        print(f"{'':22} {note}")
+        if not durable:
+            self.failed.append(f"{name}: no flush seen")
+
     def require(self, name, met, text):
         """A requirement that is no ratio of rates."""
         print(f"{name:22} {text}  {'ok' if met else 'BELOW'}", flush=True)
@@ -58,10 +65,8 @@ class Run:
         for row in (row for row in chosen if row.kind in ("durable", "reads")):
             sides = measure.durable_row(row, self.peer, self.ours, self.rounds, self.scale)
             self.show(row.name, sides, row.required)
-            note, durable = report.disk_note(sides)
-            print(f"{'':22} {note}")
-            if not durable and row.kind == "durable":
-                self.failed.append(f"{row.name}: no flush seen")
+            if row.kind == "durable":
+                self.show_disk(row.name, sides)
         in_memory = [row for row in chosen if row.kind == "memory"]
         if in_memory:
             for row, sides in measure.memory_rows(in_memory, self.peer, self.ours, self.rounds, self.scale):
@@ -83,19 +88,24 @@ class Run:
         if name == "GET during SET 50x16":
             sides = measure.get_during_set(self.peer, self.ours, self.rounds, self.scale)
             self.show(name, sides, 0)
+            self.show_disk(name, sides)
             p99 = [report.latencies(side)[1] for side in sides]
             sets = [report.median(side.extra) for side in sides]
             self.require("  its GET p99", p99[1] <= p99[0] / 3, f"{p99[0]:.2f} -> {p99[1]:.2f} ms, at most a third")
             text = f"{sets[0]:,.0f} -> {sets[1]:,.0f}/s, {sets[1] / sets[0]:.2f} times, at least 1.5"
             self.require("  its SETs", sets[1] >= 1.5 * sets[0], text)
         elif name == "10000 connections":
-            self.show(name, measure.many_connections(self.peer, self.ours, min(3, self.rounds), self.scale), 0)
+            sides = measure.many_connections(self.peer, self.ours, min(3, self.rounds), self.scale)
+            self.show(name, sides, 0)
+            self.show_disk(name, sides)
         elif name == "zset of 1M members":
-            sides = measure.big_zset(self.peer, self.ours, min(3, self.rounds), self.scale)
-            self.show("ZRANK of 1M members", sides, 0)
-            slower = [report.median(side.extra) for side in sides]
-            text = f"ZRANK is {slower[0]:.2f} | {slower[1]:.2f} times slower than with 10,000 members, at most 4"
-            self.require("  its O(log n)", slower[1] <= 4, text)
+            for command, sides in measure.big_zset(self.peer, self.ours, min(3, self.rounds), self.scale):
+                self.show(f"{command} of 1M members", sides, 0)
+                if command == "ZADD":
+                    self.show_disk(name, sides)
+                slower = [report.median(side.extra) for side in sides]
+                text = f"{slower[0]:.2f} | {slower[1]:.2f} times slower than with 10,000 members, at most 4"
+                self.require("  its O(log n)", slower[1] <= 4, text)
         else:
             passed, lines = measure.default_set(self.ours, self.scale)
             print("\n".join(f"    {line}" for line in lines))

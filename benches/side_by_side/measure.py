@@ -5,6 +5,7 @@ never run them at the same time. Rows against the volatile peer keep both preloa
 alternate the load.
 """
 
+import contextlib
 import subprocess
 import sys
 from dataclasses import dataclass, field
@@ -28,6 +29,15 @@ class Side:
     disks: list = field(default_factory=list)
     extra: list = field(default_factory=list)
 
+    @contextlib.contextmanager
+    def counting_disk(self, server):
+        """Notes what the server's disk does meanwhile, where the kernel tells."""
+        before = disk.read(server.directory)
+        yield
+        after = disk.read(server.directory)
+        if before and after:
+            self.disks.append(after.since(before))
+
 
 def durable_row(row, peer, ours, rounds, scale):
     """Alternates fresh durable servers; returns the two sides."""
@@ -40,13 +50,9 @@ def durable_row(row, peer, ours, rounds, scale):
                 arguments = _with_script(row, server.port)
                 warm = max(row.clients * row.pipeline, requests // 20)
                 load.run(server.port, row.clients, row.pipeline, warm, arguments, row.key_range)
-                before = disk.read(server.directory)
-                side.figures.append(
-                    load.run(server.port, row.clients, row.pipeline, requests, arguments, row.key_range)
-                )
-                after = disk.read(server.directory)
-                if before and after:
-                    side.disks.append(after.since(before))
+                with side.counting_disk(server):
+                    figures = load.run(server.port, row.clients, row.pipeline, requests, arguments, row.key_range)
+                side.figures.append(figures)
         _progress(row.name, sides)
     return sides
 
@@ -130,7 +136,8 @@ def get_during_set(peer, ours, rounds, scale):
                     trial = load.run(server.port, 4, 1, 1000, probe, KEYS // 10)
                     # As many GETs as take about three seconds, so that rare delays are met on both sides.
                     requests = max(1000, int(trial.rps * 3 * scale))
-                    figures = load.run(server.port, 4, 1, requests, probe, KEYS // 10)
+                    with side.counting_disk(server):
+                        figures = load.run(server.port, 4, 1, requests, probe, KEYS // 10)
                 finally:
                     rate = background.end()
                 side.figures.append(figures)
@@ -146,34 +153,39 @@ def many_connections(peer, ours, rounds, scale, clients=10_000):
         for flavour, side in zip((peer, ours), sides, strict=True):
             with Server(flavour) as server:
                 requests = max(clients * 3, int(200_000 * scale))
-                side.figures.append(load.run(server.port, clients, 1, requests, ("SET", "key:__rand_int__", VALUE)))
+                with side.counting_disk(server):
+                    side.figures.append(load.run(server.port, clients, 1, requests, ("SET", "key:__rand_int__", VALUE)))
         _progress("10000 connections", sides)
     return sides
 
 
 def big_zset(peer, ours, rounds, scale):
-    """ZRANK and ZADD on 1 M members; `extra` holds how much slower than on 10,000 members each is."""
-    sides = Side(), Side()
+    """ZRANK, and ZADD of a new score, among 1 M members; yields (command, sides). `extra` holds how much slower than among
+    10,000 members that is."""
+    member = "m:__rand_int__"
     with Server(peer) as peer_server, Server(ours) as our_server:
         for server in (peer_server, our_server):
             for key, count in (("small", 10_000), ("big", KEYS)):
                 commands = (encode("ZADD", key, number * 7919 % count, f"m:{number:012d}") for number in range(count))
                 wire_load(server.port, commands)
-        for _ in range(rounds):
-            for server, side in zip((peer_server, our_server), sides, strict=True):
-                requests = int(400_000 * scale)
-                small = load.run(server.port, 50, 16, requests, ("ZRANK", "small", "m:__rand_int__"), 10_000)
-                big = load.run(server.port, 50, 16, requests, ("ZRANK", "big", "m:__rand_int__"), KEYS)
-                side.figures.append(big)
-                side.extra.append(small.rps / big.rps)
-            _progress("zset of 1M members", sides)
-    return sides
+        for command, *words in (("ZRANK", member), ("ZADD", "__rand_int__", member)):
+            sides = Side(), Side()
+            for _ in range(rounds):
+                for server, side in zip((peer_server, our_server), sides, strict=True):
+                    requests = int(400_000 * scale)
+                    small = load.run(server.port, 50, 16, requests, (command, "small", *words), 10_000)
+                    with side.counting_disk(server):
+                        big = load.run(server.port, 50, 16, requests, (command, "big", *words), KEYS)
+                    side.figures.append(big)
+                    side.extra.append(small.rps / big.rps)
+                _progress(f"{command} of 1M members", sides)
+            yield command, sides
 
 
 def default_set(ours, scale):
     """redis-benchmark's whole default set; the lines of its report, or an error."""
     with Server(ours) as server:
-        command = ["redis-benchmark", "-p", str(server.port), "-q", "-n", str(int(100_000 * scale)), "-P", "4"]
+        command = ["redis-benchmark", "-p", str(server.port), "-q", "-n", str(int(100_000 * scale))]
         done = subprocess.run(command, capture_output=True, text=True, timeout=900)
         parts = [part.strip() for part in done.stdout.replace("\r", "\n").splitlines()]
         lines = [part for part in parts if "requests per second" in part or "rror" in part]
