@@ -16,6 +16,8 @@ mod running;
 pub mod start;
 mod words;
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_wal::Method;
 use thiserror::Error;
+use tracing::warn;
 
 use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
@@ -51,6 +54,19 @@ pub enum Permission {
     Local,
     /// Everybody.
     Yes,
+}
+
+/// The process's own log.
+#[derive(Clone, Debug, Default)]
+pub struct Logging {
+    /// `loglevel`.
+    pub level: LogLevel,
+    /// `log-format`.
+    pub format: LogFormat,
+    /// `logfile`; none for standard error.
+    pub file: Option<PathBuf>,
+    /// Changes how much is logged.
+    pub level_control: LevelControl,
 }
 
 /// How much the process logs: `loglevel`.
@@ -142,8 +158,6 @@ pub struct ForThisStart {
     pub force_new_cluster: bool,
     /// That was asked for, be it in vain.
     pub names_force: bool,
-    /// Lines that ask for what is not done, each with what is done instead.
-    pub unfollowed: Vec<(&'static str, &'static str)>,
     /// What to import.
     pub import: Option<PathBuf>,
     /// Where to export to, before the process ends.
@@ -231,6 +245,33 @@ pub struct MinReplicas {
     pub lag_seconds: u64,
 }
 
+/// Whether a snapshot is taken before the process ends. The log holds all that was acknowledged in any case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LastSnapshot {
+    /// None is.
+    None,
+    /// The process ends even if it fails.
+    Tried,
+    /// The process stays if it fails.
+    Required,
+}
+
+impl LastSnapshot {
+    /// By SHUTDOWN's flags SAVE and FORCE.
+    pub(crate) const fn by_flags(saves: bool, is_forced: bool) -> Self {
+        match (saves, is_forced) {
+            (false, _) => Self::None,
+            (true, true) => Self::Tried,
+            (true, false) => Self::Required,
+        }
+    }
+
+    fn of(flags: &str) -> Self {
+        let has = |flag| flags.split(' ').any(|word| word == flag);
+        Self::by_flags(has("save"), has("force"))
+    }
+}
+
 /// Redis's own replication, in both directions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RedisReplication {
@@ -238,6 +279,8 @@ pub(crate) struct RedisReplication {
     pub(crate) ping_seconds: u64,
     /// `replicaof`.
     pub(crate) primary: Option<Address>,
+    /// `bind-source-addr`.
+    pub(crate) source: Option<IpAddr>,
     /// `masteruser`; empty for the default user.
     pub(crate) user: Vec<u8>,
     /// `masterauth`; empty for none.
@@ -253,6 +296,8 @@ pub(crate) struct RedisReplication {
 pub struct Config {
     /// Every option as text.
     pub settings: Settings,
+    /// Options that were set and are not followed, each with what is done instead, until that has been logged.
+    unfollowed: Vec<(&'static str, &'static str)>,
     /// The file that it was read from, which `CONFIG REWRITE` writes.
     pub file: Option<PathBuf>,
     /// The node serves: what can only be chosen at start is refused.
@@ -265,8 +310,6 @@ pub struct Config {
     pub clients_bound: ClientsBound,
     /// `tracking-table-max-keys`; 0 for no limit.
     pub tracking_keys_count_max: usize,
-    /// Changes how much is logged.
-    pub level_control: LevelControl,
     /// `bind`: addresses to listen on; a leading `-` lets one be missing.
     pub bind: Vec<String>,
     /// `port`; 0 for none.
@@ -357,14 +400,14 @@ pub struct Config {
     pub latency_tracking: bool,
     /// `latency-tracking-info-percentiles`.
     pub latency_percentiles: Vec<f64>,
-    /// `loglevel`.
-    pub log_level: LogLevel,
-    /// `log-format`.
-    pub log_format: LogFormat,
-    /// `logfile`; none for standard error.
-    pub log_file: Option<PathBuf>,
+    /// What the process logs, and where.
+    pub logging: Logging,
     /// `pidfile`.
     pub pid_file: Option<PathBuf>,
+    /// `shutdown-on-sigterm`.
+    pub(crate) on_sigterm: LastSnapshot,
+    /// `shutdown-on-sigint`.
+    pub(crate) on_sigint: LastSnapshot,
     /// `enable-debug-command`.
     pub debug_command: Permission,
     /// `enable-protected-configs`.
@@ -418,13 +461,13 @@ impl Config {
     fn unset() -> Self {
         Self {
             settings: Settings::default(),
+            unfollowed: Vec::new(),
             file: None,
             is_running: false,
             once: ForThisStart::default(),
             acl: AclOptions::default(),
             clients_bound: ClientsBound::Bytes(0),
             tracking_keys_count_max: 0,
-            level_control: LevelControl::default(),
             bind: Vec::new(),
             port: 0,
             tls: Tls::default(),
@@ -470,10 +513,10 @@ impl Config {
             latency_threshold_ms: 0,
             latency_tracking: false,
             latency_percentiles: Vec::new(),
-            log_level: LogLevel::default(),
-            log_format: LogFormat::default(),
-            log_file: None,
+            logging: Logging::default(),
             pid_file: None,
+            on_sigterm: LastSnapshot::None,
+            on_sigint: LastSnapshot::None,
             debug_command: Permission::No,
             protected_configs: Permission::No,
             hz: 0,
@@ -508,6 +551,10 @@ impl Config {
             return Err(SetError::Refused(reason));
         }
         self.apply(definition, &value).map_err(SetError::Refused)?;
+        let name = definition.name;
+        self.unfollowed.retain(|(known, _)| *known != name);
+        self.unfollowed
+            .extend(definition.warning(&value).map(|why| (name, why)));
         self.settings.set(place, value);
         Ok(())
     }
@@ -526,21 +573,19 @@ impl Config {
     fn apply(&mut self, definition: &Definition, value: &Value) -> Result<(), String> {
         match definition.meaning {
             Meaning::Applied(apply) => apply(self, value),
-            Meaning::Kept(_) | Meaning::Warned(_) => Ok(()),
+            Meaning::Ignored { .. } => Ok(()),
         }
     }
 
-    /// What those should know who set options that do something else here than in Redis.
-    pub fn warnings(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        self.settings
-            .iter()
-            .filter_map(|(definition, value)| match definition.meaning {
-                Meaning::Warned(why) if *value != definition.default_value() => {
-                    Some((definition.name, why))
-                }
-                _ => None,
-            })
-            .chain(self.once.unfollowed.iter().copied())
+    /// Logs the options that were set since the last time and do not do what they do in Redis: one line for each reason.
+    pub fn warn_of_unfollowed(&mut self) {
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        for (name, why) in self.unfollowed.drain(..) {
+            by_reason.entry(why).or_default().push(name);
+        }
+        for (why, names) in by_reason {
+            warn!(options = names.join(" "), why, "accepted, and not followed");
+        }
     }
 
     /// The port of clients: the one for TLS if there is no other.

@@ -55,16 +55,16 @@ fn filter(level: LogLevel) -> Targets {
 /// # Errors
 /// The log file cannot be opened, or the thread that writes to it not be started.
 pub fn set_up(config: &Config) -> io::Result<LevelControl> {
-    let lines = match &config.log_file {
+    let lines = match &config.logging.file {
         None => Lines::start(io::stderr())?,
         Some(path) => Lines::start(LogFile::open(path)?)?,
     };
     let writer = LINES.get_or_init(|| lines).clone();
-    let to_terminal = config.log_file.is_none() && io::IsTerminal::is_terminal(&io::stderr());
-    let (level, handle) = reload::Layer::new(filter(config.log_level));
+    let to_terminal = config.logging.file.is_none() && io::IsTerminal::is_terminal(&io::stderr());
+    let (level, handle) = reload::Layer::new(filter(config.logging.level));
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     let all = tracing_subscriber::registry().with(level);
-    match config.log_format {
+    match config.logging.format {
         LogFormat::Json => all.with(lines.json()).init(),
         LogFormat::Human => all.with(lines.with_ansi(to_terminal)).init(),
     }

@@ -49,15 +49,10 @@ fn refuse(reason: &str) -> ExitCode {
 
 fn serve(mut config: Config) -> ExitCode {
     match logging::set_up(&config) {
-        Ok(control) => config.level_control = control,
+        Ok(control) => config.logging.level_control = control,
         Err(error) => return refuse(&format!("cannot open the log file: {error}")),
     }
-    for (option, meaning) in config.warnings() {
-        warn!(
-            option,
-            meaning, "this option does not do what it does in Redis"
-        );
-    }
+    config.warn_of_unfollowed();
     if let Err(error) = allocator::start_purging() {
         warn!(%error, "free memory is given back by the core, as no thread for that can be started");
     }

@@ -13,6 +13,7 @@ use crate::acl::rights::Rights;
 use crate::acl::{self, DEFAULT_USER};
 use crate::config::kind::Origin;
 use crate::config::options::{self, Changes, Definition};
+use crate::config::rewrite::Added;
 use crate::config::{Config, SetError, descriptors, rewrite};
 use crate::core::Core;
 use crate::session::Session;
@@ -137,6 +138,7 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     let has_new_password = changed.passwords != core.config.passwords;
     let has_new_limit = changed.maxmemory != core.config.maxmemory;
     core.config = changed;
+    core.config.warn_of_unfollowed();
     if has_new_password {
         set_default_password(core)?;
     }
@@ -258,9 +260,18 @@ fn rewrite_file(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
+    rewrite_with(core, session, Added::Changed)
+}
+
+/// Rewrites the configuration file, and answers.
+pub(super) fn rewrite_with(
+    core: &Core,
+    session: &mut Session,
+    added: Added,
+) -> Result<(), CommandError> {
     let path = core.config.file.as_deref();
     let path = path.ok_or(CommandError::ConfigWithoutFile)?;
-    rewrite::rewrite(path, &core.config.settings)
+    rewrite::rewrite(path, &core.config.settings, added)
         .map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
     session.out.reply.ok();
     Ok(())

@@ -16,6 +16,7 @@ use holdfast_engine::{Args, CommandError, number};
 use tracing::info;
 
 use super::{ServerHandler, write_help};
+use crate::config::rewrite::Added;
 use crate::core::Core;
 use crate::session::Session;
 
@@ -83,6 +84,9 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             reply.error(text);
         }
         (b"protocol", [kind]) => protocol::write(reply, kind)?,
+        (b"config-rewrite-force-all", []) => {
+            super::config::rewrite_with(core, session, Added::All)?;
+        }
         (b"digest", []) => data::digest(core, session),
         (b"reload", options) => data::reload(core, session, options)?,
         (b"loadaof", []) => data::load_again(core, session)?,
@@ -163,6 +167,8 @@ fn reply_buffer(session: &mut Session, what: &[u8], value: &[u8]) -> Result<(), 
 const HELP: &[&str] = &[
     "CHANGE-REPL-ID",
     "    Does nothing: nodes here have no replication id.",
+    "CONFIG-REWRITE-FORCE-ALL",
+    "    CONFIG REWRITE, which also writes the options that have their default.",
     "DIGEST",
     "    A digest of all data: equal data, equal digest.",
     "DIGEST-VALUE <key> [<key> ...]",

@@ -74,7 +74,7 @@ fn save(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     if core.snapshots.underway_for() == Some(Purpose::Save) {
         return Err(CommandError::SaveInProgress);
     }
-    block_for_save(core, session, args, AfterSave::Answer);
+    block_for_save(core, session, args, AfterSave::Answer(session.id));
     Ok(())
 }
 
@@ -85,8 +85,7 @@ pub(super) fn block_for_save(
     args: &Args<'_>,
     after: AfterSave,
 ) {
-    let ends_at = core.request_save(Purpose::Save);
-    core.await_save(ends_at, session.id, after);
+    core.save_and_then(after);
     // It waits for no key: the end of the save unblocks it.
     blocked::block_for_work(core, session, args.all());
 }

@@ -14,6 +14,7 @@ use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use super::{ANYTIME, ServerHandler};
 use crate::blocked;
+use crate::config::LastSnapshot;
 use crate::core::Core;
 use crate::import::primary::LinkState;
 use crate::session::{Closing, Session};
@@ -229,20 +230,25 @@ fn shutdown(
         return Err(CommandError::Syntax);
     }
     if abort {
-        return Err(CommandError::NoShutdown);
+        if !core.shutdown_awaits_save() {
+            return Err(CommandError::NoShutdown);
+        }
+        core.abort_shutdown();
+        session.out.reply.ok();
+        return Ok(());
     }
     if let Some(kind) = core.scripts.busy_kind()
         && save != Some(false)
     {
         return Err(CommandError::Busy(kind.name()));
     }
-    let can_save = core.replication.can_save() && !core.importing;
-    if save == Some(true) && !force && can_save {
-        super::persistence::block_for_save(core, session, args, AfterSave::Shutdown);
+    let snapshot = LastSnapshot::by_flags(save == Some(true), force);
+    if core.must_save_first(snapshot) {
+        let after = AfterSave::Shutdown(Some(session.id));
+        super::persistence::block_for_save(core, session, args, after);
         return Ok(());
     }
-    core.saves_at_end = save == Some(true);
-    core.request_shutdown(0, "SHUTDOWN");
+    core.end_with(snapshot, "SHUTDOWN");
     session.closing = Closing::AfterReplies;
     Ok(())
 }

@@ -46,7 +46,7 @@ pub(super) fn text() -> String {
         write_option(&mut text, definition);
     }
     text.push_str(
-        "\nOptions of redis.conf that are accepted and change nothing here, and why:\n\n",
+        "\nOptions of redis.conf that are accepted, with a warning, and change nothing here, and why:\n\n",
     );
     for definition in shown().filter(|definition| !is_used(definition)) {
         write_option(&mut text, definition);

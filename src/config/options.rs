@@ -3,7 +3,7 @@
 //! `--help` all read it.
 //!
 //! Every option of Redis 7.0's redis.conf stands in it. Those whose meaning is the same are mapped
-//! onto the typed [`Config`]; the others are kept and shown, and do what their line says.
+//! onto the typed [`Config`]; the others are kept and shown, and who sets them is warned.
 //!
 //! - `network`, `data`, `durability`, `cluster`, `tls`, `process` the lines, by subject
 
@@ -40,17 +40,18 @@ pub enum Changes {
     Protected,
 }
 
-pub(crate) use durability::LOG;
-
 /// What an option does here.
 #[derive(Clone, Copy, Debug)]
 pub enum Meaning {
     /// What it does in Redis: it sets a part of the configuration in force.
     Applied(Apply),
-    /// It is kept and shown. The text says why nothing follows from it.
-    Kept(&'static str),
-    /// The same, and who sets it to another value than the default is warned with the text.
-    Warned(&'static str),
+    /// It is kept and shown, and nothing follows from it: who sets it is warned.
+    Ignored {
+        /// What is done instead.
+        why: &'static str,
+        /// The value that says what is done here anyway, and needs no warning.
+        but: Option<&'static str>,
+    },
 }
 
 /// Puts a value into the configuration in force.
@@ -85,7 +86,7 @@ impl Definition {
             kind,
             default,
             changes: Changes::AtRunTime,
-            meaning: Meaning::Kept(""),
+            meaning: Meaning::Ignored { why: "", but: None },
             summary: "",
             is_hidden: false,
         }
@@ -122,16 +123,33 @@ impl Definition {
         self
     }
 
-    const fn kept(mut self, why: &'static str) -> Self {
+    /// No value of it is followed.
+    const fn ignored(mut self, why: &'static str) -> Self {
         self.summary = why;
-        self.meaning = Meaning::Kept(why);
+        self.meaning = Meaning::Ignored { why, but: None };
         self
     }
 
-    const fn warned(mut self, why: &'static str) -> Self {
+    /// Whatever is set, things are as this value says.
+    const fn only(mut self, value: &'static str, why: &'static str) -> Self {
+        let but = Some(value);
         self.summary = why;
-        self.meaning = Meaning::Warned(why);
+        self.meaning = Meaning::Ignored { why, but };
         self
+    }
+
+    const fn only_default(self, why: &'static str) -> Self {
+        self.only(self.default, why)
+    }
+
+    /// What is done instead, if this value is not followed.
+    pub(super) fn warning(&self, value: &Value) -> Option<&'static str> {
+        match self.meaning {
+            Meaning::Applied(_) => None,
+            Meaning::Ignored { why, but } => {
+                (but.map(str::as_bytes) != Some(&value.text)).then_some(why)
+            }
+        }
     }
 
     /// Whether this is one of its names, in any case.

@@ -22,7 +22,7 @@ impl Core {
         slowlog.slower_than_micros = config.slowlog_slower_than_micros;
         slowlog.length_max = config.slowlog_length_max;
         slowlog.entries.truncate(config.slowlog_length_max);
-        config.level_control.set(config.log_level);
+        config.logging.level_control.set(config.logging.level);
         let length_max = config.acl.log_length_max;
         self.users.denials.entries.truncate(length_max);
         self.refresh_users(None);

@@ -205,13 +205,16 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
         let refused = |why: &str| SetError::Refused(why.to_owned());
         // Some lines are no options: CONFIG knows nothing of them.
         let lower = name.to_ascii_lowercase();
-        config.once.unfollowed.extend(unfollowed(&lower, &words));
         let set = match lower.as_slice() {
             b"user" => {
                 config.acl.user_lines.push(line.clone());
                 Ok(())
             }
-            b"loadmodule" => Ok(()),
+            b"loadmodule" => {
+                let why = "no module is loaded; Bloom filters and time series are built in";
+                config.unfollowed.push(("loadmodule", why));
+                Ok(())
+            }
             // Redis 7.0 still takes these of older versions, and does nothing with them.
             b"list-max-ziplist-entries" | b"list-max-ziplist-value" | b"lua-replicate-commands" => {
                 Ok(())
@@ -229,20 +232,6 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
     Ok(())
 }
 
-/// The option of a line that asks for what is not done, be it Redis's default, and what is done instead.
-fn unfollowed(name: &[u8], words: &[&[u8]]) -> Option<(&'static str, &'static str)> {
-    let says = |value: &[u8]| matches!(words, [word] if word.eq_ignore_ascii_case(value));
-    match name {
-        b"appendonly" if says(b"no") => Some(("appendonly", options::LOG)),
-        b"appendfsync" if !says(b"always") => Some(("appendfsync", options::LOG)),
-        b"loadmodule" => Some((
-            "loadmodule",
-            "no module is loaded; Bloom filters and time series are built in",
-        )),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -253,6 +242,10 @@ mod tests {
             Ok(Start::Print(text)) => Err(text),
             Err(error) => Err(error.to_string()),
         }
+    }
+
+    fn warned(config: &Config) -> Vec<&str> {
+        config.unfollowed.iter().map(|(name, _)| *name).collect()
     }
 
     #[test]
@@ -284,8 +277,7 @@ mod tests {
             config.settings.text("save"),
             Some(&b"900 1 300 10 60 1"[..])
         );
-        let warned: Vec<_> = config.warnings().map(|(name, _)| name).collect();
-        assert_eq!(warned, ["appendfsync"]);
+        assert_eq!(warned(&config), ["appendfsync"]);
     }
 
     #[test]
@@ -322,15 +314,17 @@ mod tests {
     #[test]
     fn what_is_not_here_is_warned_of() {
         let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
-        let warned: Vec<_> = config.warnings().map(|(name, _)| name).collect();
-        assert_eq!(warned, ["cluster-enabled", "loadmodule"]);
+        assert_eq!(warned(&config), ["loadmodule", "cluster-enabled"]);
         for (arguments, count) in [
             (["--appendonly", "no", "--appendfsync", "everysec"], 2),
             (["--appendonly", "yes", "--appendfsync", "always"], 0),
+            (["--appendonly", "no", "--appendonly", "yes"], 0),
+            (["--repl-backlog-size", "1mb", "--rdbchecksum", "no"], 2),
+            (["--daemonize", "no", "--lazyfree-lazy-expire", "yes"], 0),
             (["--lua-replicate-commands", "yes", "--port", "7"], 0),
         ] {
             let config = serve(&arguments).expect("valid");
-            assert_eq!(config.warnings().count(), count, "{arguments:?}");
+            assert_eq!(warned(&config).len(), count, "{arguments:?}");
         }
     }
 

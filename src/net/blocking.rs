@@ -1,10 +1,11 @@
 //! A connection to another server, for a thread that has nothing else to do: MIGRATE and REPLICAOF.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
@@ -20,6 +21,28 @@ impl<S: Read + Write> Duplex for S {}
 
 /// Reads are buffered, writes are not.
 pub(crate) type Connection = BufReader<Box<dyn Duplex>>;
+
+/// Connects to `address` within `timeout`; from `source`, if that is not left to the system.
+pub(crate) fn connect(
+    address: SocketAddr,
+    source: Option<IpAddr>,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
+    let Some(source) = source else {
+        return TcpStream::connect_timeout(&address, timeout);
+    };
+    let family = match source {
+        IpAddr::V4(_) => AddressFamily::INET,
+        IpAddr::V6(_) => AddressFamily::INET6,
+    };
+    let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    let socket = TcpStream::from(socket);
+    // Linux applies it to connecting, too.
+    socket.set_write_timeout(Some(timeout))?;
+    rustix::net::bind(&socket, &SocketAddr::new(source, 0))?;
+    rustix::net::connect(&socket, &address)?;
+    Ok(socket)
+}
 
 /// Speaks over `socket`; each read and write may take `timeout`.
 pub(crate) fn over(

@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use tracing::{info, warn};
 
+use crate::config::{Config, LastSnapshot};
 use crate::core::{Core, Shared, Shutdown};
 use crate::hand_over;
 use crate::replication::Phase;
 use crate::session::Session;
-use crate::snapshot::saving::Purpose;
+use crate::snapshot::saving::{AfterSave, Purpose};
 
 /// How long the end of the process waits for replies to leave.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,22 +25,20 @@ pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
         signal(SignalKind::hangup()),
     ) else {
         warn!("signals cannot be caught; use SHUTDOWN to end the process in order");
-        return asked_by_command(shared).await;
+        return until_asked(shared).await;
     };
     loop {
         tokio::select! {
-            _ = terminate.recv() => shared.borrow_mut().request_shutdown(0, "SIGTERM"),
-            _ = interrupt.recv() => shared.borrow_mut().request_shutdown(0, "SIGINT"),
+            _ = terminate.recv() => shared.borrow_mut().follow_signal("SIGTERM", |it| it.on_sigterm),
+            _ = interrupt.recv() => shared.borrow_mut().follow_signal("SIGINT", |it| it.on_sigint),
             // A terminal that is closed ends no server.
-            _ = hang_up.recv() => continue,
-            _ = asked_by_command(shared) => {}
+            _ = hang_up.recv() => {}
+            shutdown = until_asked(shared) => return shutdown,
         }
-        break;
     }
-    asked_by_command(shared).await
 }
 
-async fn asked_by_command(shared: &Shared) -> Shutdown {
+async fn until_asked(shared: &Shared) -> Shutdown {
     loop {
         if let Some(shutdown) = shared.borrow().shutdown.clone() {
             return shutdown;
@@ -57,7 +56,7 @@ pub(super) async fn end_in_order(shared: &Shared) {
     drain(shared).await;
 }
 
-/// Takes the snapshot that SHUTDOWN asked for. If it fails nothing is lost: the log holds all.
+/// Takes the snapshot that was asked for. If it fails nothing is lost: the log holds all.
 async fn save_at_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
@@ -117,6 +116,32 @@ async fn drain(shared: &Shared) {
 }
 
 impl Core {
+    /// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first.
+    fn follow_signal(&mut self, name: &str, wish: fn(&Config) -> LastSnapshot) {
+        let snapshot = wish(&self.config);
+        if self.shutdown_awaits_save() {
+            self.end_with(LastSnapshot::None, name);
+        } else if self.must_save_first(snapshot) {
+            info!(
+                "{name}: the process ends once a snapshot is taken; another signal ends it without"
+            );
+            self.save_and_then(AfterSave::Shutdown(None));
+        } else {
+            self.end_with(snapshot, name);
+        }
+    }
+
+    /// Whether the process goes on serving until it has a snapshot.
+    pub(crate) fn must_save_first(&self, snapshot: LastSnapshot) -> bool {
+        snapshot == LastSnapshot::Required && self.replication.can_save() && !self.importing
+    }
+
+    /// Ends the process, whatever becomes of the snapshot.
+    pub(crate) fn end_with(&mut self, snapshot: LastSnapshot, reason: &str) {
+        self.saves_at_end = snapshot != LastSnapshot::None;
+        self.request_shutdown(0, reason);
+    }
+
     /// Whether a session's further commands stay where they are, as the process ends. Clients of other nodes are still told
     /// that this one leads no longer: their commands go to the next leader then, rather than to have an unknown outcome.
     pub(crate) fn takes_no_more_from(&self, session: &Session) -> bool {

@@ -48,13 +48,13 @@ pub enum Purpose {
     Rewrite,
 }
 
-/// What a session waits for a save for.
+/// What follows a save.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AfterSave {
-    /// To be told of it.
-    Answer,
-    /// To end the process, if it succeeds.
-    Shutdown,
+    /// This session is told of it.
+    Answer(SessionId),
+    /// The process ends, if it succeeds: a session has asked for that, or a signal.
+    Shutdown(Option<SessionId>),
 }
 
 /// What INFO and LASTSAVE say of saves.
@@ -102,8 +102,8 @@ pub struct Snapshots {
     /// One is to be begun at the next batch boundary.
     is_requested: bool,
     pub(super) underway: Option<Underway>,
-    /// Sessions that wait until so many saves have ended.
-    waiting: Vec<(u64, SessionId, AfterSave)>,
+    /// Who waits until so many saves have ended.
+    waiting: Vec<(u64, AfterSave)>,
     /// Those that were verified or loaded by this process, oldest first.
     pub(super) generations: VecDeque<Generation>,
     /// Whose log the one that was loaded last stands for.
@@ -257,9 +257,10 @@ impl Core {
         ended + 1
     }
 
-    /// Lets a session wait until so many saves have ended.
-    pub(crate) fn await_save(&mut self, ended_count: u64, id: SessionId, after: AfterSave) {
-        self.snapshots.waiting.push((ended_count, id, after));
+    /// Asks for a save of all that is there now, and for what is to follow it.
+    pub(crate) fn save_and_then(&mut self, after: AfterSave) {
+        let ended_count = self.request_save(Purpose::Save);
+        self.snapshots.waiting.push((ended_count, after));
     }
 
     /// Begins a save that was asked for, if no batch is half filled: what the keyspace holds is then
@@ -514,8 +515,8 @@ impl Core {
             .into_iter()
             .partition::<Vec<_>, _>(|(ends_at, ..)| *ends_at <= ended_count);
         self.snapshots.waiting = rest;
-        for (_, id, after) in due {
-            self.follow_save(id, after);
+        for (_, after) in due {
+            self.follow_save(after);
         }
         let replicas = self.replicas_to_send(is_saved);
         self.flush_others();
@@ -527,11 +528,6 @@ impl Core {
 
     /// Ends the process without the save of a SHUTDOWN SAVE if that waits for a majority, which may be gone for long.
     pub(crate) fn shut_down_if_cut_off(&mut self) {
-        let is_asked = self
-            .snapshots
-            .waiting
-            .iter()
-            .any(|(.., after)| matches!(after, AfterSave::Shutdown));
         let is_cut_off = match self.replication.phase() {
             Phase::Frozen => true,
             Phase::Following => {
@@ -541,23 +537,51 @@ impl Core {
             }
             Phase::Leading | Phase::Loading => false,
         };
-        if is_asked && is_cut_off {
+        if self.shutdown_awaits_save() && is_cut_off {
             self.request_shutdown(0, "SHUTDOWN, without a snapshot, as no majority answers");
         }
     }
 
-    /// The save that a session waited for has ended.
-    fn follow_save(&mut self, id: SessionId, after: AfterSave) {
-        let error = match (after, self.snapshots.facts.last_succeeded) {
-            (AfterSave::Shutdown, true) => {
+    /// Whether the process is to end once a save has succeeded.
+    pub(crate) fn shutdown_awaits_save(&self) -> bool {
+        let mut waiting = self.snapshots.waiting.iter();
+        waiting.any(|(_, after)| matches!(after, AfterSave::Shutdown(_)))
+    }
+
+    /// The process stays after all. The save goes on.
+    pub(crate) fn abort_shutdown(&mut self) {
+        warn!("the shutdown is aborted");
+        for (ended_count, after) in std::mem::take(&mut self.snapshots.waiting) {
+            match after {
+                AfterSave::Answer(_) => self.snapshots.waiting.push((ended_count, after)),
+                AfterSave::Shutdown(Some(id)) => self.answer_save(id, Some(SHUTDOWN_FAILED)),
+                AfterSave::Shutdown(None) => {}
+            }
+        }
+    }
+
+    /// The save that somebody waited for has ended.
+    fn follow_save(&mut self, after: AfterSave) {
+        match (after, self.snapshots.facts.last_succeeded) {
+            (AfterSave::Shutdown(_), true) => {
                 // Others have been served meanwhile.
                 self.saves_at_end =
                     self.keyspace.changes_count != self.snapshots.facts.changes_saved;
-                return self.request_shutdown(0, "SHUTDOWN");
+                self.request_shutdown(0, "SHUTDOWN");
             }
-            (AfterSave::Shutdown, false) => Some(SHUTDOWN_FAILED),
-            (AfterSave::Answer, is_saved) => (!is_saved).then_some(FAILED),
-        };
+            (AfterSave::Shutdown(Some(id)), false) => self.answer_save(id, Some(SHUTDOWN_FAILED)),
+            (AfterSave::Shutdown(None), false) => {
+                error!(
+                    "the process stays, as the signal's snapshot failed; SHUTDOWN ends it without one"
+                );
+            }
+            (AfterSave::Answer(id), is_saved) => {
+                self.answer_save(id, (!is_saved).then_some(FAILED));
+            }
+        }
+    }
+
+    fn answer_save(&mut self, id: SessionId, error: Option<&str>) {
         if self.waits_for_save(id) {
             self.unblock_with(id, |reply| match error {
                 None => reply.ok(),

@@ -125,7 +125,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("min-replicas-max-lag", 0, INT_MAX, "10")
         .alias("min-slaves-max-lag")
         .sets(
-            "seconds within which a follower must have answered to count",
+            "seconds within which a follower must have answered to count; more than 2 count as 2",
             |config, value| {
                 config.min_replicas.lag_seconds = value.unsigned(u64::MAX);
                 Ok(())
@@ -139,32 +139,32 @@ pub(super) const OPTIONS: &[Definition] = &[
         }),
     yes_no("replica-read-only", "yes")
         .alias("slave-read-only")
-        .warned("a replica takes no writes: the next image of its primary would undo them"),
+        .only_default("a replica takes no writes: the next image of its primary would undo them"),
     yes_no("replica-ignore-disk-write-errors", "no")
-        .warned("a disk that fails a write stops the node: its log cannot be trusted any more"),
+        .only_default("a disk that fails a write stops the node: its log cannot be trusted any more"),
     yes_no("replica-ignore-maxmemory", "yes")
         .alias("slave-ignore-maxmemory")
-        .warned("a replica evicts nothing: it has the keys that its primary has"),
+        .only_default("a replica evicts nothing: it has the keys that its primary has"),
     integer("replica-priority", 0, INT_MAX, "100")
         .alias("slave-priority")
-        .kept(NO_REPLICAS),
-    yes_no("replica-announced", "yes").kept(NO_REPLICAS),
+        .ignored(NO_REPLICAS),
+    yes_no("replica-announced", "yes").ignored(NO_REPLICAS),
     text("replica-announce-ip", "")
         .alias("slave-announce-ip")
-        .kept(NO_REPLICAS),
+        .ignored(NO_REPLICAS),
     integer("replica-announce-port", 0, 65_535, "0")
         .alias("slave-announce-port")
-        .kept(NO_REPLICAS),
-    yes_no("repl-diskless-sync", "yes").kept(NO_REPLICAS),
-    integer("repl-diskless-sync-delay", 0, INT_MAX, "5").kept(NO_REPLICAS),
-    integer("repl-diskless-sync-max-replicas", 0, INT_MAX, "0").kept(NO_REPLICAS),
+        .ignored(NO_REPLICAS),
+    yes_no("repl-diskless-sync", "yes").ignored(NO_REPLICAS),
+    integer("repl-diskless-sync-delay", 0, INT_MAX, "5").ignored(NO_REPLICAS),
+    integer("repl-diskless-sync-max-replicas", 0, INT_MAX, "0").ignored(NO_REPLICAS),
     choice(
         "repl-diskless-load",
         &["disabled", "on-empty-db", "swapdb"],
         "disabled",
     )
-    .kept(NO_REPLICAS),
-    yes_no("repl-disable-tcp-nodelay", "no").kept(NO_REPLICAS),
+    .ignored(NO_REPLICAS),
+    yes_no("repl-disable-tcp-nodelay", "no").ignored(NO_REPLICAS),
     integer("repl-ping-replica-period", 1, INT_MAX, "10")
         .alias("repl-ping-slave-period")
         .sets(
@@ -178,45 +178,45 @@ pub(super) const OPTIONS: &[Definition] = &[
         config.redis_replication.timeout = Duration::from_secs(value.unsigned(u64::MAX));
         Ok(())
     }),
-    memory("repl-backlog-size", 1, LONG_MAX, "1mb").kept(NO_REPLICAS),
-    integer("repl-backlog-ttl", 0, LONG_MAX, "3600").kept(NO_REPLICAS),
+    memory("repl-backlog-size", 1, LONG_MAX, "1mb").ignored(NO_REPLICAS),
+    integer("repl-backlog-ttl", 0, LONG_MAX, "3600").ignored(NO_REPLICAS),
     choice(
         "propagation-error-behavior",
         &["ignore", "panic", "panic-on-replicas"],
         "ignore",
     )
-    .kept("an effect that does not apply always stops the node"),
+    .ignored("an effect that does not apply always stops the node"),
     yes_no("cluster-enabled", "no")
         .at_start()
-        .warned("there are no slots: clients connect as to one server; `cluster` names the other nodes"),
+        .only_default("there are no slots: clients connect as to one server; `cluster` names the other nodes"),
     text("cluster-config-file", "nodes.conf")
         .at_start()
-        .kept(NO_SLOTS),
+        .ignored(NO_SLOTS),
     integer("cluster-port", 0, 65_535, "0")
         .at_start()
-        .kept(NO_SLOTS),
-    integer("cluster-node-timeout", 0, LONG_MAX, "15000").kept(NO_SLOTS),
+        .ignored(NO_SLOTS),
+    integer("cluster-node-timeout", 0, LONG_MAX, "15000").ignored(NO_SLOTS),
     integer("cluster-replica-validity-factor", 0, INT_MAX, "10")
         .alias("cluster-slave-validity-factor")
-        .kept(NO_SLOTS),
-    integer("cluster-migration-barrier", 0, INT_MAX, "1").kept(NO_SLOTS),
-    yes_no("cluster-allow-replica-migration", "yes").kept(NO_SLOTS),
-    yes_no("cluster-require-full-coverage", "yes").kept(NO_SLOTS),
+        .ignored(NO_SLOTS),
+    integer("cluster-migration-barrier", 0, INT_MAX, "1").ignored(NO_SLOTS),
+    yes_no("cluster-allow-replica-migration", "yes").ignored(NO_SLOTS),
+    yes_no("cluster-require-full-coverage", "yes").ignored(NO_SLOTS),
     yes_no("cluster-replica-no-failover", "no")
         .alias("cluster-slave-no-failover")
-        .kept(NO_SLOTS),
-    yes_no("cluster-allow-reads-when-down", "no").kept(NO_SLOTS),
-    yes_no("cluster-allow-pubsubshard-when-down", "yes").kept(NO_SLOTS),
-    memory("cluster-link-sendbuf-limit", 0, LONG_MAX, "0").kept(NO_SLOTS),
-    text("cluster-announce-ip", "").kept(NO_SLOTS),
-    text("cluster-announce-hostname", "").kept(NO_SLOTS),
-    integer("cluster-announce-port", 0, 65_535, "0").kept(NO_SLOTS),
-    integer("cluster-announce-tls-port", 0, 65_535, "0").kept(NO_SLOTS),
-    integer("cluster-announce-bus-port", 0, 65_535, "0").kept(NO_SLOTS),
+        .ignored(NO_SLOTS),
+    yes_no("cluster-allow-reads-when-down", "no").ignored(NO_SLOTS),
+    yes_no("cluster-allow-pubsubshard-when-down", "yes").ignored(NO_SLOTS),
+    memory("cluster-link-sendbuf-limit", 0, LONG_MAX, "0").ignored(NO_SLOTS),
+    text("cluster-announce-ip", "").ignored(NO_SLOTS),
+    text("cluster-announce-hostname", "").ignored(NO_SLOTS),
+    integer("cluster-announce-port", 0, 65_535, "0").ignored(NO_SLOTS),
+    integer("cluster-announce-tls-port", 0, 65_535, "0").ignored(NO_SLOTS),
+    integer("cluster-announce-bus-port", 0, 65_535, "0").ignored(NO_SLOTS),
     choice(
         "cluster-preferred-endpoint-type",
         &["ip", "hostname", "unknown-endpoint"],
         "ip",
     )
-    .kept(NO_SLOTS),
+    .ignored(NO_SLOTS),
 ];

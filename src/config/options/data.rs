@@ -40,7 +40,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("maxmemory-eviction-tenacity", 0, 100, "10")
-        .kept("keys are evicted in short slices, and writes wait for the room"),
+        .ignored("keys are evicted in short slices, and writes wait for the room"),
     integer("lfu-log-factor", 0, INT_MAX, "10").sets(
         "how slowly the counter of a key's uses grows",
         |config, value| {
@@ -79,7 +79,8 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    integer("list-compress-depth", 0, INT_MAX, "0").kept("nodes of lists are not compressed"),
+    integer("list-compress-depth", 0, INT_MAX, "0")
+        .only_default("nodes of lists are not compressed"),
     integer("set-max-intset-entries", 0, LONG_MAX, "512").sets(
         "members of a compact set of integers",
         |config, value| {
@@ -88,9 +89,9 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("set-max-listpack-entries", 0, LONG_MAX, "128")
-        .kept("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
+        .ignored("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
     memory("set-max-listpack-value", 0, LONG_MAX, "64")
-        .kept("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
+        .ignored("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
     integer("zset-max-listpack-entries", 0, LONG_MAX, "128")
         .alias("zset-max-ziplist-entries")
         .sets("members of a compact sorted set", |config, value| {
@@ -136,24 +137,24 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("active-expire-effort", 1, 10, "1")
-        .kept("keys are found by their deadlines, not by sampling"),
-    yes_no("activerehashing", "yes").kept("tables never rehash as a whole"),
-    yes_no("lazyfree-lazy-eviction", "no").kept(LAZY),
-    yes_no("lazyfree-lazy-expire", "no").kept(LAZY),
-    yes_no("lazyfree-lazy-server-del", "no").kept(LAZY),
-    yes_no("lazyfree-lazy-user-del", "no").kept(LAZY),
-    yes_no("lazyfree-lazy-user-flush", "no").kept(LAZY),
+        .ignored("keys are found by their deadlines, not by sampling"),
+    yes_no("activerehashing", "yes").ignored("tables never rehash as a whole"),
+    yes_no("lazyfree-lazy-eviction", "no").only("yes", LAZY),
+    yes_no("lazyfree-lazy-expire", "no").only("yes", LAZY),
+    yes_no("lazyfree-lazy-server-del", "no").only("yes", LAZY),
+    yes_no("lazyfree-lazy-user-del", "no").only("yes", LAZY),
+    yes_no("lazyfree-lazy-user-flush", "no").only("yes", LAZY),
     yes_no("replica-lazy-flush", "no")
         .alias("slave-lazy-flush")
-        .kept(LAZY),
-    yes_no("activedefrag", "no").warned(NO_DEFRAGMENTATION),
-    integer("active-defrag-cycle-min", 1, 99, "1").kept(NO_DEFRAGMENTATION),
-    integer("active-defrag-cycle-max", 1, 99, "25").kept(NO_DEFRAGMENTATION),
-    integer("active-defrag-threshold-lower", 0, 1000, "10").kept(NO_DEFRAGMENTATION),
-    integer("active-defrag-threshold-upper", 0, 1000, "100").kept(NO_DEFRAGMENTATION),
-    integer("active-defrag-max-scan-fields", 1, LONG_MAX, "1000").kept(NO_DEFRAGMENTATION),
-    memory("active-defrag-ignore-bytes", 1, LONG_MAX, "100mb").kept(NO_DEFRAGMENTATION),
-    text("locale-collate", "").kept("SORT ALPHA compares bytes, in every locale"),
+        .only("yes", LAZY),
+    yes_no("activedefrag", "no").only_default(NO_DEFRAGMENTATION),
+    integer("active-defrag-cycle-min", 1, 99, "1").ignored(NO_DEFRAGMENTATION),
+    integer("active-defrag-cycle-max", 1, 99, "25").ignored(NO_DEFRAGMENTATION),
+    integer("active-defrag-threshold-lower", 0, 1000, "10").ignored(NO_DEFRAGMENTATION),
+    integer("active-defrag-threshold-upper", 0, 1000, "100").ignored(NO_DEFRAGMENTATION),
+    integer("active-defrag-max-scan-fields", 1, LONG_MAX, "1000").ignored(NO_DEFRAGMENTATION),
+    memory("active-defrag-ignore-bytes", 1, LONG_MAX, "100mb").ignored(NO_DEFRAGMENTATION),
+    text("locale-collate", "").ignored("SORT ALPHA compares bytes, in every locale"),
 ];
 
 const POLICIES: &[&str] = &[

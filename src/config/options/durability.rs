@@ -11,7 +11,7 @@ use super::super::words as readers;
 use super::super::{LogFormat, SavePoint};
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 
-pub(crate) const LOG: &str = "there is no AOF: the log is always on, and synced before each reply";
+const LOG: &str = "there is no AOF: the log is always on, and synced before each reply";
 const SLOWNESS: &str = "saving and loading are never slowed down";
 const SNAPSHOT: &str = "snapshots of Holdfast are always checksummed and synced";
 
@@ -73,7 +73,8 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("stop-writes-on-bgsave-error", "yes").kept(SNAPSHOT),
+    yes_no("stop-writes-on-bgsave-error", "yes")
+.only("no", "a snapshot that fails loses nothing: writes go on, and the log keeps them"),
     yes_no("rdbcompression", "yes").sets(
         "whether SAVE and BGSAVE compress strings",
         |config, value| {
@@ -81,14 +82,14 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("rdbchecksum", "yes").at_start().kept(SNAPSHOT),
-    yes_no("rdb-del-sync-files", "no").kept(SNAPSHOT),
-    yes_no("rdb-save-incremental-fsync", "yes").kept(SNAPSHOT),
+    yes_no("rdbchecksum", "yes").at_start().only_default(SNAPSHOT),
+    yes_no("rdb-del-sync-files", "no").ignored(SNAPSHOT),
+    yes_no("rdb-save-incremental-fsync", "yes").only_default(SNAPSHOT),
     integer("rdb-key-save-delay", i32::MIN as i64, INT_MAX, "0")
-        .kept(SLOWNESS)
+        .ignored(SLOWNESS)
         .hidden(),
     integer("key-load-delay", i32::MIN as i64, INT_MAX, "0")
-        .kept(SLOWNESS)
+        .ignored(SLOWNESS)
         .hidden(),
     memory(
         "loading-process-events-interval-bytes",
@@ -96,25 +97,25 @@ pub(super) const OPTIONS: &[Definition] = &[
         INT_MAX,
         "2mb",
     )
-    .kept("clients are served while a file is read")
+    .ignored("clients are served while a file is read")
     .hidden(),
     choice("sanitize-dump-payload", &["no", "yes", "clients"], "no")
-        .kept("what RESTORE is given is always checked"),
-    yes_no("appendonly", "no").kept(LOG),
-    choice("appendfsync", &["everysec", "always", "no"], "everysec").kept(LOG),
-    yes_no("no-appendfsync-on-rewrite", "no").warned(LOG),
+        .only("yes", "what RESTORE is given is always checked"),
+    yes_no("appendonly", "no").only("yes", LOG),
+    choice("appendfsync", &["everysec", "always", "no"], "everysec").only("always", LOG),
+    yes_no("no-appendfsync-on-rewrite", "no").only_default(LOG),
     text("appendfilename", "appendonly.aof")
         .at_start()
-        .kept(LOG),
-    text("appenddirname", "appendonlydir").at_start().kept(LOG),
-    integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").warned(LOG),
-    memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").warned(LOG),
+        .ignored(LOG),
+    text("appenddirname", "appendonlydir").at_start().ignored(LOG),
+    integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").ignored(LOG),
+    memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").ignored(LOG),
     yes_no("aof-load-truncated", "yes")
-        .warned("a torn tail that was never acknowledged is cut; other damage is always refused"),
-    yes_no("aof-use-rdb-preamble", "yes").warned(LOG),
-    yes_no("aof-timestamp-enabled", "no").warned(LOG),
-    yes_no("aof-rewrite-incremental-fsync", "yes").warned(LOG),
-    yes_no("aof-disable-auto-gc", "no").warned(LOG),
+        .only_default("a torn tail that was never acknowledged is cut; other damage is always refused"),
+    yes_no("aof-use-rdb-preamble", "yes").ignored(LOG),
+    yes_no("aof-timestamp-enabled", "no").only_default(LOG),
+    yes_no("aof-rewrite-incremental-fsync", "yes").ignored(LOG),
+    yes_no("aof-disable-auto-gc", "no").only_default(LOG),
     memory("wal-segment-bytes", 1 << 20, 1 << 40, "64mb").at_start_unlike_redis().sets(
         "size of the files that the log is cut into, rounded down to 4 KiB; some of them are always prepared ahead",
         |config, value| {
@@ -211,7 +212,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     choice("log-format", &["human", "json"], "human")
         .at_start_unlike_redis()
         .sets("form of the lines of the process's log", |config, value| {
-            config.log_format = if value.number == 1 {
+            config.logging.format = if value.number == 1 {
                 LogFormat::Json
             } else {
                 LogFormat::Human

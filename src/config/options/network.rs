@@ -138,18 +138,25 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     choice("enable-module-command", PERMISSIONS, "no")
         .at_start()
-        .kept("there are no modules"),
-    text("bind-source-addr", "")
-        .warned("the system chooses the address that connections leave from"),
+        .only_default("there are no modules"),
+    text("bind-source-addr", "").sets(
+        "address that the connection to a primary (`replicaof`) leaves from; empty for the system's choice",
+        |config, value| {
+            let address = (!value.text.is_empty()).then(|| value.string().parse());
+            let address = address.transpose().map_err(|_| "argument must be an IP address")?;
+            config.redis_replication.source = address;
+            Ok(())
+        },
+    ),
     integer("io-threads", 1, 128, "1")
         .at_start()
-        .warned("sockets are served by the thread of the commands"),
+        .only_default("sockets are served by the thread of the commands"),
     yes_no("io-threads-do-reads", "no")
         .at_start()
-        .kept("see io-threads"),
+        .only_default("see io-threads"),
     integer("socket-mark-id", 0, UINT_MAX, "0")
         .at_start()
-        .warned("sockets are not marked"),
+        .only_default("sockets are not marked"),
     integer("tracking-table-max-keys", 0, LONG_MAX, "1000000").sets(
         "keys that clients have cached and hear of; 0 for any number",
         |config, value| {

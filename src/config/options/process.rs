@@ -1,7 +1,7 @@
 //! Options of the process: its log, its place in the system, slow commands, scripts, ACL files.
 
 use super::super::words as readers;
-use super::super::{ChannelDefault, LogLevel};
+use super::super::{ChannelDefault, LastSnapshot, LogLevel};
 use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
 
 const THREADS: &str = "threads are not bound to processors";
@@ -15,7 +15,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         "notice",
     )
     .sets("how much the process logs", |config, value| {
-        config.log_level = match value.number {
+        config.logging.level = match value.number {
             0 => LogLevel::Debug,
             1 => LogLevel::Verbose,
             2 => LogLevel::Notice,
@@ -26,7 +26,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     text("logfile", "").at_start().sets(
         "file that the process logs to; empty for its standard error",
         |config, value| {
-            config.log_file = (!value.text.is_empty()).then(|| value.string().into());
+            config.logging.file = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
         },
     ),
@@ -44,7 +44,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("dynamic-hz", "yes").kept("the core looks after what is due, however many clients"),
+    yes_no("dynamic-hz", "yes").ignored("the core looks after what is due, however many clients"),
     integer("slowlog-log-slower-than", -1, LONG_MAX, "10000").sets(
         "microseconds from which on a command is in the slow log; negative for never",
         |config, value| {
@@ -87,24 +87,34 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    words("shutdown-on-sigterm", readers::shutdown_flags, "default")
-        .kept("the last writes are always committed before the end"),
-    words("shutdown-on-sigint", readers::shutdown_flags, "default")
-        .kept("the last writes are always committed before the end"),
+    words("shutdown-on-sigterm", readers::shutdown_flags, "default").sets(
+        "with `save` SIGTERM takes a snapshot first, and with `force` ends the process even if that fails; the log needs none",
+        |config, value| {
+            config.on_sigterm = LastSnapshot::of(&value.string());
+            Ok(())
+        },
+    ),
+    words("shutdown-on-sigint", readers::shutdown_flags, "default").sets(
+        "the same for SIGINT",
+        |config, value| {
+            config.on_sigint = LastSnapshot::of(&value.string());
+            Ok(())
+        },
+    ),
     integer("shutdown-timeout", 0, INT_MAX, "10")
-        .kept("the end waits for the last writes, for ten seconds at most"),
+        .only_default("the end waits for the last writes, for ten seconds at most"),
     yes_no("daemonize", "no")
         .at_start()
-        .warned("the process stays in the foreground; let the service manager start it"),
+        .only_default("the process stays in the foreground; let the service manager start it"),
     choice("supervised", &["no", "auto", "systemd", "upstart"], "no")
         .at_start()
-        .warned("no service manager is told when the node is ready"),
+        .only_default("no service manager is told when the node is ready"),
     yes_no("syslog-enabled", "no")
         .at_start()
-        .warned("the log goes to standard error or to `logfile`"),
+        .only_default("the log goes to standard error or to `logfile`"),
     text("syslog-ident", "redis")
         .at_start()
-        .kept("see syslog-enabled"),
+        .ignored("see syslog-enabled"),
     choice(
         "syslog-facility",
         &[
@@ -113,38 +123,38 @@ pub(super) const OPTIONS: &[Definition] = &[
         "local0",
     )
     .at_start()
-    .kept("see syslog-enabled"),
-    yes_no("crash-log-enabled", "yes").kept(CRASHES),
-    yes_no("crash-memcheck-enabled", "yes").kept(CRASHES),
-    integer("watchdog-period", 0, INT_MAX, "0").kept("INFO tells the longest turn of the core"),
+    .ignored("see syslog-enabled"),
+    yes_no("crash-log-enabled", "yes").ignored(CRASHES),
+    yes_no("crash-memcheck-enabled", "yes").ignored(CRASHES),
+    integer("watchdog-period", 0, INT_MAX, "0").ignored("INFO tells the longest turn of the core"),
     yes_no("always-show-logo", "no")
         .at_start()
-        .kept("there is none"),
+        .only_default("there is none"),
     yes_no("set-proc-title", "yes")
         .at_start()
-        .kept("the process keeps the title that it was started with"),
+        .ignored("the process keeps the title that it was started with"),
     words(
         "proc-title-template",
         readers::title,
         "{title} {listen-addr} {server-mode}",
     )
-    .kept("the process keeps the title that it was started with"),
+    .ignored("the process keeps the title that it was started with"),
     yes_no("disable-thp", "yes")
         .at_start()
-        .kept("there is no fork, which huge pages would slow down"),
-    yes_no("jemalloc-bg-thread", "yes").kept("the allocator is mimalloc"),
+        .ignored("there is no fork, which huge pages would slow down"),
+    yes_no("jemalloc-bg-thread", "yes").ignored("the allocator is mimalloc"),
     choice(
         "oom-score-adj",
         &["no", "yes", "relative", "absolute"],
         "no",
     )
-    .warned("the score of the process is left as it is"),
-    words("oom-score-adj-values", readers::oom_scores, "0 200 800").kept("see oom-score-adj"),
-    text("server_cpulist", "").at_start().warned(THREADS),
-    text("bio_cpulist", "").at_start().warned(THREADS),
-    text("aof_rewrite_cpulist", "").at_start().warned(THREADS),
-    text("bgsave_cpulist", "").at_start().warned(THREADS),
-    text("ignore-warnings", "").kept("warnings are given once, at start"),
+    .only_default("the score of the process is left as it is"),
+    words("oom-score-adj-values", readers::oom_scores, "0 200 800").ignored("see oom-score-adj"),
+    text("server_cpulist", "").at_start().only_default(THREADS),
+    text("bio_cpulist", "").at_start().only_default(THREADS),
+    text("aof_rewrite_cpulist", "").at_start().only_default(THREADS),
+    text("bgsave_cpulist", "").at_start().only_default(THREADS),
+    text("ignore-warnings", "").ignored("no warning can be turned off"),
     integer("busy-reply-threshold", 0, LONG_MAX, "5000")
         .alias("lua-time-limit")
         .sets(

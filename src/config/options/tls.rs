@@ -66,12 +66,12 @@ pub(super) const OPTIONS: &[Definition] = &[
         "clients that come again need no whole handshake",
         read_by_tls,
     ),
-    integer("tls-session-cache-size", 0, INT_MAX, "20480").warned(TICKETS),
-    integer("tls-session-cache-timeout", 0, INT_MAX, "300").warned(TICKETS),
+    integer("tls-session-cache-size", 0, INT_MAX, "20480").ignored(TICKETS),
+    integer("tls-session-cache-timeout", 0, INT_MAX, "300").ignored(TICKETS),
     text("tls-dh-params-file", "")
-        .warned("keys are exchanged over elliptic curves, which need no such file"),
-    text("tls-key-file-pass", "").warned(NO_PASSWORD),
-    text("tls-client-key-file-pass", "").warned(NO_PASSWORD),
+        .only_default("keys are exchanged over elliptic curves, which need no such file"),
+    text("tls-key-file-pass", "").only_default(NO_PASSWORD),
+    text("tls-client-key-file-pass", "").only_default(NO_PASSWORD),
 ];
 
 const NO_PASSWORD: &str =

@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +30,8 @@ const END_MARK_BYTES: usize = 40;
 /// How the primary is reached.
 pub(super) struct Settings {
     pub(super) address: Address,
+    /// Where the connection leaves from.
+    pub(super) source: Option<IpAddr>,
     /// The arguments of AUTH, if any.
     pub(super) login: Vec<Vec<u8>>,
     pub(super) tls: Option<Arc<ClientConfig>>,
@@ -101,7 +103,8 @@ impl<'a> Link<'a> {
         let Address { host, port } = &settings.address;
         let mut socket = Err(io::ErrorKind::AddrNotAvailable.into());
         for address in (host.as_str(), *port).to_socket_addrs()? {
-            socket = socket.or_else(|_| TcpStream::connect_timeout(&address, settings.timeout));
+            socket =
+                socket.or_else(|_| blocking::connect(address, settings.source, settings.timeout));
         }
         let socket = socket?;
         Ok(Self {

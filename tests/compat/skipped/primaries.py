@@ -61,6 +61,16 @@ def data_move_in_from_a_running_server(place):
             expect(link.set("k", "v"), True, "a write afterwards")
 
 
+def a_source_address_and_a_binary_password(place):
+    """The primary is called from `bind-source-addr`, and told every byte of `masterauth`."""
+    with _redis() as (source, primary), place.server("--bind-source-addr", "127.0.0.2") as (_, link):
+        primary.config_set("requirepass", "a\0b")
+        link.config_set("masterauth", "a\0b")
+        link.replicaof("127.0.0.1", source.port)
+        _catch_up(primary, link)
+        expect_like(stat(primary, "replication", "slave0"), "ip=127.0.0.2,*", "the replica")
+
+
 def only_the_primary_lets_keys_expire(place):
     """A session that was prolonged in time stays, however late the replica hears of that."""
     with _following(place) as (_, primary, server, link):
@@ -132,6 +142,7 @@ def a_part_of_a_primarys_image_is_never_served(place):
 
 TESTS = [
     data_move_in_from_a_running_server,
+    a_source_address_and_a_binary_password,
     only_the_primary_lets_keys_expire,
     messages_and_deliveries_come_from_the_primary,
     a_primary_replaces_a_copy_but_not_what_clients_wrote,

@@ -1,5 +1,6 @@
 """Ports, waiting for replicas, and orderly ends. Caller: `__main__.py`."""
 
+import contextlib
 import dataclasses
 import json
 import os
@@ -42,6 +43,29 @@ def a_rewritten_file(place):
             found = place.client(server.start()).config_get("timeout", "hz", "maxmemory-policy")
         expect(found, {"timeout": "80", "hz": "20", "maxmemory-policy": "volatile-ttl"}, "the settings")
         expect_like(file.read_text(), "# ours\ntimeout 80\n*", "the file")
+
+
+def a_file_with_all_options(place):
+    """Each option is read as it was written."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder, "server.conf")
+        file.touch()
+        with Place(dataclasses.replace(place.flavour, config_file=str(file))).server() as (server, link):
+            before = link.config_get("*")
+            link.execute_command("DEBUG", "CONFIG-REWRITE-FORCE-ALL")
+            server.kill()
+            expect(place.client(server.start()).config_get("*"), before, "the settings")
+        expect_like(file.read_text(), "*\nhz 10\n*", "the file")
+
+
+def options_that_are_not_followed(place):
+    """They are warned of, at the start and by CONFIG SET."""
+    if place.flavour.name != "holdfast":
+        return  # Redis follows them
+    with place.server("--list-compress-depth", "2") as (server, link):
+        link.config_set("appendfsync", "no")
+        expect(wait_for(lambda: "appendfsync" in server.log_path.read_text()), True, "whether it is logged")
+        expect_like(server.log_path.read_text(), "*WARN*list-compress-depth*WARN*appendfsync*", "the log")
 
 
 def another_port(place):
@@ -100,19 +124,26 @@ def shutdown_command(place):
             expect(place.client(server).get("a"), "b", f"the value after {words}")
 
 
+@contextlib.contextmanager
+def _failing_saves(server):
+    moved = server.directory.rename(server.directory.with_suffix(".moved"))
+    try:
+        (moved / "dump.rdb").unlink(missing_ok=True)
+        (moved / "dump.rdb").mkdir()  # Redis follows its directory
+        yield
+    finally:
+        moved.rename(server.directory)
+
+
 def shutdown_whose_save_fails(place):
     """The server stays, unless it is forced to go."""
     with place.server() as (server, link):
         link.set("a", "b")
-        moved = server.directory.rename(server.directory.with_suffix(".moved"))
-        try:
-            (moved / "dump.rdb").mkdir()  # Redis follows its directory
+        with _failing_saves(server):
             expect_like(error_of(link, "SHUTDOWN", "SAVE"), "*Errors trying to SHUTDOWN*", "SHUTDOWN SAVE")
             expect(link.get("a"), "b", "a read after that")
             error_of(link, "SHUTDOWN", "SAVE", "FORCE")
             expect(wait_for(lambda: not server.alive(), 20), True, "whether FORCE ends the process")
-        finally:
-            moved.rename(server.directory)
 
 
 def shutdown_amid_a_save(place):
@@ -170,6 +201,47 @@ def signals(place):
             expect(place.client(server).get("a"), "b", f"the value after signal {number}")
 
 
+def signals_that_save(place):
+    """Where that is configured a snapshot is taken first. If it fails the server stays, unless it is forced to go."""
+    with place.server("--shutdown-on-sigterm", "save", "--shutdown-on-sigint", "save force") as (server, link):
+        link.set("a", "saved")
+        os.kill(server.pid, signal.SIGTERM)
+        expect(wait_for(lambda: not server.alive(), 20), True, "whether SIGTERM ends the process")
+        expect(b"saved" in (server.directory / "dump.rdb").read_bytes(), True, "whether the file has the key")
+        link = place.client(server.start())
+        with _failing_saves(server):
+            os.kill(server.pid, signal.SIGTERM)
+            said = "the process stays" if place.flavour.name == "holdfast" else "can't exit"
+            expect(wait_for(lambda: said in server.log_path.read_text(), 20), True, "whether the failure is logged")
+            expect(link.get("a"), "saved", "a read after that")
+            os.kill(server.pid, signal.SIGINT)
+            expect(wait_for(lambda: not server.alive(), 20), True, "whether `force` ends the process")
+
+
+def an_end_that_waits_for_its_snapshot(place):
+    """SHUTDOWN ABORT takes back a signal or a command; a second signal insists."""
+    if place.flavour.name != "holdfast":
+        return  # Redis serves nobody meanwhile
+    with place.server("--shutdown-on-sigterm", "save", "--holdfast-snapshot-rate-limit", "100kb") as (server, link):
+        link.execute_command("DEBUG", "POPULATE", 500_000)
+
+        def abort():
+            expect(wait_for(lambda: not error_of(link, "SHUTDOWN", "ABORT")), True, "whether there was an end to abort")
+            expect_like(error_of(link, "SHUTDOWN", "ABORT"), "*No shutdown in progress*", "a second ABORT")
+
+        os.kill(server.pid, signal.SIGTERM)
+        abort()
+        with socket.create_connection(("127.0.0.1", server.port), timeout=10) as other:
+            other.sendall(b"SHUTDOWN SAVE\r\n")
+            abort()
+            expect_like(other.recv(100), "*Errors trying to SHUTDOWN*", "the reply to the command")
+        os.kill(server.pid, signal.SIGTERM)
+        expect(wait_for(lambda: server.log_path.read_text().count("SIGTERM: ") == 2), True, "whether the signal has come")
+        os.kill(server.pid, signal.SIGTERM)
+        expect(wait_for(lambda: not server.alive(), 20), True, "whether a second signal ends the process")
+        expect((place.client(server.start()).dbsize(), [*server.directory.glob("*.tmp")]), (500_000, []), "keys and files")
+
+
 def a_unix_socket(place):
     """`unixsocket` serves beside the port."""
     with place.server() as (server, _):
@@ -199,4 +271,5 @@ def scripts_across_slots(place):
 
 
 TESTS = [wait_alone, a_rewritten_file, another_port, another_address, monitors_leave_keys_alone, shutdown_command,
-         shutdown_whose_save_fails, shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots]
+         shutdown_whose_save_fails, shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots,
+         a_file_with_all_options, options_that_are_not_followed, signals_that_save, an_end_that_waits_for_its_snapshot]
