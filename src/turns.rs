@@ -3,7 +3,7 @@
 //! A batch costs the same whatever it holds: three threads are woken and the disk is written once. Clients that wait for the same
 //! sync write again at about the same time, so a batch is left open for as long as each look at the sockets brings another write,
 //! within [`GATHERED_FOR_MAX`]. 50 clients that write one by one get more done so, and the slowest replies come earlier
-//! (benches/RESULTS.md). Clients that pipeline are better off in two groups that take turns: see `halves`.
+//! (benches/RESULTS.md). Many that write without a pause are better off in two groups that take turns: see `halves`.
 
 mod halves;
 
@@ -24,6 +24,9 @@ use crate::session::Session;
 
 /// The first write of a batch waits no longer than this for others: about what a sync takes.
 const GATHERED_FOR_MAX: Duration = Duration::from_micros(500);
+
+/// A half that is not complete is waited for while its clients follow each other within this time.
+const GAP_MAX: Duration = Duration::from_micros(100);
 
 /// So many clients that wait for a commit are few: the core looks out for it rather than sleep.
 const FEW_SESSIONS: usize = 4;
@@ -126,13 +129,16 @@ async fn look_out(shared: &Shared, events: &Events) {
 /// Returns when nobody has anything to add to the batch.
 async fn gather(shared: &Shared) {
     let began = Instant::now();
-    let mut seen_bytes = 0;
+    let (mut seen_bytes, mut grew) = (0, began);
     while began.elapsed() < GATHERED_FOR_MAX {
-        let grown = shared.borrow().grown_beyond(seen_bytes);
-        let Some(bytes) = grown else {
-            return;
-        };
-        seen_bytes = bytes;
+        let gathered = shared.borrow().gathered_bytes();
+        match gathered {
+            Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, Instant::now()),
+            Some(_) if grew.elapsed() < GAP_MAX && shared.borrow().awaits_half() => {
+                std::thread::yield_now();
+            }
+            _ => return,
+        }
         // The runtime looks at the sockets before it comes back.
         tokio::task::yield_now().await;
     }
@@ -142,11 +148,16 @@ impl Core {
     /// A connection has run so many commands in its share of the turn.
     pub(crate) fn end_share(&mut self, session: &mut Session, commands_count: usize) {
         self.turns.served_count += 1;
-        if commands_count as u64 <= NAP_COMMANDS_MAX || !session.out.is_holding() {
+        if commands_count == 0 || !session.out.is_holding() {
             return;
         }
         let (halves, batch) = (&mut self.turns.halves, self.keyspace.dirty.filling());
-        if halves.add(&mut session.counted, batch, self.command_began) {
+        if halves.add(
+            &mut session.counted,
+            commands_count,
+            batch,
+            self.command_began,
+        ) {
             self.feed_replicas();
             self.replication.close_early(&mut self.keyspace);
         }
@@ -196,6 +207,12 @@ impl Core {
         self.turns.halves.take_turns(Instant::now())
     }
 
+    /// Whether more of a half are expected in the batch. Other nodes would need the processor meanwhile.
+    fn awaits_half(&self) -> bool {
+        let is_filled = self.turns.halves.is_filled(self.keyspace.dirty.filling());
+        self.replication.decides_alone() && self.serves_halves() && !is_filled
+    }
+
     /// Whether this occasion to look out for a commit is taken.
     fn looks_out(&mut self) -> bool {
         self.replication.decides_alone() && self.turns.lookout.is_due()
@@ -217,11 +234,10 @@ impl Core {
         false
     }
 
-    /// How much the batch holds, if that is more than when it was looked at last, it could be closed now, and others could add to it.
-    fn grown_beyond(&self, seen_bytes: usize) -> Option<usize> {
-        let bytes = self.replication.effects.bytes();
+    /// How much the batch holds, if it could be closed now, and others could add to it.
+    fn gathered_bytes(&self) -> Option<usize> {
         let may_grow = self.waiting_count() < self.sessions.len();
-        (bytes > seen_bytes && may_grow && self.replication.may_close()).then_some(bytes)
+        (may_grow && self.replication.may_close()).then(|| self.replication.effects.bytes())
     }
 
     /// What follows a turn.
