@@ -167,8 +167,8 @@ pub struct Core {
     waiting: VecDeque<(u64, Vec<SessionId>)>,
     /// Sessions whose write command waits for room in the queue of uncommitted work.
     parked: Vec<SessionId>,
-    /// Messages for a session that was executing when they were made.
-    pub(crate) late: Late,
+    /// Messages for sessions that were executing when they were made.
+    pub(crate) late: Vec<Late>,
     /// Sessions that were given something to send while another one ran.
     to_flush: Vec<SessionId>,
     /// When batches are closed.
@@ -274,7 +274,7 @@ impl Core {
             announced_leader: BTreeMap::new(),
             waiting: VecDeque::new(),
             parked: Vec::new(),
-            late: Late::default(),
+            late: Vec::new(),
             to_flush: Vec::new(),
             turns: Turns::default(),
         }
@@ -632,6 +632,7 @@ impl Core {
             self.forget_tracking(id);
         }
         self.replicas.forget(id);
+        self.forget_late(id);
     }
 
     /// Seconds since the process started.

@@ -11,23 +11,35 @@ use crate::pubsub::{self, Message};
 use crate::replication::Phase;
 use crate::session::{Closing, Session, SessionId};
 
-/// What waits for sessions that are being worked on: a message must not stand in the middle of a reply.
-#[derive(Debug, Default)]
+/// The least that the protocol adds to the words of a pattern's message.
+const FRAMING_BYTES: usize = 36;
+
+/// What waits for a session that is being worked on: a message must not stand in the middle of a reply.
+#[derive(Debug)]
 pub(crate) struct Late {
-    messages: Vec<(SessionId, Message)>,
-    /// Sessions for which there were too many.
-    overrun: Vec<SessionId>,
+    id: SessionId,
+    messages: Vec<Message>,
+    /// What those of patterns will take when they are written. No others can be more than a command has words.
+    pattern_bytes: usize,
+    /// They have reached the limit of subscribers, and one more came.
+    is_overrun: bool,
 }
 
 impl Late {
-    fn add(&mut self, id: SessionId, message: Message, limits: &OutputLimits) {
-        // Only patterns make more messages than a command has words.
-        let is_multiplied = matches!(message, Message::Pattern { .. });
-        if !is_multiplied || size_of_val(&*self.messages) < limits.pubsub.bytes_max() {
-            self.messages.push((id, message));
-        } else if !self.overrun.contains(&id) {
-            self.overrun.push(id);
+    fn add(&mut self, message: Message, limits: &OutputLimits) {
+        self.is_overrun |= self.pattern_bytes >= limits.pubsub.bytes_max();
+        if self.is_overrun {
+            return;
         }
+        if let Message::Pattern {
+            pattern,
+            channel,
+            payload,
+        } = &message
+        {
+            self.pattern_bytes += FRAMING_BYTES + pattern.len() + channel.len() + payload.len();
+        }
+        self.messages.push(message);
     }
 }
 
@@ -54,32 +66,43 @@ impl Core {
     /// Gives a session a message, unless it is gone.
     pub fn deliver(&mut self, id: SessionId, message: Message) {
         if let Some(mut session) = self.sessions.take(id) {
+            self.deliver_late(&mut session);
             self.give(&mut session, &message);
             self.sessions.put_back(session);
             self.flush_later(id);
         } else if self.sessions.contains(id) {
-            self.late.add(id, message, &self.config.output_limits);
+            let at = self.late.iter().position(|late| late.id == id);
+            let at = at.unwrap_or_else(|| {
+                self.late.push(Late {
+                    id,
+                    messages: Vec::new(),
+                    pattern_bytes: 0,
+                    is_overrun: false,
+                });
+                self.late.len() - 1
+            });
+            self.late[at].add(message, &self.config.output_limits);
         }
     }
 
-    /// Gives a session the messages that were made for it while it was executing.
+    /// Gives a session the messages that were made for it while it was executing. Others may be worked on, too: the one whose
+    /// command serves this blocked one.
     pub(crate) fn deliver_late(&mut self, session: &mut Session) {
-        if self.late.messages.is_empty() && self.late.overrun.is_empty() {
+        let Some(at) = self.late.iter().position(|late| late.id == session.id) else {
             return;
+        };
+        let late = self.late.swap_remove(at);
+        if late.is_overrun {
+            return close_for_output(session);
         }
-        let overrun = &mut self.late.overrun;
-        if overrun.contains(&session.id) {
-            close_for_output(session);
+        for message in &late.messages {
+            self.give(session, message);
         }
-        overrun.retain(|&id| id != session.id && self.sessions.contains(id));
-        for (id, message) in std::mem::take(&mut self.late.messages) {
-            if id == session.id {
-                self.give(session, &message);
-            } else {
-                // This session has waited, and is served by that one's command.
-                self.deliver(id, message);
-            }
-        }
+    }
+
+    /// Forgets what waits for a session that is gone.
+    pub(crate) fn forget_late(&mut self, id: SessionId) {
+        self.late.retain(|late| late.id != id);
     }
 
     fn give(&mut self, session: &mut Session, message: &Message) {

@@ -96,6 +96,8 @@ def one_command_with_many_messages(place):
             expect(wait_for(lambda: link.pubsub_numpat() == len(patterns)), True, "the subscriptions")
             link.publish("news", "x" * 1_000_000)
             expect(wait_for(lambda: link.pubsub_numpat() == 0), True, "whether the deaf one was cut off")
+        within = b"""HELLO 3\r\nPSUBSCRIBE *\r\nEVAL "for n = 1, 40000 do redis.call('publish', 'c', 'x') end" 0\r\nQUIT\r\n"""
+        expect(raw(server, within).count(b"pmessage"), 40_000, "messages that stay within the limit")
         link.config_set("notify-keyspace-events", "K$")
         raw(server, subscribe + b"MSET" + b" a b" * 5000 + b"\r\n")
         expect((link.get("a"), link.pubsub_numpat()), ("b", 0), "what the other one has left")
