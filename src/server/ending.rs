@@ -1,7 +1,10 @@
 //! The end of the process: `server` waits here until it is asked for, and until clients have what they are owed.
 
+use std::io;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
 use crate::config::{Config, LastSnapshot};
@@ -16,29 +19,45 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long it waits for clients alone, while none of them takes a byte.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
-/// Waits for a signal, for SHUTDOWN, or for a failure.
-pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (Ok(mut terminate), Ok(mut interrupt), Ok(mut hang_up)) = (
-        signal(SignalKind::terminate()),
-        signal(SignalKind::interrupt()),
-        signal(SignalKind::hangup()),
-    ) else {
-        warn!("signals cannot be caught; use SHUTDOWN to end the process in order");
-        return until_asked(shared).await;
-    };
-    loop {
+/// SIGTERM and SIGINT, from when this is made.
+struct Signals([Signal; 2]);
+
+impl Signals {
+    /// A terminal that is closed ends no server: SIGHUP is caught, for good, and nobody listens.
+    fn catch() -> io::Result<Self> {
+        drop(signal(SignalKind::hangup())?);
+        Ok(Self([
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::interrupt())?,
+        ]))
+    }
+
+    /// The next one's name, and what the configuration wants for it.
+    async fn next(&mut self) -> (&'static str, fn(&Config) -> LastSnapshot) {
+        let [terminate, interrupt] = &mut self.0;
         tokio::select! {
-            _ = terminate.recv() => shared.borrow_mut().follow_signal("SIGTERM", |it| it.on_sigterm),
-            _ = interrupt.recv() => shared.borrow_mut().follow_signal("SIGINT", |it| it.on_sigint),
-            // A terminal that is closed ends no server.
-            _ = hang_up.recv() => {}
-            shutdown = until_asked(shared) => return shutdown,
+            _ = terminate.recv() => ("SIGTERM", |config| config.on_sigterm),
+            _ = interrupt.recv() => ("SIGINT", |config| config.on_sigint),
         }
     }
 }
 
-async fn until_asked(shared: &Shared) -> Shutdown {
+/// Waits for a signal, for SHUTDOWN, or for a failure. Signals are followed from now on, to the end of the process.
+pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
+    match Signals::catch() {
+        Ok(mut signals) => {
+            let shared = Rc::clone(shared);
+            tokio::task::spawn_local(async move {
+                loop {
+                    let (name, wish) = signals.next().await;
+                    shared.borrow_mut().follow_signal(name, wish);
+                }
+            });
+        }
+        Err(error) => {
+            warn!(%error, "signals cannot be caught; use SHUTDOWN to end the process in order");
+        }
+    }
     loop {
         if let Some(shutdown) = shared.borrow().shutdown.clone() {
             return shutdown;
@@ -60,7 +79,7 @@ pub(super) async fn end_in_order(shared: &Shared) {
 async fn save_at_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if !core.saves_at_end || !core.replication.can_save() {
+        if !core.may_save_at_end() {
             return;
         }
         core.request_save(Purpose::Save);
@@ -68,7 +87,7 @@ async fn save_at_end(shared: &Shared) {
     loop {
         {
             let core = shared.borrow();
-            if !core.snapshots.is_busy() || !core.replication.can_save() {
+            if !core.snapshots.is_busy() || !core.may_save_at_end() {
                 return;
             }
         }
@@ -116,10 +135,11 @@ async fn drain(shared: &Shared) {
 }
 
 impl Core {
-    /// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first.
+    /// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first, and
+    /// none waits for a script.
     fn follow_signal(&mut self, name: &str, wish: fn(&Config) -> LastSnapshot) {
         let snapshot = wish(&self.config);
-        if self.shutdown_awaits_save() {
+        if self.shutdown.is_some() || self.shutdown_awaits_save() || self.scripts.is_busy() {
             self.end_with(LastSnapshot::None, name);
         } else if self.must_save_first(snapshot) {
             info!(
@@ -129,6 +149,11 @@ impl Core {
         } else {
             self.end_with(snapshot, name);
         }
+    }
+
+    /// A busy script keeps its batch open, perhaps for ever, and no snapshot can begin.
+    fn may_save_at_end(&self) -> bool {
+        self.saves_at_end && self.replication.can_save() && !self.scripts.is_busy()
     }
 
     /// Whether the process goes on serving until it has a snapshot.

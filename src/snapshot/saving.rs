@@ -563,6 +563,8 @@ impl Core {
     /// The save that somebody waited for has ended.
     fn follow_save(&mut self, after: AfterSave) {
         match (after, self.snapshots.facts.last_succeeded) {
+            // Somebody has insisted meanwhile.
+            (AfterSave::Shutdown(_), true) if self.shutdown.is_some() => {}
             (AfterSave::Shutdown(_), true) => {
                 // Others have been served meanwhile.
                 self.saves_at_end =

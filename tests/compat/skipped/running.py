@@ -190,9 +190,10 @@ def logs_as_json(place):
 
 
 def signals(place):
-    """SIGTERM and SIGINT end the process in order."""
+    """SIGTERM and SIGINT end the process in order; SIGHUP does not."""
     for number in (signal.SIGTERM, signal.SIGINT):
         with place.server() as (server, link):
+            os.kill(server.pid, signal.SIGHUP)
             link.set("a", "b")
             os.kill(server.pid, number)
             expect(wait_for(lambda: not server.alive(), 20), True, f"whether signal {number} ends the process")
@@ -242,6 +243,26 @@ def an_end_that_waits_for_its_snapshot(place):
         expect((place.client(server.start()).dbsize(), [*server.directory.glob("*.tmp")]), (500_000, []), "keys and files")
 
 
+def signals_that_wait_for_nothing(place):
+    """Neither for a script without an end, nor a second one for the snapshot of the first."""
+    if place.flavour.name != "holdfast":
+        return  # Redis waits for both
+    options = ("--shutdown-on-sigterm", "save force", "--holdfast-snapshot-rate-limit", "10kb", "--busy-reply-threshold", "50")
+    with place.server(*options) as (server, link):
+        with socket.create_connection(("127.0.0.1", server.port)) as other:
+            other.sendall(b"""EVAL "redis.call('set', 'half', 1) while true do end" 0\r\n""")
+            expect(wait_for(lambda: "BUSY" in error_of(link, "GET", "a")), True, "whether the script is busy")
+            os.kill(server.pid, signal.SIGTERM)
+            expect(wait_for(lambda: not server.alive(), 20), True, "whether the process ends beside a script")
+        link = place.client(server.start())
+        expect(link.exists("half"), 0, "what the script has left")
+        link.execute_command("DEBUG", "POPULATE", 500_000)
+        os.kill(server.pid, signal.SIGTERM)
+        expect(wait_for(lambda: [*server.directory.glob("*.tmp")]) and server.alive(), True, "whether a snapshot has begun")
+        os.kill(server.pid, signal.SIGTERM)
+        expect(wait_for(lambda: not server.alive(), 20), True, "whether a second signal ends the process")
+
+
 def a_unix_socket(place):
     """`unixsocket` serves beside the port."""
     with place.server() as (server, _):
@@ -272,4 +293,5 @@ def scripts_across_slots(place):
 
 TESTS = [wait_alone, a_rewritten_file, another_port, another_address, monitors_leave_keys_alone, shutdown_command,
          shutdown_whose_save_fails, shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots,
-         a_file_with_all_options, options_that_are_not_followed, signals_that_save, an_end_that_waits_for_its_snapshot]
+         a_file_with_all_options, options_that_are_not_followed, signals_that_save, an_end_that_waits_for_its_snapshot,
+         signals_that_wait_for_nothing]
