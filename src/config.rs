@@ -17,7 +17,6 @@ pub mod start;
 mod words;
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -280,7 +279,7 @@ pub(crate) struct RedisReplication {
     /// `replicaof`.
     pub(crate) primary: Option<Address>,
     /// `bind-source-addr`.
-    pub(crate) source: Option<IpAddr>,
+    pub(crate) source: Option<String>,
     /// `masteruser`; empty for the default user.
     pub(crate) user: Vec<u8>,
     /// `masterauth`; empty for none.

@@ -1,13 +1,14 @@
 //! A connection to another server, for a thread that has nothing else to do: MIGRATE and REPLICAOF.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use tracing::warn;
 
 /// Read at once, at most. While its clients WAIT, a primary's stream is synced after each read.
 const READ_BYTES: usize = 256 << 10;
@@ -22,26 +23,39 @@ impl<S: Read + Write> Duplex for S {}
 /// Reads are buffered, writes are not.
 pub(crate) type Connection = BufReader<Box<dyn Duplex>>;
 
-/// Connects to `address` within `timeout`; from `source`, if that is not left to the system.
+/// Connects to `address` within `timeout`: from the host `source` if there is one and that can be done, as Redis does.
 pub(crate) fn connect(
     address: SocketAddr,
-    source: Option<IpAddr>,
+    source: Option<&str>,
     timeout: Duration,
 ) -> io::Result<TcpStream> {
-    let Some(source) = source else {
+    let socket = source.and_then(|source| {
+        bound_to(source, address)
+            .inspect_err(
+                |error| warn!(source, %error, "the system chooses the address to connect from"),
+            )
+            .ok()
+    });
+    let Some(socket) = socket else {
         return TcpStream::connect_timeout(&address, timeout);
     };
-    let family = match source {
-        IpAddr::V4(_) => AddressFamily::INET,
-        IpAddr::V6(_) => AddressFamily::INET6,
-    };
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-    let socket = TcpStream::from(socket);
     // Linux applies it to connecting, too.
     socket.set_write_timeout(Some(timeout))?;
-    rustix::net::bind(&socket, &SocketAddr::new(source, 0))?;
     rustix::net::connect(&socket, &address)?;
     Ok(socket)
+}
+
+/// A socket at an address of `host` from which `target` can be called.
+fn bound_to(host: &str, target: SocketAddr) -> io::Result<TcpStream> {
+    let mut own = (host, 0).to_socket_addrs()?;
+    let own = own.find(|own| own.is_ipv4() == target.is_ipv4());
+    let family = match target {
+        SocketAddr::V4(_) => AddressFamily::INET,
+        SocketAddr::V6(_) => AddressFamily::INET6,
+    };
+    let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    rustix::net::bind(&socket, &own.ok_or(io::ErrorKind::AddrNotAvailable)?)?;
+    Ok(socket.into())
 }
 
 /// Speaks over `socket`; each read and write may take `timeout`.

@@ -142,9 +142,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     text("bind-source-addr", "").sets(
         "address that the connection to a primary (`replicaof`) leaves from; empty for the system's choice",
         |config, value| {
-            let address = (!value.text.is_empty()).then(|| value.string().parse());
-            let address = address.transpose().map_err(|_| "argument must be an IP address")?;
-            config.redis_replication.source = address;
+            config.redis_replication.source = (!value.text.is_empty()).then(|| value.string());
             Ok(())
         },
     ),

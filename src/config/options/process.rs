@@ -141,7 +141,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     .ignored("the process keeps the title that it was started with"),
     yes_no("disable-thp", "yes")
         .at_start()
-        .ignored("there is no fork, which huge pages would slow down"),
+        .only_default("huge pages are always turned off: all clients would wait while one is cleared"),
     yes_no("jemalloc-bg-thread", "yes").ignored("the allocator is mimalloc"),
     choice(
         "oom-score-adj",

@@ -81,7 +81,7 @@ fn settings(shared: &Shared) -> Option<Settings> {
     };
     Some(Settings {
         address: options.primary.clone()?,
-        source: options.source,
+        source: options.source.clone(),
         login,
         tls: config.tls.for_primary(),
         timeout: options.timeout,

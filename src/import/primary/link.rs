@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
-use std::net::{IpAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,7 +31,7 @@ const END_MARK_BYTES: usize = 40;
 pub(super) struct Settings {
     pub(super) address: Address,
     /// Where the connection leaves from.
-    pub(super) source: Option<IpAddr>,
+    pub(super) source: Option<String>,
     /// The arguments of AUTH, if any.
     pub(super) login: Vec<Vec<u8>>,
     pub(super) tls: Option<Arc<ClientConfig>>,
@@ -103,8 +103,9 @@ impl<'a> Link<'a> {
         let Address { host, port } = &settings.address;
         let mut socket = Err(io::ErrorKind::AddrNotAvailable.into());
         for address in (host.as_str(), *port).to_socket_addrs()? {
-            socket =
-                socket.or_else(|_| blocking::connect(address, settings.source, settings.timeout));
+            socket = socket.or_else(|_| {
+                blocking::connect(address, settings.source.as_deref(), settings.timeout)
+            });
         }
         let socket = socket?;
         Ok(Self {

@@ -62,13 +62,14 @@ def data_move_in_from_a_running_server(place):
 
 
 def a_source_address_and_a_binary_password(place):
-    """The primary is called from `bind-source-addr`, and told every byte of `masterauth`."""
-    with _redis() as (source, primary), place.server("--bind-source-addr", "127.0.0.2") as (_, link):
-        primary.config_set("requirepass", "a\0b")
-        link.config_set("masterauth", "a\0b")
-        link.replicaof("127.0.0.1", source.port)
-        _catch_up(primary, link)
-        expect_like(stat(primary, "replication", "slave0"), "ip=127.0.0.2,*", "the replica")
+    """The primary is called from `bind-source-addr` where that can be had, and told every byte of `masterauth`."""
+    for wanted, seen in (("127.0.0.2", "127.0.0.2"), ("192.0.2.1", "127.0.0.1")):
+        with _redis() as (source, primary), place.server("--bind-source-addr", wanted) as (_, link):
+            primary.config_set("requirepass", "a\0b")
+            link.config_set("masterauth", "a\0b")
+            link.replicaof("127.0.0.1", source.port)
+            _catch_up(primary, link)
+            expect_like(stat(primary, "replication", "slave0"), f"ip={seen},*", "the replica")
 
 
 def only_the_primary_lets_keys_expire(place):
