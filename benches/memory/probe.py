@@ -70,7 +70,12 @@ class Probe:
         assert self.pipe.poll(60), "the probe does not answer"
         waits = self.pipe.recv()
         self.p999, self.worst = (1000 * waits[at][0] for at in (int(len(waits) * 0.999), -1))
-        self.net = 1000 * max(wait - self.stops.within(began, began + wait) for wait, began in waits)
+        net = 0
+        for wait, began in reversed(waits):
+            if wait <= net:
+                break  # a machine that often stands still made this take minutes for all
+            net = max(net, wait - self.stops.within(began, began + wait))
+        self.net = 1000 * net
         self.stop = 1000 * self.stops.longest()
         self.process.join(5)
 
