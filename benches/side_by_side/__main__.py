@@ -107,9 +107,10 @@ class Run:
                 text = f"{slower[0]:.2f} | {slower[1]:.2f} times slower than with 10,000 members, at most 4"
                 self.require("  its O(log n)", slower[1] <= 4, text)
         else:
-            passed, lines = measure.default_set(self.ours, self.scale)
-            print("\n".join(f"    {line}" for line in lines))
-            self.require(name, passed, "redis-benchmark's default set runs without an error")
+            for pipeline in (1, 4):
+                passed, lines = measure.default_set(self.ours, self.scale, pipeline)
+                print("\n".join(f"    {line}" for line in lines))
+                self.require(name, passed, f"redis-benchmark's default set runs without an error at pipeline {pipeline}")
 
 
 def main():

@@ -182,10 +182,10 @@ def big_zset(peer, ours, rounds, scale):
             yield command, sides
 
 
-def default_set(ours, scale):
+def default_set(ours, scale, pipeline):
     """redis-benchmark's whole default set; the lines of its report, or an error."""
     with Server(ours) as server:
-        command = ["redis-benchmark", "-p", str(server.port), "-q", "-n", str(int(100_000 * scale))]
+        command = ["redis-benchmark", "-p", str(server.port), "-q", "-n", str(int(100_000 * scale)), "-P", str(pipeline)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=900)
         parts = [part.strip() for part in done.stdout.replace("\r", "\n").splitlines()]
         lines = [part for part in parts if "requests per second" in part or "rror" in part]
