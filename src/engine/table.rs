@@ -164,6 +164,44 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         }
     }
 
+    /// Makes room for an insert with this hash before that is needed, somewhere in the last quarter of its segment's room. Where
+    /// depends on the segment and on the table's `number`, so that those which fill at the same pace do not all move their items at
+    /// the same time. `warm` is that of [`Table::warm_if_full`].
+    #[inline]
+    pub(crate) fn grow_early(
+        &mut self,
+        hash: u64,
+        number: u16,
+        warm: impl Fn(&T),
+        rehash: impl Fn(&T) -> u64,
+    ) {
+        let (items, prefix) = match &self.shape {
+            Shape::One(items) => (items, 0),
+            Shape::Many(segments) => (segments.of(hash), segments.prefix_of(hash)),
+        };
+        let room = room_in(items.num_buckets());
+        // Fibonacci hashing: numbers that follow each other fall evenly on the 32 bits.
+        let spread = (prefix + u32::from(number)).wrapping_mul(0x9e37_79b9);
+        if items.len() + below(spread.into(), room / 4) >= room {
+            items.iter().for_each(warm);
+            self.grow(hash, &rehash);
+        }
+    }
+
+    /// Doubles the segment of this hash, or splits it.
+    #[cold]
+    fn grow(&mut self, hash: u64, rehash: &impl Fn(&T) -> u64) {
+        if let Shape::One(items) = &mut self.shape
+            && items.num_buckets() >= H::SLOTS_MAX
+        {
+            self.shape = Shape::Many(Box::new(Segments::from_one(std::mem::take(items))));
+        }
+        match &mut self.shape {
+            Shape::One(items) => double(items, rehash),
+            Shape::Many(segments) => segments.grow(hash, rehash),
+        }
+    }
+
     #[inline]
     fn segment_of(&self, hash: u64) -> &HashTable<T> {
         match &self.shape {
@@ -347,6 +385,12 @@ fn add<T>(items: &mut HashTable<T>, hash: u64, item: T, rehash: impl Fn(&T) -> u
     items
         .insert_unique(inner_hash(hash), item, |item| inner_hash(rehash(item)))
         .into_mut()
+}
+
+/// Gives a table twice the slots.
+fn double<T>(items: &mut HashTable<T>, rehash: &impl Fn(&T) -> u64) {
+    let left = room_in(items.num_buckets()) - items.len();
+    items.reserve(left + 1, |item| inner_hash(rehash(item)));
 }
 
 /// Rids a table of the traces of removals.

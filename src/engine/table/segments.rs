@@ -9,7 +9,7 @@ use hashbrown::HashTable;
 
 use super::row::Row;
 use super::{
-    Hold, add, below, inner_hash, random_of, room_in, shrink_if_sparse, take, wants_split,
+    Hold, add, below, double, inner_hash, random_of, room_in, shrink_if_sparse, take, wants_split,
 };
 
 /// Longest prefix of a hash that the directory tells apart. Segments grow without splitting beyond
@@ -81,6 +81,12 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.segments[self.index_of(hash)].items.items()
     }
 
+    /// The first bits of the hash that all items of its segment have in common.
+    #[inline]
+    pub(super) fn prefix_of(&self, hash: u64) -> u32 {
+        self.segments[self.index_of(hash)].prefix
+    }
+
     #[inline]
     pub(super) fn of_mut(&mut self, hash: u64) -> &mut HashTable<T> {
         let index = self.index_of(hash);
@@ -107,6 +113,17 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         }
         self.len += 1;
         add(self.of_mut(hash), hash, item, rehash)
+    }
+
+    /// Doubles the segment of this hash, or splits it if it is as large as one may be.
+    pub(super) fn grow(&mut self, hash: u64, rehash: &impl Fn(&T) -> u64) {
+        let index = self.index_of(hash);
+        let segment = &mut self.segments[index];
+        if segment.items.items().num_buckets() >= H::SLOTS_MAX && segment.depth < DEPTH_MAX {
+            self.split(index, rehash);
+        } else {
+            double(segment.items.items_mut(), rehash);
+        }
     }
 
     pub(super) fn remove(
@@ -144,10 +161,10 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.count_by_depth[usize::from(depth)] += 2;
 
         let items = segment.items.take();
-        let half = items.len() / 2;
+        // With room for its half only, each side would be full, and move its items once more.
         let (mut low, mut high) = (
-            HashTable::with_capacity(half),
-            HashTable::with_capacity(half),
+            HashTable::with_capacity(items.len()),
+            HashTable::with_capacity(items.len()),
         );
         for item in items {
             let hash = rehash(&item);

@@ -255,3 +255,37 @@ fn a_table_of_constant_size_stays_in_its_memory() {
         );
     }
 }
+
+/// The most items that a thousand inserts in a row move, while so many tables are filled in turn, to so many items each.
+fn most_moved(tables_count: u16, items_count: u32) -> usize {
+    let mut tables: Vec<_> = (0..tables_count).map(|_| Table::<u32>::new()).collect();
+    let moved = std::cell::Cell::new(0);
+    let counted = |item: &u32| {
+        moved.set(moved.get() + 1);
+        hash(item)
+    };
+    let mut most = 0;
+    let all_count = items_count * u32::from(tables_count);
+    for (item, number) in (0..all_count).zip((0..tables_count).cycle()) {
+        let table = &mut tables[usize::from(number)];
+        table.grow_early(hash(&item), number, |_| (), counted);
+        table.insert_unique(hash(&item), item, counted);
+        if item % 1000 == 999 {
+            most = most.max(moved.take());
+        }
+    }
+    for (first, table) in (0..).zip(&tables) {
+        check(table);
+        let own = (first..all_count).step_by(tables_count.into());
+        let found = own.filter(|item| table.get(hash(item), |other| other == item).is_some());
+        assert_eq!(found.count(), items_count as usize);
+    }
+    most
+}
+
+#[test]
+fn tables_and_segments_that_fill_in_step_grow_one_after_the_other() {
+    // If each grew when full, these would be 896,000 and some 20,000.
+    let most = [most_moved(1000, 1000), most_moved(1, 1_000_000)];
+    assert!(most.iter().all(|&moved| moved < 10_000), "{most:?}");
+}
