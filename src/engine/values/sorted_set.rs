@@ -184,6 +184,20 @@ impl SortedSet {
         count
     }
 
+    /// What [`Self::remove_ranks`] would leave, as a new set in the same encoding, if that is the quicker way: at least twice as
+    /// many go as stay. This set may then be freed elsewhere.
+    #[must_use]
+    pub fn small_rest(&self, ranks: Range<usize>) -> Option<Self> {
+        let Form::Indexed(set) = &self.form else {
+            return None;
+        };
+        let ranks = self.as_ref().clamp(ranks);
+        let staying_count = set.len() - ranks.len();
+        (ranks.len() >= 2 * staying_count).then(|| Self {
+            form: Form::Indexed(Box::new(set.without_ranks(ranks))),
+        })
+    }
+
     /// Takes out up to `count` elements from the end where a walk in this direction begins, in the
     /// order of that walk.
     pub fn pop(&mut self, count: usize, direction: Direction) -> Vec<(Vec<u8>, f64)> {

@@ -112,19 +112,19 @@ fn remove_ranks(
     event: &'static str,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let mut takes_all = false;
+    let mut rest = None;
     let removed = context.get_mut::<SortedSet>(key)?.map_or(0, |mut set| {
         let ranks = ranks(set.as_ref());
-        takes_all = ranks.len() == set.as_ref().len();
-        if takes_all {
+        rest = set.small_rest(ranks.clone());
+        if rest.is_some() {
             ranks.len()
         } else {
             set.remove_ranks(ranks, |_, _| {})
         }
     });
-    if takes_all {
+    if let Some(rest) = rest {
         // Replaced as a whole, a large set is freed in the background.
-        context.put(key, SortedSet::empty().into_value(), Expiry::Keep);
+        context.put(key, rest.into_value(), Expiry::Keep);
     }
     finish(context, key, removed, event, reply);
     Ok(())

@@ -183,6 +183,22 @@ fn ranges_are_removed_and_stored() {
 }
 
 #[test]
+fn a_large_set_of_which_little_stays_keeps_its_deadline_and_its_encoding() {
+    let members: Vec<_> = (0..300).map(|score| format!("{score} m{score}")).collect();
+    Harness::new().expect(&[
+        (&format!("ZADD z {}", members.join(" ")), ":300"),
+        ("PEXPIRE z 5000", ":1"),
+        ("ZREMRANGEBYSCORE z 1 (298", ":297"),
+        ("ZRANGE z 0 -1", "*3|$2|m0|$4|m298|$4|m299"),
+        ("ZRANK z m299", ":2"),
+        ("PTTL z", ":5000"),
+        ("OBJECT ENCODING z", "$8|skiplist"),
+        ("ZREMRANGEBYRANK z 0 -1", ":3"),
+        ("EXISTS z", ":0"),
+    ]);
+}
+
+#[test]
 fn members_are_popped() {
     Harness::new().expect(&[
         ("ZADD z 1 a 2 b 3 c 4 d 5 e 6 f", ":6"),

@@ -156,6 +156,16 @@ impl Indexed {
         }
     }
 
+    /// A new set of the elements outside these ranks.
+    pub(super) fn without_ranks(&self, ranks: Range<usize>) -> Self {
+        let mut rest = Vec::with_capacity(self.len() - ranks.len());
+        for side in [0..ranks.start, ranks.end..self.len()] {
+            let elements = Iter::of_indexed(self, side, Direction::Forward);
+            rest.extend(elements.map(|(member, score)| (member.to_vec(), score)));
+        }
+        Self::from_sorted(rest.into_iter(), self.seed).expect("no member is twice in a set")
+    }
+
     /// Visits some elements in hash order; see `Table::scan`.
     pub(super) fn scan(
         &self,

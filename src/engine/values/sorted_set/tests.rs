@@ -201,10 +201,15 @@ fn run(step: Step, set: &mut SortedSet, model: &mut Model, encodings: &Encodings
                 .0
                 .drain(ranks.start.min(len)..ranks.end.min(len))
                 .collect();
+            let rest = set.small_rest(ranks.clone());
             let mut seen = Vec::new();
             let removed =
                 set.remove_ranks(ranks, |member, score| seen.push((member.to_vec(), score)));
             assert_eq!((removed, seen), (want.len(), want));
+            // What follows compares the other way to the same end with the model, every second time.
+            if let Some(rest) = rest.filter(|_| from % 2 == 0) {
+                *set = rest;
+            }
         }
         Step::Pop(count, back) => {
             let count = usize::from(count % 70);
