@@ -140,6 +140,11 @@ impl Core {
     fn follow_signal(&mut self, name: &str, wish: fn(&Config) -> LastSnapshot) {
         let snapshot = wish(&self.config);
         if self.shutdown.is_some() || self.shutdown_awaits_save() || self.scripts.is_busy() {
+            if snapshot != LastSnapshot::None {
+                warn!(
+                    "{name}: no snapshot is waited for, as a script is busy or the end was asked for before; the log holds all writes"
+                );
+            }
             self.end_with(LastSnapshot::None, name);
         } else if self.must_save_first(snapshot) {
             info!(
