@@ -1,9 +1,10 @@
 //! The removal of keys and of hash fields whose time has come: always a logged DEL or HDEL, whoever
 //! found them (RULES.md 15).
 
-use super::{DatabaseIndex, Key, Keyspace, Mode};
+use super::{DatabaseIndex, Entry, Key, Keyspace, Mode};
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
+use crate::value::ValueRef;
 use crate::values::hash::HashValue;
 
 /// Fields that one logged HDEL names at most.
@@ -21,7 +22,7 @@ impl Keyspace {
     }
 
     /// Removes up to `count_max` fields of a hash whose time has come, the longest overdue first, and
-    /// the key with its last field. Returns how many.
+    /// the key with its last field; a large hash of which nothing stays goes at once. Returns how many.
     pub(crate) fn expire_fields(
         &mut self,
         effects: &mut Effects,
@@ -29,31 +30,52 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> usize {
+        let (count, is_last) = match self.stored(index, key).map(Entry::value) {
+            Some(ValueRef::Hash(hash))
+                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX
+                    && hash.final_deadline().is_some_and(|at| at <= self.now_ms) =>
+            {
+                effects.push(index, &[b"DEL", key.bytes]);
+                (hash.len(), true)
+            }
+            _ => self.take_due_fields(effects, index, key, count_max),
+        };
+        if count == 0 {
+            return 0;
+        }
+        self.stats.expired_fields += count as u64;
+        self.notice(index, NotifyClasses::HASH, "hexpired", key.bytes);
+        if is_last {
+            self.remove(index, key);
+            self.notice(index, NotifyClasses::GENERIC, "del", key.bytes);
+        }
+        self.mark_changed(index, key);
+        count
+    }
+
+    /// Takes them out one by one, as effects: how many, and whether the hash is empty then.
+    fn take_due_fields(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        key: Key<'_>,
+        count_max: usize,
+    ) -> (usize, bool) {
         let now_ms = self.now_ms;
         let entry = self.entry_mut(index, key);
         let Some(mut hash) = entry.and_then(|entry| entry.collection_mut::<HashValue>()) else {
-            return 0;
+            return (0, false);
         };
         let names = hash.take_due(now_ms, count_max);
         let is_empty = hash.as_ref().is_empty();
         drop(hash);
         self.note_field_deadlines(index, key);
-        if names.is_empty() {
-            return 0;
-        }
         for part in names.chunks(FIELDS_IN_ONE_EFFECT_MAX) {
             let mut command: Vec<&[u8]> = vec![b"HDEL", key.bytes];
             command.extend(part.iter().map(|name| &**name));
             effects.push(index, &command);
         }
-        self.stats.expired_fields += names.len() as u64;
-        self.notice(index, NotifyClasses::HASH, "hexpired", key.bytes);
-        if is_empty {
-            self.remove(index, key);
-            self.notice(index, NotifyClasses::GENERIC, "del", key.bytes);
-        }
-        self.mark_changed(index, key);
-        names.len()
+        (names.len(), is_empty)
     }
 
     /// Removes all fields of a key's hash whose time has come.
@@ -131,7 +153,8 @@ impl Keyspace {
             let key = self.key(&name);
             // A hash that was known under too early a deadline is known under the right one now.
             let fields = self.expire_fields(effects, index, key, count_max - removed);
-            removed += fields.max(1);
+            // One that went as a whole may have had more fields than were asked for.
+            removed += fields.clamp(1, count_max - removed);
         }
         removed
     }

@@ -320,6 +320,12 @@ impl<'a> HashRef<'a> {
         self.beside?.deadlines.first()
     }
 
+    /// When the last field expires, if all of them do.
+    pub fn final_deadline(self) -> Option<i64> {
+        let deadlines = &self.beside?.deadlines;
+        deadlines.last().filter(|_| deadlines.len() == self.len())
+    }
+
     /// The deadline under which the keyspace knows the hash: none of its fields expires earlier.
     pub fn noted_ms(self) -> Option<i64> {
         self.beside?.noted_ms

@@ -53,6 +53,11 @@ impl Deadlines {
         self.by_time.first().map(|&(at_ms, _)| at_ms)
     }
 
+    /// The latest of all.
+    pub(super) fn last(&self) -> Option<i64> {
+        self.by_time.last().map(|&(at_ms, _)| at_ms)
+    }
+
     pub(super) fn insert(&mut self, name: &[u8], at_ms: i64) {
         self.remove(name);
         let (seed, hash) = (self.seed, self.seed.hash(name));

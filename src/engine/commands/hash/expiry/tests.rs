@@ -171,6 +171,35 @@ fn expiry_is_logged_and_told() {
 }
 
 #[test]
+fn a_large_hash_whose_fields_are_all_due_goes_as_a_whole() {
+    let names: Vec<_> = (0..300).map(|number| format!("f{number}")).collect();
+    let hash_after = |last: &str| {
+        let mut harness = Harness::new();
+        harness.run(&format!("HSET h {} v", names.join(" v ")));
+        harness.run(&format!("HPEXPIRE h 100 FIELDS 300 {}", names.join(" ")));
+        harness.run(last);
+        harness.listen();
+        harness.wait_ms(100);
+        harness
+    };
+    for is_met in [true, false] {
+        let mut harness = hash_after("HLEN h");
+        if is_met {
+            assert_eq!(harness.run("HLEN h"), ":0");
+        } else {
+            assert_eq!(harness.expire_due(10), 10);
+        }
+        assert_eq!(harness.logged, "DEL h");
+        assert!(harness.heard().starts_with("hexpired h, del h"));
+        assert_eq!(harness.keyspace.stats.expired_fields, 300);
+        assert_eq!(harness.expire_due(10), 0);
+    }
+    for keeps_one in ["HPERSIST h FIELDS 1 f7", "HPEXPIRE h 101 FIELDS 1 f7"] {
+        assert_eq!(hash_after(keeps_one).run("HKEYS h"), "*1|$2|f7");
+    }
+}
+
+#[test]
 fn active_expiry_is_bounded_and_meets_what_moved() {
     let mut harness = Harness::new();
     for number in 0..5_u32 {
