@@ -14,6 +14,8 @@ const CHUNK_SLOTS: usize = 1 << CHUNK_BITS;
 const CHUNK_BITS: u32 = 8;
 /// So many free slots are never worth moving an element for.
 const FREE_KEPT: usize = 32;
+/// Free slots that one removal gives back at most: half a million may stand before the last element.
+const TRIMMED_MAX: usize = 4 * CHUNK_SLOTS;
 /// Ends the chain of free slots.
 const NONE: u32 = u32::MAX;
 
@@ -129,8 +131,9 @@ impl Elements {
         if self.free_count <= (slots / 2).max(FREE_KEPT) {
             return None;
         }
-        // `trim_end` sees to it that the last slot is in use.
-        u32::try_from(slots.checked_sub(1)?).ok()
+        let last = u32::try_from(slots.checked_sub(1)?).ok()?;
+        // Else `trim_end` has more to do first.
+        matches!(self.slot(last), Slot::Used { .. }).then_some(last)
     }
 
     /// Moves the element `last`, as `worth_moving` named it, into a free slot; its new id.
@@ -171,18 +174,19 @@ impl Elements {
             + self.member_bytes
     }
 
-    /// Gives back free slots at the end.
+    /// Gives back free slots at the end, up to [`TRIMMED_MAX`].
     fn trim_end(&mut self) {
+        let free_count_min = self.free_count.saturating_sub(TRIMMED_MAX);
         while let Some(chunk) = self.chunks.last() {
             match chunk.last() {
-                Some(Slot::Used { .. }) => break,
-                Some(Slot::Free { .. }) => {
+                Some(Slot::Free { .. }) if self.free_count > free_count_min => {
                     let last = self.slots() - 1;
                     self.unlink(u32::try_from(last).expect("ids are 32 bits wide"));
                     self.chunks
                         .last_mut()
                         .map(|chunk| Arc::make_mut(chunk).pop());
                 }
+                Some(_) => break,
                 None if self.chunks.len() == 1 => break,
                 None => drop(self.chunks.pop()),
             }

@@ -248,7 +248,9 @@ impl Indexed {
             ..
         } = self;
         let hash = seed.hash(elements.member(id));
-        index.insert_unique(hash, id, |&other| seed.hash(elements.member(other)));
+        let rehash = |&other: &u32| seed.hash(elements.member(other));
+        index.grow_early(hash, 0, |&other| elements.get(other).1.warm(), rehash);
+        index.insert_unique(hash, id, rehash);
     }
 
     fn index_remove(&mut self, id: u32) {

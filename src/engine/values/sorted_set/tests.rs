@@ -398,6 +398,25 @@ fn a_big_set_grows_and_shrinks_through_several_levels() {
 }
 
 #[test]
+fn the_room_of_many_that_are_gone_is_given_back_in_steps() {
+    let (mut set, encodings) = (SortedSet::new(), encodings(0, 0));
+    for number in 0..20_000 {
+        set.insert(number.to_string().as_bytes(), number.into(), &encodings);
+    }
+    // The last element keeps the free slots before it.
+    set.remove_ranks(11_000..19_999, |_, _| ());
+    let before = set.as_ref().allocated_bytes();
+    let mut steps = Vec::new();
+    for _ in 0..10 {
+        set.pop(1, Direction::Backward);
+        steps.push(before - set.as_ref().allocated_bytes());
+    }
+    assert!(steps[0] < 20_000 && steps[9] > 140_000, "{steps:?}");
+    assert_eq!(set.as_ref().len(), 10_991);
+    assert_eq!(set.as_ref().score(b"10990"), Some(10_990.0));
+}
+
+#[test]
 fn filling_in_order_leaves_full_nodes() {
     for sign in [1.0, -1.0] {
         let encodings = encodings(0, 64);
