@@ -86,7 +86,7 @@ fn operations(count: usize, element_bytes: usize, encodings: &Encodings) {
     });
     println!("  LREM of {removed} among {len}: {spent:?}");
     let len = list.len();
-    let spent = time(|| list.trim(0..10, encodings));
+    let spent = time(|| drop(list.trim(0..10, encodings)));
     println!("  LTRIM of {len} to 10: {spent:?}");
 }
 

@@ -215,6 +215,10 @@ impl ListValue {
 
     /// Takes out the elements of a range of indexes; those past the end are left out.
     pub fn remove_range(&mut self, range: Range<usize>, encodings: &Encodings) {
+        self.cut(range, encodings, &mut Spine::default());
+    }
+
+    fn cut(&mut self, range: Range<usize>, encodings: &Encodings, gone: &mut Spine) {
         let range = self.clamp(range);
         match &mut self.form {
             Form::Block(block) => {
@@ -222,17 +226,21 @@ impl ListValue {
             }
             Form::Spine(spine) => {
                 let limits = Limits::new(encodings);
-                spine.remove(range, &limits);
+                spine.remove(range, &limits, gone);
                 self.make_small(&limits);
             }
         }
     }
 
-    /// Keeps only the elements of a range of indexes.
-    pub fn trim(&mut self, range: Range<usize>, encodings: &Encodings) {
-        let range = self.clamp(range);
-        self.remove_range(range.end..self.len(), encodings);
-        self.remove_range(0..range.start, encodings);
+    /// Keeps only the elements of a range of indexes. Where many go, most of them come back, in no
+    /// order, to be freed elsewhere.
+    pub fn trim(&mut self, range: Range<usize>, encodings: &Encodings) -> Option<Self> {
+        let (range, mut gone) = (self.clamp(range), Spine::default());
+        self.cut(range.end..self.len(), encodings, &mut gone);
+        self.cut(0..range.start, encodings, &mut gone);
+        (gone.len() > 0).then(|| Self {
+            form: Form::Spine(Box::new(gone)),
+        })
     }
 
     /// Walks over the elements of a range of indexes; those past the end are left out. `Backward`

@@ -10,6 +10,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::notify::NotifyClasses;
+use crate::value::Value;
 use crate::values::direction::Direction;
 use crate::values::list::{ListValue, Side};
 
@@ -176,7 +177,9 @@ fn ltrim(
         context.notify(key, NotifyClasses::LIST, "ltrim");
         return Ok(());
     }
-    list.trim(range, &encodings);
+    if let Some(gone) = list.trim(range, &encodings) {
+        context.keyspace.discard(Value::List(gone));
+    }
     context.changed(key, NotifyClasses::LIST, "ltrim");
     context.remove_if_empty::<ListValue>(key);
     context.log_as_given();

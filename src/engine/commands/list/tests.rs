@@ -135,6 +135,18 @@ fn elements_are_edited_in_the_middle() {
 }
 
 #[test]
+fn what_a_trim_takes_from_a_long_list_is_freed_elsewhere() {
+    let mut harness = Harness::new();
+    let long = format!(" {}", "x".repeat(5000));
+    harness.expect(&[
+        (&format!("RPUSH l first{}", long.repeat(600)), ":601"),
+        ("LTRIM l 0 0", "+OK"),
+        ("LRANGE l 0 -1", "*1|$5|first"),
+    ]);
+    assert_eq!(harness.keyspace.discarded.len(), 1);
+}
+
+#[test]
 fn elements_are_moved() {
     Harness::new().expect(&[
         ("RPUSH l a b c", ":3"),

@@ -193,7 +193,8 @@ impl Spine {
     }
 
     /// Takes out the elements of a range, which lies within the list.
-    pub(super) fn remove(&mut self, range: Range<usize>, limits: &Limits) {
+    /// Groups that go as a whole are added to `gone`.
+    pub(super) fn remove(&mut self, range: Range<usize>, limits: &Limits, gone: &mut Self) {
         let mut left = range.len();
         while left > 0 {
             let Some((place, offset)) = self.find(range.start) else {
@@ -202,7 +203,7 @@ impl Spine {
             let group_len = self.groups.get(place.group).map_or(0, |group| group.len);
             if offset == 0 && place.node == 0 && group_len <= left {
                 left -= group_len;
-                self.remove_group(place.group);
+                self.move_group(place.group, gone);
             } else {
                 left -= self.edit(place, |node| node.remove(offset, left));
             }
@@ -349,13 +350,18 @@ impl Spine {
         }
     }
 
-    fn remove_group(&mut self, at: usize) {
+    fn move_group(&mut self, at: usize, to: &mut Self) {
         let Some(group) = self.groups.remove(at) else {
             return;
         };
+        let node_bytes: usize = group.nodes.iter().map(Node::allocated_bytes).sum();
         self.len -= group.len;
         self.nodes_count -= group.nodes.len();
-        self.node_bytes -= group.nodes.iter().map(Node::allocated_bytes).sum::<usize>();
+        self.node_bytes -= node_bytes;
+        to.len += group.len;
+        to.nodes_count += group.nodes.len();
+        to.node_bytes += node_bytes;
+        to.groups.push_back(group);
     }
 
     /// Joins a small group to its neighbour, if that leaves room.
