@@ -222,6 +222,9 @@ fn object_tells_how_a_value_is_stored() {
         ("TOUCH int", ":1"),
         ("SET int 2", "+OK"),
         ("OBJECT FREQ int", ":6"),
+        ("ZADD used 1 a", ":1"),
+        ("ZADD used 1 b", ":1"),
+        ("OBJECT FREQ used", ":6"),
     ]);
     assert!(
         harness

@@ -175,7 +175,7 @@ pub(in crate::commands) fn add(
     members: &[(f64, &[u8])],
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    if context.get::<SortedSet>(key)?.is_none() && options.only_present {
+    if options.only_present && context.get::<SortedSet>(key)?.is_none() {
         reply.integer(0);
         return Ok(());
     }
