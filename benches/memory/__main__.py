@@ -2,6 +2,7 @@
 
     python3 benches/memory                       all three parts, beside redis-server
     python3 benches/memory --part rows           bytes per key only (rows | turns | eviction)
+    python3 benches/memory --part growth         a fourth: which waits of a growth recur; five minutes for each server
     python3 benches/memory --scale 0.1           a tenth of the data
     python3 benches/memory --only strings        rows or cases whose name contains this
     python3 benches/memory --alone               Holdfast only
@@ -18,6 +19,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
 import eviction  # noqa: E402
+import growth  # noqa: E402
 import rows  # noqa: E402
 import turns  # noqa: E402
 from servers import flavour_of, target_directory  # noqa: E402
@@ -75,6 +77,17 @@ class Run:
             print(f"{name:54} {flavour.name:9} {p999:7.2f} {worst:8.2f} {net:8.2f} {stop:8.2f} {shown}     {verdict}", flush=True)
             peer_worst = worst
 
+    def growth(self):
+        """The waits that come at the same size in each run, and how many stretches are late with and without growth."""
+        for flavour in self.flavours:
+            found = growth.measure(flavour, self.scale)
+            print(f"{'10 M SETs':16} {'server':9} {'by':8} {'recurring':>9} {'late':>5}  longest of each run, ms")
+            for (grows, source), waits in found.items():
+                name = "with growth" if grows else "without growth"
+                verdict = self.judge(flavour, f"{name}, {source}", waits.recurring() <= turns.LIMIT_MS) if grows else ""
+                longest = " ".join(f"{wait:6.1f}" for wait in waits.longest())
+                print(f"{name:16} {flavour.name:9} {source:8} {waits.recurring():9.2f} {waits.late_count():5}  {longest}  {verdict}")
+
     def eviction(self):
         """Hit rates; they mean something beside a peer only."""
         print(f"\n{'policy':14} {'server':9} {'hits':>7} {'keys held':>10}")
@@ -93,7 +106,7 @@ def main():
     parser.add_argument("--ours", default=str(target_directory() / "release" / "holdfast"))
     parser.add_argument("--peer", default=shutil.which("redis-server") or "")
     parser.add_argument("--alone", action="store_true")
-    parser.add_argument("--part", choices=["rows", "turns", "eviction"])
+    parser.add_argument("--part", choices=["rows", "turns", "eviction", "growth"])
     parser.add_argument("--only", default="")
     parser.add_argument("--scale", type=float, default=1.0)
     options = parser.parse_args()
@@ -104,9 +117,8 @@ def main():
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     run = Run(options)
-    for part in ("rows", "turns", "eviction"):
-        if options.part in (None, part):
-            getattr(run, part)()
+    for part in [options.part] if options.part else ["rows", "turns", "eviction"]:
+        getattr(run, part)()
     print(f"\n{len(run.failed)} above the limit" + "".join(f"\n  {name}" for name in run.failed))
     return 1 if run.failed else 0
 

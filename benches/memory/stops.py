@@ -1,13 +1,24 @@
-"""When the machine itself stood still, as a virtual one does for 10 ms at times. Caller: `probe.py`.
+"""When the machine itself stood still, as a virtual one does for 10 ms at times. Callers: `probe.py`, `growth.py`.
 
 On each processor a process sleeps for a millisecond again and again. It has real-time priority, so no thread of a server can make it late.
 """
 
+import contextlib
 import multiprocessing
 import os
 import time
 
 _SLEEP_S = 0.001
+
+
+@contextlib.contextmanager
+def awake():
+    """Keeps idle processors from sleeping, where that is permitted: a virtual one that has halted may take milliseconds to come back."""
+    with contextlib.ExitStack() as held:
+        with contextlib.suppress(OSError):
+            # The wish for no latency (Linux's PM QoS) holds while the file is open.
+            held.enter_context(open("/dev/cpu_dma_latency", "r+b", buffering=0)).write(bytes(4))
+        yield
 
 
 def _watch(processor, is_over, found):
