@@ -1,6 +1,7 @@
-//! Random commands on few keys: whatever they answer, their effects alone must give a replica with another hash seed, other
-//! thresholds, another clock and random source the same contents. The keys that a command names are compared after it, and all
-//! from time to time. Every write command of the engine is among them and succeeds often. A run that fails names its seed.
+//! Random commands on few keys: whatever they answer, their effects alone must give a replica with
+//! another hash seed, other thresholds, another clock and random source the same contents, after each of them.
+//! Every write command of the engine is among them and
+//! succeeds often. A run that fails names its seed.
 
 mod templates;
 
@@ -167,7 +168,6 @@ fn run(templates: &[&str], seed: u64, successes: u32) {
             let count = |name: &String| counts.get(name).copied().unwrap_or(0);
             rare.retain(|it| writing.contains(&name_of(it)) && count(&name_of(it)) < successes);
             if rare.is_empty() {
-                harness.compare();
                 return;
             }
         }
@@ -176,7 +176,7 @@ fn run(templates: &[&str], seed: u64, successes: u32) {
         let words = random.words(template, &mut harness);
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         harness.run_words(&words);
-        harness.compare_keys(&words);
+        harness.compare();
         *counts.entry(name_of(template)).or_default() += u32::from(harness.outcome.changed);
         harness.wait_ms(random.below(40).cast_signed());
         if random.below(20) == 0 {

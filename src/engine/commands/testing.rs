@@ -134,17 +134,6 @@ impl Harness {
         self.compare();
     }
 
-    /// Compares the keys of the selected database that are called as these words, which costs less than to compare all.
-    pub(crate) fn compare_keys(&self, words: &[&[u8]]) {
-        for word in words {
-            let [own, replicas] = [&self.keyspace, &self.replica].map(|keyspace| {
-                let entry = keyspace.stored(self.database, keyspace.key(word));
-                entry.map(|entry| crate::digest::of_entry(self.database, entry))
-            });
-            assert_eq!(own, replicas, "after {:?} {}", self.logged, self.note);
-        }
-    }
-
     /// Compares all contents.
     pub(crate) fn compare(&self) {
         assert_eq!(
