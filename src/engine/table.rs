@@ -154,27 +154,9 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         std::hint::black_box(items.get_bucket(first).is_some());
     }
 
-    /// If the next insert with this hash moves items, lets `warm` fetch of each what its hash is made from: together, and not
-    /// one after the other.
+    /// Whether the segment of this hash is to grow before one more item comes: see [`Table::insert_paced`].
     #[inline]
-    pub fn warm_if_full(&self, hash: u64, warm: impl Fn(&T)) {
-        let items = self.segment_of(hash);
-        if items.len() == items.capacity() {
-            items.iter().for_each(warm);
-        }
-    }
-
-    /// Makes room for an insert with this hash before that is needed, somewhere in the last quarter of its segment's room. Where
-    /// depends on the segment and on the table's `number`, so that those which fill at the same pace do not all move their items at
-    /// the same time. `warm` is that of [`Table::warm_if_full`].
-    #[inline]
-    pub(crate) fn grow_early(
-        &mut self,
-        hash: u64,
-        number: u16,
-        warm: impl Fn(&T),
-        rehash: impl Fn(&T) -> u64,
-    ) {
+    fn is_due_to_grow(&self, hash: u64, number: u16) -> bool {
         let (items, prefix) = match &self.shape {
             Shape::One(items) => (items, 0),
             Shape::Many(segments) => (segments.of(hash), segments.prefix_of(hash)),
@@ -182,10 +164,8 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         let room = room_in(items.num_buckets());
         // Fibonacci hashing: numbers that follow each other fall evenly on the 32 bits.
         let spread = (prefix + u32::from(number)).wrapping_mul(0x9e37_79b9);
-        if items.len() + below(spread.into(), room / 4) >= room {
-            items.iter().for_each(warm);
-            self.grow(hash, &rehash);
-        }
+        items.len() + below(spread.into(), room / 4) >= room
+            || items.len() == items.capacity() && !is_worn(items)
     }
 
     /// Doubles the segment of this hash, or splits it.
@@ -213,14 +193,31 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     /// Adds an item that is not there; the caller has looked.
     #[inline]
     pub fn insert_unique(&mut self, hash: u64, item: T, rehash: impl Fn(&T) -> u64) -> &mut T {
-        if let Shape::One(items) = &mut self.shape
-            && wants_split::<H>(items)
-        {
-            self.shape = Shape::Many(Box::new(Segments::from_one(std::mem::take(items))));
+        self.insert_paced(hash, item, 0, |_| (), rehash)
+    }
+
+    /// As [`Table::insert_unique`], for items that are slow to move.
+    ///
+    /// A segment grows somewhere in the last quarter of its room. Where depends on the segment and on the table's `number`, so that
+    /// those which fill at the same pace do not all move their items at the same time; the only segment of table 0 grows when full.
+    /// Before items move, `warm` fetches of each what its hash is made from: together, and not one after the other.
+    #[inline]
+    pub(crate) fn insert_paced(
+        &mut self,
+        hash: u64,
+        item: T,
+        number: u16,
+        warm: impl Fn(&T),
+        rehash: impl Fn(&T) -> u64,
+    ) -> &mut T {
+        // One split for one insert bounds its time. Should all items have gone to one side, that side grows beyond its bound this once.
+        if self.is_due_to_grow(hash, number) {
+            self.segment_of(hash).iter().for_each(warm);
+            self.grow(hash, &rehash);
         }
         match &mut self.shape {
             Shape::One(items) => add(items, hash, item, rehash),
-            Shape::Many(segments) => segments.insert_unique(hash, item, rehash),
+            Shape::Many(segments) => segments.add(hash, item, rehash),
         }
     }
 
@@ -355,12 +352,6 @@ impl<T, H: Hold<Item = T>> fmt::Debug for Table<T, H> {
 #[inline]
 const fn inner_hash(hash: u64) -> u64 {
     hash.rotate_left(32)
-}
-
-/// Whether the next insert would make `items` larger than a segment may be.
-#[inline]
-fn wants_split<H: Hold>(items: &HashTable<H::Item>) -> bool {
-    items.len() == items.capacity() && items.num_buckets() >= H::SLOTS_MAX && !is_worn(items)
 }
 
 /// Whether so many of the slots hold but traces of removals that a table without room is to be

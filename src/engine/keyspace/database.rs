@@ -137,10 +137,7 @@ impl Database {
         let rehash = |entry: &Entry| seed.hash(entry.key());
         let slot = &mut self.slots[usize::from(place.slot)];
         // Keys that count up fill thousands of slots in step: if each grew when full, a turn of 50 clients would take 8 ms.
-        slot.grow_early(place.hash, place.slot, Entry::warm_key, rehash);
-        // Growing reads every key of the slot: fetched one by one, each would be waited for (benches/RESULTS.md).
-        slot.warm_if_full(place.hash, Entry::warm_key);
-        slot.insert_unique(place.hash, entry, rehash)
+        slot.insert_paced(place.hash, entry, place.slot, Entry::warm_key, rehash)
     }
 
     /// Takes a key out.

@@ -8,9 +8,7 @@
 use hashbrown::HashTable;
 
 use super::row::Row;
-use super::{
-    Hold, add, below, double, inner_hash, random_of, room_in, shrink_if_sparse, take, wants_split,
-};
+use super::{Hold, add, below, double, inner_hash, random_of, room_in, shrink_if_sparse, take};
 
 /// Longest prefix of a hash that the directory tells apart. Segments grow without splitting beyond
 /// that, which takes some thousand million items.
@@ -98,19 +96,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.directory[first_bits(hash, self.depth)] as usize
     }
 
-    pub(super) fn insert_unique(
-        &mut self,
-        hash: u64,
-        item: T,
-        rehash: impl Fn(&T) -> u64,
-    ) -> &mut T {
-        let full = self.index_of(hash);
-        let segment = &self.segments[full];
-        // One split for one insert bounds its time. Should all items have gone to one side, that
-        // side grows beyond its bound this once and is split by the next insert.
-        if wants_split::<H>(segment.items.items()) && segment.depth < DEPTH_MAX {
-            self.split(full, &rehash);
-        }
+    pub(super) fn add(&mut self, hash: u64, item: T, rehash: impl Fn(&T) -> u64) -> &mut T {
         self.len += 1;
         add(self.of_mut(hash), hash, item, rehash)
     }

@@ -268,8 +268,7 @@ fn most_moved(tables_count: u16, items_count: u32) -> usize {
     let all_count = items_count * u32::from(tables_count);
     for (item, number) in (0..all_count).zip((0..tables_count).cycle()) {
         let table = &mut tables[usize::from(number)];
-        table.grow_early(hash(&item), number, |_| (), counted);
-        table.insert_unique(hash(&item), item, counted);
+        table.insert_paced(hash(&item), item, number, |_| (), counted);
         if item % 1000 == 999 {
             most = most.max(moved.take());
         }

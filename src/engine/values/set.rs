@@ -56,9 +56,9 @@ impl Members {
         let member = Packed::new((), &[text]);
         self.bytes += member.allocated_bytes();
         let seed = self.seed;
-        self.table.warm_if_full(hash, Packed::warm);
+        let rehash = |member: &Packed<()>| seed.hash(member.bytes());
         self.table
-            .insert_unique(hash, member, |member| seed.hash(member.bytes()));
+            .insert_paced(hash, member, 0, Packed::warm, rehash);
         true
     }
 

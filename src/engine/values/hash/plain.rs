@@ -68,9 +68,9 @@ impl Fields {
         let field = new_field(name, value);
         self.bytes += field.allocated_bytes();
         let seed = self.seed;
-        self.table.warm_if_full(hash, Packed::warm);
+        let rehash = |field: &Field| seed.hash(split(field).0);
         self.table
-            .insert_unique(hash, field, |field| seed.hash(split(field).0));
+            .insert_paced(hash, field, 0, Packed::warm, rehash);
         SetField::Added
     }
 

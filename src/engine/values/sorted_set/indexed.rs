@@ -249,8 +249,8 @@ impl Indexed {
         } = self;
         let hash = seed.hash(elements.member(id));
         let rehash = |&other: &u32| seed.hash(elements.member(other));
-        index.grow_early(hash, 0, |&other| elements.get(other).1.warm(), rehash);
-        index.insert_unique(hash, id, rehash);
+        let warm = |&other: &u32| elements.get(other).1.warm();
+        index.insert_paced(hash, id, 0, warm, rehash);
     }
 
     fn index_remove(&mut self, id: u32) {
