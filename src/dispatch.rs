@@ -145,6 +145,9 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
         core.park(session.id);
         return Flow::Park;
     }
+    if core.must_wait_for_expiry(session, command, arguments) {
+        return Flow::Park;
+    }
     let caller = Caller {
         may_block: true,
         no_touch: session.no_touch,

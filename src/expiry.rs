@@ -2,15 +2,20 @@
 //!
 //! Each tick of the core removes what is due, for one [`SLICE`]. If more is left, a task goes on slice by slice, and the
 //! sockets are served between two. That task is one among all connections, so many writers could outrun it: while there is a
-//! backlog each of them removes more than it has written.
+//! backlog each of them removes more than it has written. A command that names a hash with many due fields has them removed in
+//! slices too, before it runs.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use crate::commands::command::keys;
+use crate::commands::transactions;
 use crate::core::{Core, Shared};
 use crate::latency::Event;
+use crate::registry::Registered;
+use crate::session::Session;
 
 /// For how long keys are removed before others are served.
 const SLICE: Duration = Duration::from_micros(600);
@@ -20,6 +25,8 @@ const REST: Duration = Duration::from_millis(1);
 const STEP_COUNT: usize = 32;
 /// What a writer removes of a backlog for each key that it has changed.
 const REMOVED_PER_CHANGE: usize = 2;
+/// Due fields of one hash that are removed in one share of a turn, for a command that names it: some tenths of a millisecond.
+const FIELDS_PER_SHARE: usize = 512;
 
 /// How far active expiry is.
 #[derive(Debug, Default)]
@@ -56,6 +63,53 @@ impl Core {
             let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
             self.expire_in_steps(count.saturating_mul(REMOVED_PER_CHANGE), Duration::ZERO);
         }
+    }
+
+    /// Whether a command would first have to remove more fields of a hash than others should wait for. Then some of them are removed, and
+    /// its session waits until that is committed.
+    #[inline]
+    pub(crate) fn must_wait_for_expiry(
+        &mut self,
+        session: &mut Session,
+        command: &Registered,
+        words: &[&[u8]],
+    ) -> bool {
+        let database = session.database;
+        // Where this node may not write unasked, the command itself does what is right there.
+        if !self.keyspace.may_have_due_fields(database) || !self.may_write_unasked() {
+            return false;
+        }
+        let has_many_due = |name: &&[u8]| {
+            let key = self.keyspace.key(name);
+            self.keyspace
+                .has_more_due_fields_than(database, key, FIELDS_PER_SHARE)
+        };
+        let found =
+            transactions::find_in_what_runs(self, session, command, words, |command, words| {
+                let places = keys::accesses(command, words).into_iter();
+                let mut names = places.filter_map(|(at, _)| words.get(at).copied());
+                names.find(has_many_due).map(<[u8]>::to_vec)
+            });
+        let Some(name) = found else {
+            return false;
+        };
+        self.expire_for_waiter(session, &name);
+        true
+    }
+
+    /// Removes a share of a hash's due fields, and parks the session.
+    #[cold]
+    fn expire_for_waiter(&mut self, session: &mut Session, name: &[u8]) {
+        let began = Instant::now();
+        self.replicas.unit_only_reads = true;
+        let (key, effects) = (self.keyspace.key(name), &mut self.replication.effects);
+        self.keyspace
+            .expire_fields(effects, session.database, key, FIELDS_PER_SHARE);
+        self.settle_effects();
+        self.after_touch();
+        self.deliver_late(session);
+        self.park(session.id);
+        self.stats.note_turn(began.elapsed());
     }
 
     /// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.

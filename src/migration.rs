@@ -22,8 +22,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 use crate::commands::command::keys;
+use crate::commands::transactions;
 use crate::core::{Core, Shared};
-use crate::registry::{Found, Registered};
+use crate::registry::Registered;
 use crate::replication::Phase;
 use crate::session::{Session, SessionId};
 use crate::snapshot::reload;
@@ -198,17 +199,11 @@ impl Core {
         if self.migrations.underway.is_empty() {
             return false;
         }
-        let is_held = match &session.transaction {
-            None => self.may_change_migrating(command, words),
-            Some(transaction) if command.spec.name == "exec" => {
-                transaction.commands.iter().any(|queued| {
-                    let words: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-                    matches!(self.registry.find(&words),
-                        Found::Command(command) if self.may_change_migrating(command, &words))
-                })
-            }
-            Some(_) => false,
-        };
+        let is_held =
+            transactions::find_in_what_runs(self, session, command, words, |command, words| {
+                self.may_change_migrating(command, words).then_some(())
+            })
+            .is_some();
         if is_held {
             self.migrations.waiting.insert(session.id);
         }

@@ -1,5 +1,6 @@
 """The longest that anybody waits while the server grows, frees and expires much. Caller: `__main__.py`."""
 
+import contextlib
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -108,6 +109,25 @@ def keys_expire(server, count, probe):
         _gone(server.port)
 
 
+def fields_expire(server, count, probe):
+    """HLEN of a hash whose 1 M fields but one are due"""
+    _collection(server.port, "hash", b"big", count)
+    deadline = _now_ms(server.port) + 10_000
+    blocks = ([b"f%08d" % n for n in range(start, min(start + 1000, count))] for start in range(1, count, 1000))
+    with contextlib.closing(Wire(server.port)) as wire:
+        for names in blocks:
+            wire.link.sendall(encode("HPEXPIREAT", "big", str(deadline), "FIELDS", str(len(names)), *names))
+            for _ in range(1 + len(names)):
+                wire.line()
+        if _now_ms(server.port) > deadline - 1000:
+            raise NotDone("the fields were not given their deadline in time")
+        with probe:
+            time.sleep((deadline - _now_ms(server.port)) / 1000 + 0.01)
+            if int(wire.command("HLEN", "big")) != 1:
+                raise NotDone("fields are left")
+            time.sleep(_AFTERMATH_S)
+
+
 def _load_from_afar(port, groups):
     """Sets a thousand keys for each of these numbers, with as little of this machine as it can: a loader that takes the processor
     from the server shows as a long turn."""
@@ -159,6 +179,7 @@ CASES = [
     (_deletes("zset", "UNLINK"), LIMIT_MS),
     *[(_expires(kind), LIMIT_MS) for kind in ("hash", "set", "zset", "list")],
     (keys_expire, LIMIT_MS),
+    (fields_expire, LIMIT_MS),
     (overwriting, None),
     (growth, LIMIT_MS),
     (keys_command, AS_PEER),

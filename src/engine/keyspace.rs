@@ -311,10 +311,7 @@ impl Keyspace {
             return None;
         }
         // Fields cannot be hidden alone: where nothing is removed they are seen until the leader has removed them.
-        if !self.hides_only
-            && self.database(index).may_have_due_fields(self.now_ms)
-            && self.has_due_fields(entry)
-        {
+        if !self.hides_only && self.may_have_due_fields(index) && self.has_due_fields(entry) {
             self.observed.meet_due_fields(index, key.bytes);
         }
         Some(entry)

@@ -54,6 +54,57 @@ fn expired_keys_of_one_database_hold_up_nothing_else() {
     assert!(first.contains("hexpired hash"));
 }
 
+/// A node without active expiry, and a client of it that has made the hash `h`: one field stays, and 5,000 are due.
+fn with_many_due_fields() -> (Node, Client) {
+    let node = Node::start_with(&["--notify-keyspace-events", "Eh"]);
+    let mut client = node.client();
+    expect(
+        &mut client,
+        &[("DEBUG SET-ACTIVE-EXPIRE 0", "OK"), ("HSET h stays 1", "1")],
+    );
+    repeat(
+        &mut client,
+        5000,
+        "'HSETEX', 'h', 'PX', 1, 'FIELDS', 1, n, n",
+    );
+    expect(&mut client, &[("DEBUG SLEEP 0.01", "OK")]);
+    (node, client)
+}
+
+#[test]
+fn many_due_fields_go_in_slices_before_the_command_that_names_their_hash() {
+    let ways: [&[(&str, &str)]; 4] = [
+        &[("HLEN h", "1")],
+        &[("HSETNX h 4999 again", "1")],
+        &[("EVAL \"return redis.call('HLEN', KEYS[1])\" 1 h", "1")],
+        &[("MULTI", "OK"), ("HLEN h", "QUEUED"), ("EXEC", "[1]")],
+    ];
+    for way in ways {
+        let (node, mut client) = with_many_due_fields();
+        let mut listener = node.client();
+        listener.ask("SUBSCRIBE __keyevent@0__:hexpired end");
+        listener.next();
+        expect(&mut client, way);
+        assert_eq!(client.info("expired_subkeys"), 5000);
+        client.ask("PUBLISH end now");
+        let slices = std::iter::repeat_with(|| listener.next());
+        let slices_count = slices
+            .take_while(|message| message.contains("hexpired"))
+            .count();
+        assert_eq!(slices_count, 10, "{way:?}");
+    }
+}
+
+#[test]
+fn many_due_fields_are_not_removed_during_a_pause() {
+    let (_node, mut client) = with_many_due_fields();
+    expect(
+        &mut client,
+        &[("CLIENT PAUSE 600000 WRITE", "OK"), ("HGET h stays", "1")],
+    );
+    assert_eq!(client.info("expired_subkeys"), 0);
+}
+
 #[test]
 fn no_key_is_evicted_for_memory_that_is_being_freed() {
     let node = cache();

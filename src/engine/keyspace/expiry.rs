@@ -23,7 +23,7 @@ impl Keyspace {
 
     /// Removes up to `count_max` fields of a hash whose time has come, the longest overdue first, and
     /// the key with its last field; a large hash of which nothing stays goes at once. Returns how many.
-    pub(crate) fn expire_fields(
+    pub fn expire_fields(
         &mut self,
         effects: &mut Effects,
         index: DatabaseIndex,
@@ -78,6 +78,28 @@ impl Keyspace {
         (names.len(), is_empty)
     }
 
+    /// Whether a field of some hash of this database may be due. It looks no key up.
+    #[inline]
+    #[must_use]
+    pub fn may_have_due_fields(&self, index: DatabaseIndex) -> bool {
+        self.database(index).may_have_due_fields(self.now_ms)
+    }
+
+    /// Whether this is a hash that has not expired itself, with more than `count` fields whose time has come.
+    #[must_use]
+    pub fn has_more_due_fields_than(
+        &self,
+        index: DatabaseIndex,
+        key: Key<'_>,
+        count: usize,
+    ) -> bool {
+        let entry = self.stored(index, key);
+        let value = entry
+            .filter(|entry| !entry.is_expired(self.now_ms))
+            .map(Entry::value);
+        matches!(value, Some(ValueRef::Hash(hash)) if hash.has_more_due_than(count, self.now_ms))
+    }
+
     /// Removes all fields of a key's hash whose time has come.
     pub(crate) fn expire_fields_if_due(
         &mut self,
@@ -86,7 +108,7 @@ impl Keyspace {
         key: Key<'_>,
     ) {
         if self.mode == Mode::Execute
-            && self.database(index).may_have_due_fields(self.now_ms)
+            && self.may_have_due_fields(index)
             && let Some(entry) = self.stored(index, key)
             && self.has_due_fields(entry)
         {

@@ -320,6 +320,12 @@ impl<'a> HashRef<'a> {
         self.beside?.deadlines.first()
     }
 
+    /// Whether the time of more than `count` fields has come.
+    pub(crate) fn has_more_due_than(self, count: usize, now_ms: i64) -> bool {
+        self.beside
+            .is_some_and(|beside| beside.deadlines.are_more_due_than(count, now_ms))
+    }
+
     /// When the last field expires, if all of them do.
     pub fn final_deadline(self) -> Option<i64> {
         let deadlines = &self.beside?.deadlines;

@@ -53,6 +53,12 @@ impl Deadlines {
         self.by_time.first().map(|&(at_ms, _)| at_ms)
     }
 
+    /// Whether more than `count` are due. It looks at no more than that many.
+    pub(super) fn are_more_due_than(&self, count: usize, now_ms: i64) -> bool {
+        let mut due = self.by_time.range(..=(now_ms, u64::MAX));
+        self.len() > count && due.nth(count).is_some()
+    }
+
     /// The latest of all.
     pub(super) fn last(&self) -> Option<i64> {
         self.by_time.last().map(|&(at_ms, _)| at_ms)
