@@ -151,10 +151,11 @@ impl Outgoing {
         }
     }
 
-    /// The bytes that may be sent now.
+    /// The bytes that may be sent now; of very many, the first.
     pub fn sendable(&self) -> &[u8] {
         let count = usize::try_from(self.released - self.sent).unwrap_or(0);
-        self.reply.as_slice().get(..count).unwrap_or_default()
+        let front = self.reply.front();
+        front.get(..count).unwrap_or(front)
     }
 
     /// Notes that so many of the sendable bytes were sent.

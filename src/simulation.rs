@@ -422,7 +422,7 @@ impl Node {
             words,
             &mut reply,
         );
-        reply.as_slice().to_vec()
+        reply.joined().to_vec()
     }
 
     /// A turn has ended: what it filled is proposed.
@@ -445,8 +445,11 @@ impl Node {
         let Some(found) = self.sessions.get_mut(&session) else {
             return Received::default();
         };
-        let bytes = found.out.sendable().to_vec();
-        found.out.advance(bytes.len());
+        let mut bytes = Vec::new();
+        while let part @ [_, ..] = found.out.sendable() {
+            bytes.extend_from_slice(part);
+            found.out.advance(part.len());
+        }
         let ended = found.ended;
         if ended {
             self.sessions.remove(&session);

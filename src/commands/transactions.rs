@@ -186,8 +186,7 @@ pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, repl
         }
         rest.next += 1;
         if let Some(suspended) = &mut core.scripts.suspended {
-            let made = session.out.reply.as_slice().get(reply_from..);
-            rest.partial = made.unwrap_or_default().to_vec();
+            rest.partial = session.out.reply.bytes_from(reply_from).into_owned();
             session.out.reply.truncate(reply_from);
             suspended.is_followed_by(rest);
             return;

@@ -80,8 +80,7 @@ fn answer(
 
 /// Has what was replied from `reply_before` on wait for the leader, which may put an error in its place.
 fn ask_consent(session: &mut Session, command: &Registered, reply_before: usize) -> Flow {
-    let reply = session.out.reply.as_slice().get(reply_before..);
-    let reply = Bytes::copy_from_slice(reply.unwrap_or_default());
+    let reply = Bytes::from(session.out.reply.bytes_from(reply_before).into_owned());
     session.out.reply.truncate(reply_before);
     let is_silent = take_silence(session);
     let what = What::Consent { reply, is_silent };

@@ -456,8 +456,7 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_before: usize) {
     if !upstream.owes() || session.is_retrying && upstream.has_nothing_owed() {
         return;
     }
-    let reply = session.out.reply.as_slice().get(reply_before..);
-    let reply = Bytes::copy_from_slice(reply.unwrap_or_default());
+    let reply = Bytes::from(session.out.reply.bytes_from(reply_before).into_owned());
     session.out.reply.truncate(reply_before);
     if !reply.is_empty() {
         upstream.push_local(reply);

@@ -54,7 +54,7 @@ pub(super) fn run(
     let mut session = own_session(core)?;
     session.database = database;
     dispatch::call(core, &mut session, found, command, Caller::default());
-    let reply = session.out.reply.as_slice();
+    let reply = session.out.reply.joined();
     if reply.starts_with(b"-NOSCRIPT") {
         let sha = String::from_utf8_lossy(command.get(1).copied().unwrap_or_default());
         return Err(ImportError::Unknown(format!("{} {sha}", name())));

@@ -247,7 +247,7 @@ unsafe fn answer(state: *mut lua_State) -> Answer {
                 return Answer::End;
             }
         }
-        let reply = (*port.reply.as_ptr()).as_slice();
+        let reply = (*port.reply.as_ptr()).joined();
         if let Some(text) = reply.strip_prefix(b"-") {
             push_error(state, text.trim_ascii_end(), true);
             return Answer::Refusal;

@@ -1,12 +1,15 @@
-//! Writes replies into one growing buffer, in the shape of the session's protocol.
+//! Writes replies into one buffer, in the shape of the session's protocol.
 //!
 //! Handlers call one method per element; the connection sends the bytes from the front. Always
 //! holds: an aggregate's header is followed by as many elements as it says, which is the
 //! caller's duty, and no text of an error or a status can break out of its line.
 
+mod buffer;
+
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
-use bytes::{Buf, BytesMut};
+use buffer::Buffer;
 
 use crate::decimal::{DecimalText, HeaderText};
 use crate::double::DoubleText;
@@ -24,7 +27,7 @@ pub enum Protocol {
 /// Replies that were written and not yet sent, in order.
 #[derive(Debug)]
 pub struct Reply {
-    out: BytesMut,
+    out: Buffer,
     protocol: Protocol,
     bytes_max: usize,
     has_overflowed: bool,
@@ -41,7 +44,7 @@ impl Reply {
     #[must_use]
     pub fn new(protocol: Protocol) -> Self {
         Self {
-            out: BytesMut::new(),
+            out: Buffer::default(),
             protocol,
             bytes_max: usize::MAX,
             has_overflowed: false,
@@ -76,7 +79,7 @@ impl Reply {
     /// `+OK`.
     #[inline]
     pub fn ok(&mut self) {
-        self.out.extend_from_slice(b"+OK\r\n");
+        self.out.put(b"+OK\r\n");
     }
 
     /// A status: one line. Line ends in `text` become blanks.
@@ -112,9 +115,9 @@ impl Reply {
         // One reservation for all three parts: each part's own check then finds room.
         self.out
             .reserve(bytes.len().saturating_add(header.len()).saturating_add(2));
-        self.out.extend_from_slice(header);
-        self.out.extend_from_slice(bytes);
-        self.out.extend_from_slice(b"\r\n");
+        self.out.put(header);
+        self.out.put(bytes);
+        self.out.put(b"\r\n");
     }
 
     /// A string, or null where there is none.
@@ -133,7 +136,7 @@ impl Reply {
         let _ = write!(self.out, "{value}");
         let len = self.out.len().saturating_sub(start);
         self.insert_header(start, b'$', len);
-        self.out.extend_from_slice(b"\r\n");
+        self.out.put(b"\r\n");
     }
 
     /// A whole number as a string.
@@ -145,7 +148,7 @@ impl Reply {
     /// Nothing, where a string could be.
     #[inline]
     pub fn null(&mut self) {
-        self.out.extend_from_slice(match self.protocol {
+        self.out.put(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
             Protocol::Resp3 => b"_\r\n",
         });
@@ -154,7 +157,7 @@ impl Reply {
     /// Nothing, where an array could be.
     #[inline]
     pub fn null_array(&mut self) {
-        self.out.extend_from_slice(match self.protocol {
+        self.out.put(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
             Protocol::Resp3 => b"_\r\n",
         });
@@ -211,7 +214,7 @@ impl Reply {
 
     /// True or false: 1 or 0 in RESP2.
     pub fn boolean(&mut self, value: bool) {
-        self.out.extend_from_slice(match (self.protocol, value) {
+        self.out.put(match (self.protocol, value) {
             (Protocol::Resp2, false) => b":0\r\n",
             (Protocol::Resp2, true) => b":1\r\n",
             (Protocol::Resp3, false) => b"#f\r\n",
@@ -234,28 +237,30 @@ impl Reply {
             Protocol::Resp3 => {
                 let [first, second, third] = format;
                 self.header_len(b'=', text.len().saturating_add(4));
-                self.out.extend_from_slice(&[first, second, third, b':']);
-                self.out.extend_from_slice(text);
-                self.out.extend_from_slice(b"\r\n");
+                self.out.put(&[first, second, third, b':']);
+                self.out.put(text);
+                self.out.put(b"\r\n");
             }
         }
     }
 
     /// Bytes that are a reply already, in this protocol.
     pub fn raw(&mut self, encoded: &[u8]) {
-        self.out.extend_from_slice(encoded);
+        self.out.put(encoded);
     }
 
-    /// Puts bytes before what was written from `start` on. Costs one move of that.
+    /// Moves all that another one holds, in this protocol, to the end. What is large is not copied.
+    pub fn append(&mut self, other: &mut Self) {
+        self.out.append(&mut other.out);
+    }
+
+    /// Puts a few bytes before what was written from `start` on.
     pub fn insert(&mut self, start: usize, bytes: &[u8]) {
-        self.out.extend_from_slice(bytes);
-        if let Some(written) = self.out.get_mut(start..) {
-            written.rotate_right(bytes.len());
-        }
+        self.out.insert(start, bytes);
     }
 
     /// An array whose length is known only afterwards: `body` writes the elements and returns how
-    /// many there are, which is also returned here. Costs one move of what was written.
+    /// many there are, which is also returned here.
     pub fn array_of(&mut self, body: impl FnOnce(&mut Self) -> usize) -> usize {
         let start = self.out.len();
         let len = body(self);
@@ -291,7 +296,7 @@ impl Reply {
     #[must_use]
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.out.is_empty()
+        self.out.len() == 0
     }
 
     /// Drops what was written after the buffer had `len` bytes: what a failing handler left.
@@ -300,45 +305,40 @@ impl Reply {
         self.out.truncate(len);
     }
 
-    /// What waits to be sent.
+    /// The first of the bytes that wait to be sent, as far as they stand together: none only if nothing waits.
     #[must_use]
     #[inline]
-    pub fn as_slice(&self) -> &[u8] {
-        &self.out
+    pub fn front(&self) -> &[u8] {
+        self.out.front()
+    }
+
+    /// All that waits, which is copied together first if it is large.
+    #[inline]
+    pub fn joined(&mut self) -> &[u8] {
+        self.out.join();
+        self.out.front()
+    }
+
+    /// What was written after the buffer had `start` bytes: a copy, if it does not stand together.
+    #[must_use]
+    pub fn bytes_from(&self, start: usize) -> Cow<'_, [u8]> {
+        self.out.bytes_from(start)
     }
 
     /// Drops up to `count` bytes from the front: they were sent.
     #[inline]
     pub fn advance(&mut self, count: usize) {
-        self.out.advance(count.min(self.out.len()));
-    }
-
-    /// Takes up to `count` bytes from the front without copying them.
-    pub fn split_to(&mut self, count: usize) -> BytesMut {
-        self.out.split_to(count.min(self.out.len()))
-    }
-
-    /// Takes everything without copying it. The room that is left stays with the reply.
-    pub fn take(&mut self) -> BytesMut {
-        self.out.split()
+        self.out.advance(count);
     }
 
     /// Gives an empty buffer back that has room for more than this.
     pub fn shrink(&mut self, kept_bytes_max: usize) {
-        // `capacity` does not count what was in front of the bytes that have left.
-        if self.out.is_empty() && self.out.try_reclaim(kept_bytes_max.saturating_add(1)) {
-            self.discard();
-        }
+        self.out.shrink(kept_bytes_max);
     }
 
     /// Gives the buffer back, with what is in it.
     pub fn discard(&mut self) {
-        self.out = BytesMut::new();
-    }
-
-    /// Makes room for `additional` bytes at once, where the caller knows what is coming.
-    pub fn reserve(&mut self, additional: usize) {
-        self.out.reserve(additional);
+        self.out = Buffer::default();
     }
 
     /// How many bytes the buffer can hold without growing.
@@ -349,14 +349,12 @@ impl Reply {
 
     #[inline]
     fn header(&mut self, marker: u8, value: i64) {
-        self.out
-            .extend_from_slice(HeaderText::new().format(marker, value));
+        self.out.put(HeaderText::new().format(marker, value));
     }
 
     #[inline]
     fn header_len(&mut self, marker: u8, len: usize) {
-        self.out
-            .extend_from_slice(HeaderText::new().format_len(marker, len));
+        self.out.put(HeaderText::new().format_len(marker, len));
     }
 
     const fn map_header(&self, pairs: usize) -> (u8, usize) {
@@ -376,27 +374,19 @@ impl Reply {
     /// Puts a header before what was written since `start`.
     fn insert_header(&mut self, start: usize, marker: u8, len: usize) {
         let mut room = HeaderText::new();
-        let header = room.format_len(marker, len);
-        self.out.extend_from_slice(header);
-        // A rotation by a few bytes is one move of the body; `start` is past the end only if the
-        // body took bytes out of the buffer, and then the header stands at the end.
-        if let Some(written) = self.out.get_mut(start..) {
-            written.rotate_right(header.len());
-        }
+        self.out.insert(start, room.format_len(marker, len));
     }
 
     /// One line of text, in which a line end would begin a forged reply.
     fn line(&mut self, marker: u8, text: &[u8]) {
         self.out.reserve(text.len().saturating_add(3));
-        self.out.extend_from_slice(&[marker]);
-        let start = self.out.len();
-        self.out.extend_from_slice(text);
-        for byte in self.out.get_mut(start..).unwrap_or_default() {
-            if matches!(byte, b'\r' | b'\n') {
-                *byte = b' ';
-            }
+        let mut before = marker;
+        for piece in text.split(|byte| matches!(byte, b'\r' | b'\n')) {
+            self.out.put(&[before]);
+            self.out.put(piece);
+            before = b' ';
         }
-        self.out.extend_from_slice(b"\r\n");
+        self.out.put(b"\r\n");
     }
 }
 

@@ -228,7 +228,7 @@ pub(super) fn finish(
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
             let mut result = machine.exchange.result.borrow_mut();
-            session.out.reply.raw(result.as_slice());
+            session.out.reply.append(&mut result);
             trim(&mut result);
             Ok(())
         }

@@ -88,8 +88,8 @@ impl Harness {
 
     /// Runs a command given in words.
     pub(crate) fn run_words(&mut self, words: &[&[u8]]) -> String {
-        let reply = self.execute(words);
-        let text = String::from_utf8_lossy(reply.as_slice()).into_owned();
+        let mut reply = self.execute(words);
+        let text = String::from_utf8_lossy(reply.joined()).into_owned();
         text.strip_suffix("\r\n")
             .unwrap_or(&text)
             .replace("\r\n", "|")
@@ -97,9 +97,10 @@ impl Harness {
 
     /// What DUMP says of a key; nothing if there is none.
     pub(crate) fn dumped(&mut self, name: &str) -> Vec<u8> {
-        let reply = self.execute(&[b"DUMP", name.as_bytes()]);
-        let start = reply.as_slice().iter().position(|byte| *byte == b'\n');
-        let body = start.and_then(|start| reply.as_slice().get(start + 1..));
+        let mut reply = self.execute(&[b"DUMP", name.as_bytes()]);
+        let reply = reply.joined();
+        let start = reply.iter().position(|byte| *byte == b'\n');
+        let body = start.and_then(|start| reply.get(start + 1..));
         let payload = body.and_then(|body| body.strip_suffix(b"\r\n"));
         payload.unwrap_or_default().to_vec()
     }

@@ -300,7 +300,7 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
         core.at_its_time(session.database, words, |core| {
             dispatch::call(core, session, command, words, Caller::default())
         });
-        match session.out.reply.as_slice() {
+        match session.out.reply.joined() {
             [b'-', text @ ..] => Err(ImportError::Diverged {
                 name: command.full_name,
                 error: String::from_utf8_lossy(text.trim_ascii_end()).into_owned(),

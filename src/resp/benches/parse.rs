@@ -135,9 +135,8 @@ fn read() {
 
 fn write_replies(write: fn(&mut Reply, i64)) {
     let mut reply = Reply::new(Protocol::Resp2);
-    reply.reserve(256 * 1024);
     for index in 0..COMMANDS_PER_PASS {
         write(&mut reply, index as i64);
     }
-    black_box(reply.as_slice());
+    black_box(reply);
 }

@@ -226,12 +226,12 @@ fn the_error_reply_gives_the_byte_back_as_it_came() {
     ] {
         let mut reply = Reply::new(Protocol::Resp2);
         ProtocolError::DollarExpected { got }.write_to(&mut reply);
-        assert_eq!(reply.as_slice(), want);
+        assert_eq!(reply.joined(), want);
     }
     let mut reply = Reply::new(Protocol::Resp3);
     ProtocolError::CountInvalid.write_to(&mut reply);
     assert_eq!(
-        reply.as_slice(),
+        reply.joined(),
         b"-ERR Protocol error: invalid multibulk length\r\n"
     );
 }

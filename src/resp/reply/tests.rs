@@ -5,7 +5,7 @@ use super::*;
 fn written(protocol: Protocol, write: impl FnOnce(&mut Reply)) -> String {
     let mut reply = Reply::new(protocol);
     write(&mut reply);
-    reply.as_slice().escape_ascii().to_string()
+    reply.joined().escape_ascii().to_string()
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn what_a_failing_handler_wrote_is_dropped() {
     reply.bulk(b"half");
     reply.truncate(before);
     reply.error("ERR no");
-    assert_eq!(reply.as_slice(), b"+OK\r\n-ERR no\r\n");
+    assert_eq!(reply.joined(), b"+OK\r\n-ERR no\r\n");
 }
 
 #[test]
@@ -152,13 +152,12 @@ fn a_connection_takes_bytes_from_the_front() {
     reply.ok();
     reply.integer(7);
     reply.advance(1);
-    assert_eq!(reply.as_slice(), b"OK\r\n:7\r\n");
-    assert_eq!(&reply.split_to(4)[..], b"OK\r\n");
+    assert_eq!(reply.joined(), b"OK\r\n:7\r\n");
+    reply.advance(4);
     assert_eq!(reply.len(), 4);
-    assert_eq!(&reply.take()[..], b":7\r\n");
-    assert!(reply.is_empty());
+    assert_eq!(reply.front(), b":7\r\n");
     reply.advance(10);
-    assert_eq!(&reply.split_to(10)[..], b"");
+    assert!(reply.is_empty());
 }
 
 #[test]
@@ -168,18 +167,5 @@ fn hello_changes_the_protocol_of_the_next_element() {
     reply.set_protocol(Protocol::Resp3);
     assert_eq!(reply.protocol(), Protocol::Resp3);
     reply.null();
-    assert_eq!(reply.as_slice(), b"$-1\r\n_\r\n");
-}
-
-#[test]
-fn a_large_buffer_goes_once_it_is_empty_and_a_small_one_stays() {
-    for (bytes, stays) in [(100, true), (1 << 20, false)] {
-        let mut reply = Reply::new(Protocol::Resp2);
-        reply.simple("x".repeat(bytes));
-        while !reply.is_empty() {
-            reply.advance(10_000);
-            reply.shrink(16 * 1024);
-        }
-        assert_eq!(reply.out.try_reclaim(100), stays, "{bytes} bytes");
-    }
+    assert_eq!(reply.joined(), b"$-1\r\n_\r\n");
 }

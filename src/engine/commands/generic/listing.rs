@@ -135,6 +135,6 @@ fn scan(
     reply.array(2);
     reply.bulk_display(next.unwrap_or(0));
     reply.array(count);
-    reply.raw(keys.as_slice());
+    reply.append(&mut keys);
     Ok(())
 }

@@ -492,6 +492,6 @@ fn a_batch_is_replayed_at_its_own_time() {
         caller,
         &mut reply,
     );
-    let answer = String::from_utf8_lossy(reply.as_slice());
+    let answer = String::from_utf8_lossy(reply.joined());
     assert!(answer.contains("idle\r\n:5000\r\n"), "{answer}");
 }

@@ -260,7 +260,7 @@ impl Replay {
                 return self.select(words.get(1).copied().unwrap_or_default());
             }
             let ran = self.run(words);
-            reply.extend_from_slice(self.reply.as_slice());
+            reply.extend_from_slice(self.reply.joined());
             ran
         });
         // A script's own database is not that of the commands behind it.

@@ -1,0 +1,286 @@
+//! The bytes of replies: one allocation while they are few, and a chain of them beyond that. Only [`super::Reply`] calls it.
+//!
+//! What always holds: no part but the last is empty; and neither growth nor an insert moves more than about [`PART_BYTES`], so a
+//! large reply is copied once, from the keyspace to here, and its memory goes part by part as it is sent.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::fmt;
+
+use bytes::{Buf, BytesMut};
+
+/// So many bytes are still moved to make room; and so much room a new part has, beyond what it is begun with.
+const PART_BYTES: usize = 128 * 1024;
+
+/// Bytes that are added at the end and taken from the front.
+#[derive(Debug, Default)]
+pub(super) struct Buffer {
+    /// The parts before the last, to which nothing is added any more.
+    closed: VecDeque<BytesMut>,
+    closed_bytes: usize,
+    last: BytesMut,
+}
+
+impl Buffer {
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.closed_bytes.saturating_add(self.last.len())
+    }
+
+    pub(super) fn capacity(&self) -> usize {
+        self.closed_bytes.saturating_add(self.last.capacity())
+    }
+
+    #[inline]
+    fn room(&self) -> usize {
+        self.last.capacity().saturating_sub(self.last.len())
+    }
+
+    /// Lets so many more bytes stand in one part with those before, if that moves few.
+    #[inline]
+    pub(super) fn reserve(&mut self, additional: usize) {
+        if additional > self.room() && self.closed.is_empty() && self.last.len() <= PART_BYTES {
+            self.last.reserve(additional);
+        }
+    }
+
+    #[inline]
+    pub(super) fn put(&mut self, bytes: &[u8]) {
+        if bytes.len() <= self.room() {
+            self.last.extend_from_slice(bytes);
+        } else {
+            self.put_beyond_room(bytes);
+        }
+    }
+
+    #[cold]
+    fn put_beyond_room(&mut self, bytes: &[u8]) {
+        self.reserve(bytes.len());
+        let (fitting, rest) = bytes.split_at(bytes.len().min(self.room()));
+        self.last.extend_from_slice(fitting);
+        if !rest.is_empty() {
+            let room = rest.len().saturating_add(PART_BYTES);
+            self.go_on_in(BytesMut::with_capacity(room));
+            self.last.extend_from_slice(rest);
+        }
+    }
+
+    /// Makes this the last part.
+    fn go_on_in(&mut self, part: BytesMut) {
+        let closed = std::mem::replace(&mut self.last, part);
+        if !closed.is_empty() {
+            self.closed_bytes = self.closed_bytes.saturating_add(closed.len());
+            self.closed.push_back(closed);
+        }
+    }
+
+    /// Moves all of another one to the end; what is large is not copied.
+    pub(super) fn append(&mut self, other: &mut Self) {
+        if other.closed.is_empty() && other.last.len() <= PART_BYTES {
+            self.put(&other.last);
+            other.last.clear();
+        } else {
+            let Self { closed, last, .. } = std::mem::take(other);
+            closed.into_iter().for_each(|part| self.go_on_in(part));
+            self.go_on_in(last);
+        }
+    }
+
+    /// Puts a few bytes before those from `start` on; at the end, if that is before `start`.
+    #[inline]
+    pub(super) fn insert(&mut self, start: usize, bytes: &[u8]) {
+        match start.checked_sub(self.closed_bytes) {
+            Some(at) if self.last.len() <= PART_BYTES => {
+                let at = at.min(self.last.len());
+                self.last.extend_from_slice(bytes);
+                if let Some(moved) = self.last.get_mut(at..) {
+                    moved.rotate_right(bytes.len());
+                }
+            }
+            _ => self.insert_as_part(start, bytes),
+        }
+    }
+
+    #[cold]
+    fn insert_as_part(&mut self, start: usize, bytes: &[u8]) {
+        let mut behind = Vec::new();
+        while start < self.closed_bytes {
+            behind.push(self.open_earlier_part());
+        }
+        let at = start.saturating_sub(self.closed_bytes).min(self.last.len());
+        behind.push(self.last.split_off(at));
+        self.go_on_in(BytesMut::from(bytes));
+        behind
+            .into_iter()
+            .rev()
+            .for_each(|part| self.go_on_in(part));
+    }
+
+    /// Takes the last part out; the one before it is the last then.
+    fn open_earlier_part(&mut self) -> BytesMut {
+        let earlier = self.closed.pop_back().unwrap_or_default();
+        self.closed_bytes = self.closed_bytes.saturating_sub(earlier.len());
+        std::mem::replace(&mut self.last, earlier)
+    }
+
+    #[inline]
+    pub(super) fn truncate(&mut self, len: usize) {
+        while len < self.closed_bytes {
+            self.open_earlier_part();
+        }
+        self.last.truncate(len.saturating_sub(self.closed_bytes));
+    }
+
+    /// The first part.
+    #[inline]
+    pub(super) fn front(&self) -> &[u8] {
+        self.closed.front().unwrap_or(&self.last)
+    }
+
+    #[inline]
+    pub(super) fn advance(&mut self, mut count: usize) {
+        while let Some(first) = self.closed.front_mut() {
+            let taken = count.min(first.len());
+            first.advance(taken);
+            self.closed_bytes = self.closed_bytes.saturating_sub(taken);
+            count = count.saturating_sub(taken);
+            if !first.is_empty() {
+                return;
+            }
+            self.closed.pop_front();
+        }
+        self.last.advance(count.min(self.last.len()));
+    }
+
+    /// A copy only if they are not all in the last part.
+    pub(super) fn bytes_from(&self, start: usize) -> Cow<'_, [u8]> {
+        if let Some(at) = start.checked_sub(self.closed_bytes) {
+            return Cow::Borrowed(self.last.get(at..).unwrap_or_default());
+        }
+        let mut bytes = Vec::with_capacity(self.len().saturating_sub(start));
+        let mut skipped = start;
+        for part in self.closed.iter().chain([&self.last]) {
+            bytes.extend_from_slice(part.get(skipped..).unwrap_or_default());
+            skipped = skipped.saturating_sub(part.len());
+        }
+        Cow::Owned(bytes)
+    }
+
+    /// Makes one part of all.
+    #[inline]
+    pub(super) fn join(&mut self) {
+        if !self.closed.is_empty() {
+            let mut whole = BytesMut::with_capacity(self.len());
+            let Self { closed, last, .. } = std::mem::take(self);
+            for part in closed.into_iter().chain([last]) {
+                whole.extend_from_slice(&part);
+            }
+            self.last = whole;
+        }
+    }
+
+    /// Gives its memory back if it is empty and has room for more than this.
+    pub(super) fn shrink(&mut self, kept_bytes_max: usize) {
+        if self.len() > 0 {
+            return;
+        }
+        // `capacity` does not count what was in front of the bytes that have left.
+        if self.closed.capacity() > 0 || self.last.try_reclaim(kept_bytes_max.saturating_add(1)) {
+            *self = Self::default();
+        }
+    }
+}
+
+impl fmt::Write for Buffer {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.put(text.as_bytes());
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn pattern(len: usize, seed: usize) -> Vec<u8> {
+        let period: Vec<u8> = (0..251).map(|at| (at + seed) as u8).collect();
+        period.repeat(len / 251 + 1)[..len].to_vec()
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_is_done_it_holds_what_a_vector_would(
+            steps in prop::collection::vec((0..9, prop_oneof![0..20_usize, 0..3 * PART_BYTES], 0..=16_usize), 1..40),
+        ) {
+            let (mut buffer, mut model) = (Buffer::default(), Vec::new());
+            for (seed, (kind, len, sixteenths)) in steps.into_iter().enumerate() {
+                let (bytes, at) = (pattern(len, seed), model.len() * sixteenths / 16);
+                match kind {
+                    0..=2 => {
+                        buffer.put(&bytes);
+                        model.extend(bytes);
+                    }
+                    3 => {
+                        let mut other = Buffer::default();
+                        bytes.chunks(50_000).for_each(|chunk| other.put(chunk));
+                        buffer.append(&mut other);
+                        assert_eq!(other.len(), 0);
+                        model.extend(bytes);
+                    }
+                    4 | 5 => {
+                        buffer.insert(at, &bytes[..len % 30]);
+                        model.splice(at..at, bytes[..len % 30].iter().copied());
+                    }
+                    6 => {
+                        buffer.truncate(at);
+                        model.truncate(at);
+                    }
+                    7 => {
+                        buffer.advance(at);
+                        buffer.shrink(len);
+                        model.drain(..at);
+                    }
+                    _ => {
+                        buffer.join();
+                        assert!(buffer.front() == model);
+                    }
+                }
+                assert_eq!(buffer.len(), model.len());
+                assert!(*buffer.bytes_from(0) == model);
+                assert!(*buffer.bytes_from(at) == *model.get(at..).unwrap_or_default());
+                assert!(model.starts_with(buffer.front()));
+                assert_eq!(buffer.front().is_empty(), model.is_empty());
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_large_stays_where_it_is_and_goes_as_it_is_sent() {
+        let mut buffer = Buffer::default();
+        let value = pattern(1 << 20, 0);
+        buffer.put(&value);
+        let place = buffer.front().as_ptr();
+        (0..20).for_each(|_| buffer.put(&value));
+        buffer.insert(0, b"*21\r\n");
+        buffer.advance(5);
+        assert_eq!(buffer.front().as_ptr(), place);
+        assert!(buffer.capacity() <= buffer.len() + PART_BYTES);
+        buffer.advance(20 << 20);
+        assert!(buffer.closed.len() <= 1);
+    }
+
+    #[test]
+    fn a_large_buffer_goes_once_it_is_empty_and_a_small_one_stays() {
+        for (bytes, stays) in [(100, true), (1 << 20, false)] {
+            let mut buffer = Buffer::default();
+            buffer.put(&pattern(bytes, 0));
+            while buffer.len() > 0 {
+                buffer.advance(10_000);
+                buffer.shrink(16 * 1024);
+            }
+            assert_eq!(buffer.last.try_reclaim(100), stays, "{bytes} bytes");
+        }
+    }
+}
