@@ -154,7 +154,9 @@ impl Core {
         let Some(mut session) = self.sessions.take(id) else {
             return;
         };
-        if let Some(blocked) = session.blocked.take() {
+        // One that is ending may still be here for its last replies: what it took would reach nobody.
+        let is_ending = session.is_ending();
+        if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
             self.try_again_with(&mut session, blocked, key);
         }
         self.sessions.put_back(session);

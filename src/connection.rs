@@ -150,7 +150,7 @@ impl Connection {
                 return Next::End;
             }
         };
-        if sent && self.may_end(session) {
+        if sent && self.may_end(core, session) {
             return Next::End;
         }
         if was_held_back && !is_held_back(session) {
@@ -188,9 +188,11 @@ impl Connection {
     }
 
     /// Whether nothing is left to do for a session that is ending.
-    fn may_end(&self, session: &Session) -> bool {
+    fn may_end(&self, core: &Core, session: &Session) -> bool {
         let is_owed = session.upstream.as_ref().is_some_and(|one| one.owes_soon());
-        let has_work = self.has_backlog && !session.waits_for_keys();
+        // What waits for other clients may do so for ever: it goes with its client.
+        let has_work =
+            self.has_backlog && !session.waits_for_keys() && !core.pause.has_waiting(session.id);
         let is_done = session.has_hung_up && !has_work && !is_owed;
         let wants_to = session.closing != Closing::No || is_done;
         wants_to && !session.out.is_holding() || session.closing == Closing::Now

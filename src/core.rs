@@ -474,7 +474,7 @@ impl Core {
         session.out.release(committed);
         let sent = session.send(&mut self.stats.traffic);
         // The session's own task deals with a full socket, a broken one and an end that waited.
-        let may_be_over = session.closing != Closing::No || session.has_hung_up;
+        let may_be_over = session.is_ending();
         if !matches!(sent, Ok(true)) || may_be_over || was_full || session.blocked.is_some() {
             session.wake();
         }
@@ -632,6 +632,7 @@ impl Core {
             self.forget_tracking(id);
         }
         self.replicas.forget(id);
+        self.pause.forget(id);
         self.forget_late(id);
     }
 

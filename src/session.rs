@@ -369,6 +369,11 @@ impl Session {
         self.is_authenticated || self.user.is_open()
     }
 
+    /// Whether its connection is being closed, by either side.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.closing != Closing::No || self.has_hung_up
+    }
+
     /// Whether its command waits for another client to change a key, here or at the leader.
     pub(crate) fn waits_for_keys(&self) -> bool {
         let blocked = self.blocked.as_ref();

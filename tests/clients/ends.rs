@@ -55,6 +55,58 @@ fn who_has_gone_is_given_no_element_whatever_it_sent_last() {
 }
 
 #[test]
+fn who_has_gone_is_given_no_element_while_it_is_owed_a_reply() {
+    let node = Node::start();
+    let [mut client, mut waiter] = [node.client(), node.client()];
+    client.ask("SETRANGE large 8000000 x");
+    waiter.tell("GET large\r\nBRPOP jobs 0");
+    waiter.hang_up();
+    eventually("it waits", || client.info("blocked_clients") == 1);
+    expect(&mut client, &[("LPUSH jobs one", "1"), ("LLEN jobs", "1")]);
+}
+
+#[test]
+fn who_was_killed_is_given_no_element_and_no_message() {
+    let node = Node::start();
+    let [mut client, mut killed, mut next, mut listener] = std::array::from_fn(|_| node.client());
+    let kill = format!("CLIENT KILL ID {}", killed.ask("CLIENT ID"));
+    for (count, waiter) in (1..).zip([&mut killed, &mut next]) {
+        waiter.tell("BRPOP jobs 0");
+        eventually("it waits", || client.info("blocked_clients") == count);
+    }
+    listener.ask("SUBSCRIBE news");
+    expect(
+        &mut client,
+        &[
+            ("MULTI", "OK"),
+            (&kill, "QUEUED"),
+            ("CLIENT KILL TYPE pubsub", "QUEUED"),
+            ("LPUSH jobs one two", "QUEUED"),
+            ("PUBLISH news none", "QUEUED"),
+            ("EXEC", "[1 1 2 0]"),
+            ("LRANGE jobs 0 -1", "[two]"),
+        ],
+    );
+    assert_eq!(next.next(), "[jobs one]");
+}
+
+#[test]
+fn a_paused_command_goes_with_its_client() {
+    let node = Node::start();
+    let [mut client, mut paused] = [node.client(), node.client()];
+    expect(
+        &mut client,
+        &[("LPUSH jobs one", "1"), ("CLIENT PAUSE 600000 WRITE", "OK")],
+    );
+    paused.tell("RPOP jobs");
+    eventually("it waits", || client.info("blocked_clients") == 1);
+    drop(paused);
+    eventually("it is missed", || client.info("connected_clients") == 1);
+    assert_eq!(client.info("blocked_clients"), 0);
+    expect(&mut client, &[("CLIENT UNPAUSE", "OK"), ("LLEN jobs", "1")]);
+}
+
+#[test]
 fn a_reply_beyond_the_limit_is_not_made() {
     const VALUE_BYTES: usize = 600_000;
     let node = Node::start_with(&["--client-output-buffer-limit", "normal 1mb 0 0"]);

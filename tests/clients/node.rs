@@ -148,6 +148,12 @@ impl Client {
         })
     }
 
+    /// Ends its own side of the connection.
+    pub(crate) fn hang_up(&self) {
+        let ended = self.0.get_ref().shutdown(std::net::Shutdown::Write);
+        ended.expect("the connection is open");
+    }
+
     /// All that comes until the connection ends.
     pub(crate) fn rest(mut self) -> Vec<u8> {
         let mut rest = Vec::new();

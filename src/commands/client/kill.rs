@@ -160,6 +160,8 @@ fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
             drop(other.send(&mut core.stats.traffic));
         }
         other.closing = Closing::Now;
+        core.pubsub
+            .forget(other.id, &std::mem::take(&mut other.subscriptions));
         other.wake();
         count += 1;
     }

@@ -78,6 +78,16 @@ impl Pause {
         core_holds
     }
 
+    /// Whether a command of this session waits for the end.
+    pub(crate) fn has_waiting(&self, id: SessionId) -> bool {
+        self.waiting.contains(&id)
+    }
+
+    /// A session is gone.
+    pub(crate) fn forget(&mut self, id: SessionId) {
+        self.waiting.remove(&id);
+    }
+
     fn covers(&self, writes: bool) -> bool {
         match self.active {
             None => false,
@@ -142,10 +152,7 @@ impl Core {
 
     /// How many sessions wait for the end of a pause.
     pub(crate) fn paused_count(&self) -> usize {
-        let waiting = self.pause.waiting.iter();
-        waiting
-            .filter(|id| self.sessions.get(**id).is_some())
-            .count()
+        self.pause.waiting.len()
     }
 
     /// Ends a pause whose time is over.
