@@ -148,13 +148,7 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
     if core.must_wait_for_expiry(session, command, arguments) {
         return Flow::Park;
     }
-    let caller = Caller {
-        may_block: true,
-        no_touch: session.no_touch,
-        ..Caller::default()
-    };
-    core.replicas.unit_only_reads = command.has(Flags::READONLY);
-    let mut need = call(core, session, command, arguments, caller);
+    let mut need = call_alone(core, session, command, arguments);
     if !command.has(Flags::LOCAL) && session.blocked.is_none() {
         let is_decided = need <= core.replication.committed();
         if is_decided && !core.replication.may_serve() {
@@ -185,6 +179,31 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
         core.deliver_late(session);
     }
     flow
+}
+
+/// Runs a command that is no part of a transaction or a script.
+#[inline]
+fn call_alone(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> u64 {
+    let caller = Caller {
+        may_block: true,
+        no_touch: session.no_touch,
+        ..Caller::default()
+    };
+    core.replicas.unit_only_reads = command.has(Flags::READONLY);
+    // The server's own commands may turn replies on, or push what is heard all the same.
+    let is_unheard = matches!(session.reply_mode, ReplyMode::Off | ReplyMode::Skip)
+        && matches!(command.run, Run::Engine(_));
+    let muted = is_unheard.then(|| session.out.reply.mute());
+    let need = call(core, session, command, arguments, caller);
+    if let Some(muted) = muted {
+        session.out.reply.unmute(&muted);
+    }
+    need
 }
 
 /// CLIENT CACHING holds for the next command, or for a whole transaction: also if that is answered here, and the leader tracks.

@@ -41,4 +41,4 @@ pub use double::DoubleText;
 pub use error::ProtocolError;
 pub use inline::split_inline;
 pub use parser::{Arguments, CommandParser, Limits, Progress, Stage};
-pub use reply::{Protocol, Reply};
+pub use reply::{Muted, Protocol, Reply};

@@ -24,6 +24,14 @@ pub enum Protocol {
     Resp3,
 }
 
+/// What [`Reply::unmute`] puts back.
+#[derive(Debug)]
+#[must_use = "the reply takes no string until this is given back"]
+pub struct Muted {
+    bytes_max: usize,
+    has_overflowed: bool,
+}
+
 /// Replies that were written and not yet sent, in order.
 #[derive(Debug)]
 pub struct Reply {
@@ -63,6 +71,20 @@ impl Reply {
     #[inline]
     pub const fn has_overflowed(&self) -> bool {
         self.has_overflowed
+    }
+
+    /// Leaves all strings out of a reply that nobody is to hear. What is left of it must be truncated.
+    pub const fn mute(&mut self) -> Muted {
+        Muted {
+            bytes_max: std::mem::replace(&mut self.bytes_max, 0),
+            has_overflowed: self.has_overflowed,
+        }
+    }
+
+    /// Takes strings again; those that were left out meanwhile are no overflow.
+    pub const fn unmute(&mut self, muted: &Muted) {
+        self.bytes_max = muted.bytes_max;
+        self.has_overflowed = muted.has_overflowed;
     }
 
     /// The protocol in which the next element is written.

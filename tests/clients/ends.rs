@@ -118,6 +118,20 @@ fn a_reply_beyond_the_limit_is_not_made() {
 }
 
 #[test]
+fn a_reply_that_is_not_wanted_meets_no_limit() {
+    let node = Node::start_with(&["--client-output-buffer-limit", "normal 1mb 0 0"]);
+    let mut client = node.client();
+    client.ask("SETRANGE large 2000000 x");
+    client.tell("CLIENT REPLY SKIP\r\nGET large\r\nCLIENT REPLY OFF\r\nGET large\r\nSET after 1");
+    expect(
+        &mut client,
+        &[("CLIENT REPLY ON", "OK"), ("GET after", "1")],
+    );
+    client.tell("GET large");
+    assert_eq!(client.rest(), b"");
+}
+
+#[test]
 fn who_needs_no_password_any_more_has_no_limits_of_a_stranger() {
     let node = Node::start();
     let mut owner = node.client();
