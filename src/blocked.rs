@@ -121,8 +121,8 @@ impl Core {
         self.tick();
         while self.keyspace.interest.any_touched() {
             for (place, touch) in self.keyspace.interest.take_touched() {
-                if touch == Touch::Changed {
-                    self.touch_watched(&place);
+                if touch != Touch::Wake {
+                    self.touch_watched(&place, touch);
                     self.migrations.touch(&place);
                 }
                 self.serve_waiting(&place);

@@ -1,6 +1,6 @@
 //! WATCH: which sessions watch which keys, and whose transaction must fail.
 
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, Touch};
 use std::collections::{HashMap, HashSet};
 
 use crate::core::Core;
@@ -51,12 +51,13 @@ impl Watches {
 
 impl Core {
     /// Tells those who watch a key that it changed.
-    pub(crate) fn touch_watched(&mut self, place: &Place) {
+    pub(crate) fn touch_watched(&mut self, place: &Place, touch: Touch) {
         let (database, name) = place;
         let key = self.keyspace.key(name);
         let now_ms = self.keyspace.now_ms();
         let stored = self.keyspace.stored(*database, key);
-        let is_gone = stored.is_none_or(|entry| entry.is_expired(now_ms));
+        // A transaction or a script may have made it and removed it again.
+        let is_gone = touch == Touch::Gone && stored.is_none_or(|entry| entry.is_expired(now_ms));
         self.watches.touch(place, is_gone);
     }
 

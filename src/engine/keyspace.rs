@@ -567,7 +567,9 @@ impl Keyspace {
         self.changes_count += 1;
         if self.mode == Mode::Execute {
             self.dirty.mark(index, key.place.hash);
-            self.interest.touch(index, key.bytes);
+            let touch =
+                || Touch::of_change(self.databases[index.0 as usize].find(key), self.now_ms);
+            self.interest.touch(index, key.bytes, touch);
             self.changed.note(key.bytes);
         }
     }
@@ -583,7 +585,7 @@ impl Keyspace {
     /// Lets those who wait for a key look at it again.
     pub(crate) fn wake_waiting(&mut self, index: DatabaseIndex, key: Key<'_>) {
         if self.mode == Mode::Execute {
-            self.interest.wake(index, key.bytes);
+            self.interest.touch(index, key.bytes, || Touch::Wake);
         }
     }
 
@@ -598,18 +600,22 @@ impl Keyspace {
         self.changed.note_all();
         let (databases, seed) = (&self.databases, self.seed);
         // One that has expired counts: whoever waits for it comes across it, and removes it.
-        let is_in_any = |name: &[u8]| {
+        let touch_of = |name: &[u8]| {
             let key = Key {
                 bytes: name,
                 place: database::place_of(seed, name),
             };
             let mut found = indexes
                 .iter()
-                .filter_map(|index| databases[index.0 as usize].find(key));
-            found.next().is_some()
+                .filter_map(|index| databases[index.0 as usize].find(key))
+                .peekable();
+            found
+                .peek()
+                .is_some()
+                .then(|| Touch::of_change(found, self.now_ms))
         };
         for &index in indexes {
-            self.interest.touch_database(index, is_in_any);
+            self.interest.touch_database(index, touch_of);
         }
     }
 

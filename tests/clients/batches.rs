@@ -68,3 +68,31 @@ fn no_write_begins_while_too_much_is_uncommitted() {
         assert!(bytes < 1 << 20, "{bytes} bytes were uncommitted");
     }
 }
+
+#[test]
+fn a_watched_key_that_comes_and_goes_within_one_batch_has_changed() {
+    let node = Node::start();
+    let [mut watcher, mut writer] = [node.client(), node.client()];
+    let ways = [
+        ["SET k 1", "DEL k"],
+        ["SET k 1", "RENAME k other"],
+        ["INCR k", "GETDEL k"],
+        ["RPUSH k 1", "LPOP k"],
+        ["HSET k a 1", "HDEL k a"],
+        ["SADD k 1", "SPOP k"],
+        ["ZADD k 1 a", "ZPOPMIN k"],
+        ["XADD k * a 1", "UNLINK k"],
+        ["SET k 1", "FLUSHDB"],
+        ["SWAPDB 0 1", "SWAPDB 0 1"],
+    ];
+    expect(&mut writer, &[("SET k 1", "OK"), ("MOVE k 1", "1")]);
+    for way in ways {
+        expect(&mut watcher, &[("WATCH k", "OK"), ("MULTI", "OK")]);
+        expect(
+            &mut writer,
+            &[("MULTI", "OK"), (way[0], "QUEUED"), (way[1], "QUEUED")],
+        );
+        writer.ask("EXEC");
+        assert_eq!(watcher.ask("EXEC"), "nil", "{way:?}");
+    }
+}

@@ -7,7 +7,7 @@
 use hashbrown::HashMap;
 use siphasher::sip::SipHasher13;
 
-use super::DatabaseIndex;
+use super::{DatabaseIndex, Entry};
 
 type Place = (DatabaseIndex, Box<[u8]>);
 type Hashing = std::hash::BuildHasherDefault<SipHasher13>;
@@ -17,8 +17,20 @@ type Hashing = std::hash::BuildHasherDefault<SipHasher13>;
 pub enum Touch {
     /// Its value changed: watchers and waiters are concerned.
     Changed,
+    /// The same, and nothing was alive under its name just then: no news for who has never seen it alive.
+    Gone,
     /// Only those who wait for it are to look again.
     Wake,
+}
+
+impl Touch {
+    /// A change of a key that stands so at this time.
+    pub(super) fn of_change<'e>(found: impl IntoIterator<Item = &'e Entry>, now_ms: i64) -> Self {
+        match found.into_iter().any(|entry| !entry.is_expired(now_ms)) {
+            true => Self::Changed,
+            false => Self::Gone,
+        }
+    }
 }
 
 /// The registered keys, and those of them that changed.
@@ -45,37 +57,32 @@ impl Interest {
         }
     }
 
-    /// Notes a change of a key.
+    /// Notes what happened to a key; `touch` is asked only if that is registered.
     #[inline]
-    pub(super) fn touch(&mut self, database: DatabaseIndex, key: &[u8]) {
-        if !self.registered.is_empty() {
-            self.note(database, key, Touch::Changed);
+    pub(super) fn touch(
+        &mut self,
+        database: DatabaseIndex,
+        key: &[u8],
+        touch: impl FnOnce() -> Touch,
+    ) {
+        if self.registered.is_empty() {
+            return;
         }
-    }
-
-    /// Notes that those who wait for a key are to look at it.
-    pub(super) fn wake(&mut self, database: DatabaseIndex, key: &[u8]) {
-        if !self.registered.is_empty() {
-            self.note(database, key, Touch::Wake);
-        }
-    }
-
-    fn note(&mut self, database: DatabaseIndex, key: &[u8], touch: Touch) {
         let place = (database, Box::from(key));
         if self.registered.contains_key(&place) {
-            self.touched.push((place, touch));
+            self.touched.push((place, touch()));
         }
     }
 
-    /// Notes a change of every key of a database that `is_affected` says so of.
+    /// Notes what `touch_of` says of each key of a database.
     pub(super) fn touch_database(
         &mut self,
         database: DatabaseIndex,
-        is_affected: impl Fn(&[u8]) -> bool,
+        touch_of: impl Fn(&[u8]) -> Option<Touch>,
     ) {
-        let places = self.registered.keys();
-        let places = places.filter(|place| place.0 == database && is_affected(&place.1));
-        let touched = places.cloned().map(|place| (place, Touch::Changed));
+        let places = self.registered.keys().filter(|place| place.0 == database);
+        let touched =
+            places.filter_map(|place| touch_of(&place.1).map(|touch| (place.clone(), touch)));
         self.touched.extend(touched);
     }
 
