@@ -129,6 +129,8 @@ pub struct Core {
     /// A handler runs that has the whole core, as those of EXEC and scripts do. Whatever it calls, its effects stay one unit:
     /// no batch is closed, no replica is fed, and no key is evicted.
     pub(crate) is_amid_command: bool,
+    /// A transaction or a script has begun to run commands, and has not been settled.
+    pub(crate) is_unit_open: bool,
     /// When good replicas were counted last, and how many there were, if their number matters.
     pub(crate) good_replicas_seen: Option<(Instant, Option<usize>)>,
     /// How far the comparison of nodes is.
@@ -255,6 +257,7 @@ impl Core {
             listening: None,
             command_began: Instant::now(),
             is_amid_command: false,
+            is_unit_open: false,
             good_replicas_seen: None,
             compared: Compared::default(),
             idle_checked: Instant::now(),
@@ -321,6 +324,9 @@ impl Core {
         if is_first {
             self.wait_for(need, session.id);
         }
+        if self.is_unit_open {
+            self.end_unit(Some(session));
+        }
         self.settle_effects();
         self.deliver_late(session);
     }
@@ -329,6 +335,9 @@ impl Core {
     pub fn settle_effects(&mut self) {
         if self.is_amid_command {
             return;
+        }
+        if self.is_unit_open {
+            self.end_unit(None);
         }
         self.feed_replicas();
         if !self.keyspace.discarded.is_empty() {
@@ -367,6 +376,12 @@ impl Core {
                 self.waiting.insert(at, (need, vec![id]));
             }
         }
+    }
+
+    /// Takes those that wait for the newest batch, if it is this one.
+    pub(crate) fn take_waiting_for(&mut self, batch: u64) -> Vec<SessionId> {
+        let newest = self.waiting.pop_back_if(|(need, _)| *need == batch);
+        newest.map(|(_, ids)| ids).unwrap_or_default()
     }
 
     /// Wakes the sessions that were given something while others ran.

@@ -1,6 +1,7 @@
 //! Pushed messages on their way into a session's queue: those of pub/sub, notifications, MONITOR's lines, invalidations.
 //!
-//! What always holds: a message depends on every effect before it (RULES.md 5), and a session that is not given one is closed.
+//! What always holds: a message depends on every effect before it (RULES.md 5) and on all of its own transaction or script;
+//! and a session that is not given one is closed.
 //! One command may cause any number of them, so limits are looked at for each.
 
 use crate::allocator;
@@ -105,6 +106,42 @@ impl Core {
         self.late.retain(|late| late.id != id);
     }
 
+    /// A transaction or a script may have ended. If it has left no effect, its messages wait for a batch that will not come: they
+    /// depend on what was executed before it, then. `own` is the session that is being worked on.
+    pub(crate) fn end_unit(&mut self, mut own: Option<&mut Session>) {
+        if self.is_amid_command || self.replication.is_held_open() {
+            return;
+        }
+        self.is_unit_open = false;
+        if !self.replication.effects.is_empty() {
+            return;
+        }
+        let (filling, need) = (
+            self.keyspace.dirty.filling(),
+            self.keyspace.dirty.need_of_all(),
+        );
+        let committed = self.replication.committed();
+        for id in self.take_waiting_for(filling) {
+            let own = own.as_deref_mut().filter(|own| own.id == id);
+            let is_here = self.sessions.contains(id);
+            match own.or_else(|| self.sessions.get_mut(id)) {
+                Some(session) => {
+                    session.out.need_no_more_than(need, committed);
+                    session.wake();
+                    if need > committed {
+                        self.wait_for(need, id);
+                    }
+                }
+                // It is being worked on, and comes here when it is settled.
+                None if is_here => {
+                    self.is_unit_open = true;
+                    self.wait_for(filling, id);
+                }
+                None => {}
+            }
+        }
+    }
+
     fn give(&mut self, session: &mut Session, message: &Message) {
         if session.closing == Closing::Now {
             return;
@@ -114,6 +151,8 @@ impl Core {
         }
         let need = match self.replication.phase() {
             Phase::Following => 0,
+            // Effects may follow that are one with it.
+            Phase::Leading if self.is_unit_open => self.keyspace.dirty.filling(),
             _ => self.keyspace.dirty.need_of_all(),
         };
         let committed = self.replication.committed();

@@ -596,6 +596,8 @@ pub fn call(
 ) -> u64 {
     let runs_again = session.blocked.is_some();
     let began = core.command_began;
+    let is_in_unit = !caller.may_block;
+    core.is_unit_open |= is_in_unit;
     let caller = Caller {
         is_confined: is_confined(session, command, arguments),
         ..caller
@@ -624,6 +626,9 @@ pub fn call(
             run_of_server(core, session, handler, command, arguments)
         }
     };
+    if is_in_unit && !core.keyspace.notices.is_empty() {
+        core.publish_notices(); // before what the next command publishes
+    }
     if core.keyspace.changed.any() {
         core.note_changed_keys(Some(session.id));
     }

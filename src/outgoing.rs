@@ -151,6 +151,15 @@ impl Outgoing {
         }
     }
 
+    /// What waits for a later batch than `need` waits for that one only.
+    pub(crate) fn need_no_more_than(&mut self, need: u64, committed: u64) {
+        let later = self.held.iter_mut().rev();
+        for held in later.take_while(|held| held.need > need) {
+            held.need = need;
+        }
+        self.release(committed);
+    }
+
     /// The bytes that may be sent now; of very many, the first.
     pub fn sendable(&self) -> &[u8] {
         let count = usize::try_from(self.released - self.sent).unwrap_or(0);

@@ -424,6 +424,11 @@ impl Replication {
         self.is_held_open = true;
     }
 
+    /// Whether it is kept so.
+    pub(crate) const fn is_held_open(&self) -> bool {
+        self.is_held_open
+    }
+
     /// Lets it be closed again.
     pub(crate) const fn let_close(&mut self) {
         self.is_held_open = false;

@@ -96,3 +96,61 @@ fn a_watched_key_that_comes_and_goes_within_one_batch_has_changed() {
         assert_eq!(watcher.ask("EXEC"), "nil", "{way:?}");
     }
 }
+
+#[test]
+fn a_message_of_a_transaction_waits_for_the_writes_behind_it() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let [mut client, mut listener, mut other] = std::array::from_fn(|_| node.client());
+    listener.ask("SUBSCRIBE orders");
+    client.tell("MULTI\r\nPUBLISH orders paid\r\nEVAL \"redis.call('SET', 'order', 1) while true do end\" 0\r\nEXEC");
+    eventually("the script runs", || {
+        other.ask("DBSIZE").starts_with("BUSY")
+    });
+    // Nothing of the transaction will be in the log.
+    other.tell("SHUTDOWN NOSAVE");
+    assert_eq!(String::from_utf8_lossy(&listener.rest()), "");
+}
+
+#[test]
+fn messages_of_a_transaction_or_a_script_without_writes_leave_all_the_same() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let [mut client, mut listener] = [node.client(), node.client()];
+    listener.ask("SUBSCRIBE news");
+    expect(
+        &mut client,
+        &[
+            ("MULTI", "OK"),
+            ("PUBLISH news one", "QUEUED"),
+            ("EXEC", "[1]"),
+        ],
+    );
+    assert_eq!(listener.next(), "[message news one]");
+    // Behind a write that is not committed yet.
+    client.tell("SET a 1\r\nEVAL \"redis.call('PUBLISH', 'news', 'two')\" 0");
+    assert_eq!(listener.next(), "[message news two]");
+    // A long one, whose caller is told of it too while it is suspended.
+    let mut monitor = node.client();
+    expect(&mut monitor, &[("MONITOR", "OK")]);
+    let long =
+        "for n = 1, 3 do redis.call('PUBLISH', 'news', n) for _ = 1, 2e6 do end end return 7";
+    let mut caller = node.client();
+    caller.tell(&format!(
+        "HELLO 3\r\nSUBSCRIBE news\r\nEVAL \"{long}\" 0\r\nQUIT"
+    ));
+    assert!(String::from_utf8_lossy(&caller.rest()).contains(":7\r\n"));
+    for number in 1..=3 {
+        assert_eq!(listener.next(), format!("[message news {number}]"));
+    }
+    while !monitor.next().contains("\"3\"") {}
+}
+
+#[test]
+fn notifications_and_messages_of_a_transaction_come_in_the_order_of_its_commands() {
+    let node = Node::start_with(&["--notify-keyspace-events", "EA"]);
+    let [mut client, mut listener] = [node.client(), node.client()];
+    listener.ask("PSUBSCRIBE *");
+    client.tell("MULTI\r\nSET a 1\r\nPUBLISH news x\r\nDEL a\r\nCONFIG SET notify-keyspace-events \"\"\r\nEXEC");
+    for end in [":set a]", "news x]", ":del a]"] {
+        assert!(listener.next().ends_with(end), "{end}");
+    }
+}
