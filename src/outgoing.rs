@@ -124,7 +124,8 @@ impl Outgoing {
                 return false;
             }
             None => (committed, self.released),
-            Some(last) if need <= last.need && content == last.content => {
+            // What is empty needs no place of its own, or silenced commands would take memory that no limit counts.
+            Some(last) if need <= last.need && (content == last.content || end == last.end) => {
                 last.replies_count += usize::from(end > last.end);
                 last.end = end;
                 return false;
@@ -283,6 +284,18 @@ mod tests {
             codes,
             ["+a", "-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN"]
         );
+    }
+
+    #[test]
+    fn silenced_replies_behind_a_held_one_take_no_memory() {
+        let mut out = Outgoing::new(Protocol::Resp2);
+        out.finish(1, 0);
+        for _ in 0..100 {
+            out.note_read();
+            out.finish(0, 0);
+            out.finish(0, 0);
+        }
+        assert_eq!(out.held.len(), 1);
     }
 
     #[test]

@@ -159,6 +159,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
 }
 
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
+    core.keyspace.observe_all(); // it counts keys
     let picture = Picture::of(core);
     let databases: Vec<_> = (0..core.keyspace.databases_count())
         .map(DatabaseIndex)

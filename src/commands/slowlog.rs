@@ -91,6 +91,7 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             return Err(args.wrong_arguments("SLOWLOG"));
         }
     };
+    core.keyspace.observe_all(); // it shows what was written
     let entries = &core.stats.slowlog.entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
