@@ -30,6 +30,9 @@ pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: 
         on_timeout: OnTimeout::Null,
     };
     block(core, session, nothing, arguments);
+    if let Some(blocked) = &mut session.blocked {
+        blocked.is_work = true;
+    }
 }
 
 /// Makes a session wait with its command.
@@ -56,6 +59,7 @@ pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, argume
             .timeout_ms
             .map(|ms| Instant::now() + Duration::from_millis(ms)),
         on_timeout: block.on_timeout,
+        is_work: false,
     });
 }
 
@@ -302,6 +306,7 @@ mod tests {
                 // Over already: what is left is the least that is no eternity.
                 deadline: Some(Instant::now()),
                 on_timeout: OnTimeout::Null,
+                is_work: false,
             };
             let words = blocked.take_rest();
             let words = words.iter().map(|word| String::from_utf8_lossy(word));

@@ -79,6 +79,8 @@ pub struct Blocked {
     pub deadline: Option<Instant>,
     /// What it answers then.
     pub on_timeout: OnTimeout,
+    /// It waits for work of the server's own, such as a save, which ends by itself.
+    pub is_work: bool,
 }
 
 /// The commands between MULTI and EXEC.
@@ -174,6 +176,8 @@ pub struct Session {
     pub user: Rc<User>,
     /// Whether it may run commands.
     pub is_authenticated: bool,
+    /// It could before a RESET: what it was answered then is no stranger's output.
+    pub(crate) was_known: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
@@ -271,6 +275,7 @@ impl Session {
             name: Box::default(),
             library: Default::default(),
             is_authenticated: user.is_open(),
+            was_known: false,
             user,
             no_evict: false,
             no_touch: false,

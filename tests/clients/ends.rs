@@ -91,6 +91,26 @@ fn who_was_killed_is_given_no_element_and_no_message() {
 }
 
 #[test]
+fn who_has_said_all_is_answered_behind_a_save_too() {
+    let node = Node::start();
+    let mut client = node.client();
+    client.tell("SET before 1\r\nSAVE\r\nSET after 1");
+    client.hang_up();
+    assert_eq!(client.rest(), b"+OK\r\n".repeat(3));
+}
+
+#[test]
+fn replies_before_a_reset_are_not_those_of_a_stranger() {
+    let node = Node::start();
+    let mut client = node.client();
+    client.ask("SETRANGE value 1999 x");
+    expect(&mut client, &[("CONFIG SET requirepass secret", "OK")]);
+    assert_eq!(client.ask("INCR n\r\nGET value\r\nRESET"), "1");
+    assert_eq!((client.next().len(), &*client.next()), (2000, "RESET"));
+    assert!(client.ask("GET value").starts_with("NOAUTH"));
+}
+
+#[test]
 fn a_paused_command_goes_with_its_client() {
     let node = Node::start();
     let [mut client, mut paused] = [node.client(), node.client()];

@@ -160,6 +160,7 @@ fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
             drop(other.send(&mut core.stats.traffic));
         }
         other.closing = Closing::Now;
+        other.upstream = None; // the leader is to hear of it before the next command of anybody
         core.pubsub
             .forget(other.id, &std::mem::take(&mut other.subscriptions));
         other.wake();
