@@ -5,6 +5,7 @@
 //! backlog each of them removes more than it has written. A command that names a hash with many due fields has them removed in
 //! slices too, before it runs.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -74,27 +75,50 @@ impl Core {
         command: &Registered,
         words: &[&[u8]],
     ) -> bool {
-        let database = session.database;
         // Where this node may not write unasked, the command itself does what is right there.
-        if !self.keyspace.may_have_due_fields(database) || !self.may_write_unasked() {
+        if !self.keyspace.may_have_due_fields(session.database) || !self.may_write_unasked() {
+            if !session.expiring.is_empty() {
+                session.expiring.clear();
+            }
             return false;
         }
-        let has_many_due = |name: &&[u8]| {
-            let key = self.keyspace.key(name);
-            self.keyspace
-                .has_more_due_fields_than(database, key, FIELDS_PER_SHARE)
-        };
-        let found =
-            transactions::find_in_what_runs(self, session, command, words, |command, words| {
-                let places = keys::accesses(command, words).into_iter();
-                let mut names = places.filter_map(|(at, _)| words.get(at).copied());
-                names.find(has_many_due).map(<[u8]>::to_vec)
-            });
-        let Some(name) = found else {
-            return false;
-        };
-        self.expire_for_waiter(session, &name);
-        true
+        if session.expiring.is_empty() {
+            // Once for all slices: a transaction may be long.
+            session.expiring = self.hashes_with_many_due(session, command, words);
+        }
+        while let Some(name) = session.expiring.pop_first() {
+            if self.has_many_due(session, &name) {
+                self.expire_for_waiter(session, &name);
+                session.expiring.insert(name);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn hashes_with_many_due(
+        &self,
+        session: &Session,
+        command: &Registered,
+        words: &[&[u8]],
+    ) -> BTreeSet<Box<[u8]>> {
+        let mut found = BTreeSet::new();
+        transactions::any_about_to_run(self, session, command, words, |command, words| {
+            let places = keys::accesses(command, words).into_iter();
+            for &name in places.filter_map(|(at, _)| words.get(at)) {
+                if !found.contains(name) && self.has_many_due(session, name) {
+                    found.insert(Box::from(name));
+                }
+            }
+            false
+        });
+        found
+    }
+
+    fn has_many_due(&self, session: &Session, name: &[u8]) -> bool {
+        let key = self.keyspace.key(name);
+        self.keyspace
+            .has_more_due_fields_than(session.database, key, FIELDS_PER_SHARE)
     }
 
     /// Removes a share of a hash's due fields, and parks the session.

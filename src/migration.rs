@@ -199,11 +199,9 @@ impl Core {
         if self.migrations.underway.is_empty() {
             return false;
         }
-        let is_held =
-            transactions::find_in_what_runs(self, session, command, words, |command, words| {
-                self.may_change_migrating(command, words).then_some(())
-            })
-            .is_some();
+        let may_change =
+            |command: &Registered, words: &[&[u8]]| self.may_change_migrating(command, words);
+        let is_held = transactions::any_about_to_run(self, session, command, words, may_change);
         if is_held {
             self.migrations.waiting.insert(session.id);
         }

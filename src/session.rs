@@ -1,5 +1,6 @@
 //! One client connection's state, as the core keeps it. The socket's task is in `connection`.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
@@ -228,6 +229,8 @@ pub struct Session {
     pub(crate) has_backlog: bool,
     /// It is closed as leadership has ended: commands that have arrived are told that they did not run.
     pub(crate) refuses_input: bool,
+    /// Hashes whose due fields its next command waits for.
+    pub(crate) expiring: BTreeSet<Box<[u8]>>,
     /// Among the clients that pipeline writes.
     pub(crate) counted: Counted,
     /// The last command's name.
@@ -302,6 +305,7 @@ impl Session {
             was_sent_to: false,
             has_backlog: false,
             refuses_input: false,
+            expiring: BTreeSet::new(),
             counted: Counted::default(),
             last_command: "NULL",
             commands_count: 0,

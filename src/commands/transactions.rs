@@ -232,26 +232,21 @@ fn refuse(core: &mut Core, session: &mut Session, command: &Registered, text: &s
     session.out.reply.error(text);
 }
 
-/// The first thing that `find` finds in the commands that a command line is about to run: itself, those that EXEC has queued, or none
-/// if it is only queued.
-pub(crate) fn find_in_what_runs<T>(
+/// Whether `test` says so of a command that a command line is about to run: itself, those that EXEC has queued, or none if it is
+/// only queued.
+pub(crate) fn any_about_to_run(
     core: &Core,
     session: &Session,
     command: &Registered,
     words: &[&[u8]],
-    find: impl Fn(&Registered, &[&[u8]]) -> Option<T>,
-) -> Option<T> {
+    mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
+) -> bool {
     match &session.transaction {
-        None => find(command, words),
-        Some(transaction) if command.spec.name == "exec" => {
-            transaction.commands.iter().find_map(|queued| {
-                let words: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-                match core.registry.find(&words) {
-                    Found::Command(command) => find(command, &words),
-                    Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
-                }
-            })
-        }
-        Some(_) => None,
+        None => test(command, words),
+        Some(transaction) if command.spec.name == "exec" => transaction.commands.iter().any(|queued| {
+            let words: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
+            matches!(core.registry.find(&words), Found::Command(command) if test(command, &words))
+        }),
+        Some(_) => false,
     }
 }
