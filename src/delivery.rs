@@ -113,7 +113,8 @@ impl Core {
             return;
         }
         self.is_unit_open = false;
-        if !self.replication.effects.is_empty() {
+        // Who has stopped leading may have dropped its effects: what is held for them is failed, never let go.
+        if !self.replication.effects.is_empty() || self.replication.phase() != Phase::Leading {
             return;
         }
         let (filling, need) = (
