@@ -59,6 +59,8 @@ fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     };
     let address = if session.is_script {
         "lua".to_owned()
+    } else if let Some(path) = session.stream.unix_path() {
+        format!("unix:{path}")
     } else {
         session.address()
     };

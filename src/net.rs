@@ -115,6 +115,15 @@ impl Stream {
         }
     }
 
+    /// The name of the socket that the client connected to, if that is a Unix socket.
+    pub fn unix_path(&self) -> Option<String> {
+        let Self::Unix(stream) = self else {
+            return None;
+        };
+        let address = stream.local_addr().ok()?;
+        Some(address.as_pathname()?.display().to_string())
+    }
+
     /// Whether what is said here is encrypted.
     pub const fn is_tls(&self) -> bool {
         matches!(self, Self::Tls(_))

@@ -356,9 +356,10 @@ impl Session {
         if let Some(passed) = &self.passed {
             return passed.address.clone();
         }
-        self.stream
-            .peer()
-            .map_or_else(|| "/unix".to_owned(), |peer| peer.to_string())
+        match self.stream.peer() {
+            Some(peer) => peer.to_string(),
+            None => format!("{}:0", self.stream.unix_path().unwrap_or_default()),
+        }
     }
 
     /// From now on it is a client of another node.

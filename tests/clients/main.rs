@@ -330,3 +330,19 @@ fn a_key_that_is_gone_is_looked_at_only_by_consumers_of_its_groups() {
     other.ask("XADD s 1-1 f v");
     assert_eq!(reader.next(), "[[s [[1-1 [f v]]]]]");
 }
+
+#[test]
+fn a_client_of_the_unix_socket_is_named_by_that() {
+    let node = Node::start_with(&["--slowlog-log-slower-than", "0"]);
+    let [mut client, mut monitor] = [node.client(), node.client()];
+    let setting = client.ask("CONFIG GET unixsocket");
+    let path = &setting["[unixsocket ".len()..setting.len() - 1];
+    expect(&mut monitor, &[("MONITOR", "OK")]);
+    assert!(
+        client
+            .ask("CLIENT INFO")
+            .contains(&format!(" addr={path}:0 "))
+    );
+    assert!(monitor.next().contains(&format!("[0 unix:{path}]")));
+    assert!(client.ask("SLOWLOG GET 1").contains(&format!(" {path}:0 ")));
+}

@@ -7,7 +7,7 @@ use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
-use super::list::{ClientType, TYPES, local_address, shown_address};
+use super::list::{ClientType, TYPES, local_address};
 use crate::acl::{User, Users};
 use crate::commands::ServerHandler;
 use crate::core::Core;
@@ -122,7 +122,7 @@ impl<'a> Filters<'a> {
             && self
                 .age_seconds_min
                 .is_none_or(|age| session.since.elapsed().as_secs() >= age)
-            && is(self.address, shown_address)
+            && is(self.address, Session::address)
             && is(self.local_address, local_address)
     }
 }

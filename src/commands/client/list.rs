@@ -132,7 +132,7 @@ pub(crate) fn describe(session: &Session) -> String {
     let mut line = format!(
         "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={}",
         session.id.0,
-        shown_address(session),
+        session.address(),
         local_address(session),
         descriptor(session),
         String::from_utf8_lossy(&session.name),
@@ -249,29 +249,12 @@ fn flags(session: &Session) -> String {
     }
 }
 
-/// The client's address as filters name it.
-pub(super) fn shown_address(session: &Session) -> String {
-    match &*session.stream {
-        Stream::Tcp(_) | Stream::Tls(_) => session.address(),
-        Stream::Unix(_) => format!("{}:0", local_address_of_unix(session)),
-    }
-}
-
 /// The address that the client connected to.
 pub(super) fn local_address(session: &Session) -> String {
     match session.stream.local() {
         Some(address) => address.to_string(),
-        None => format!("{}:0", local_address_of_unix(session)),
+        None => format!("{}:0", session.stream.unix_path().unwrap_or_default()),
     }
-}
-
-fn local_address_of_unix(session: &Session) -> String {
-    let Stream::Unix(stream) = &*session.stream else {
-        return String::new();
-    };
-    let path = stream.local_addr().ok();
-    let path = path.as_ref().and_then(|address| address.as_pathname());
-    path.map_or_else(String::new, |path| path.display().to_string())
 }
 
 fn descriptor(session: &Session) -> i32 {
