@@ -7,6 +7,7 @@ mod tls;
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::task::{Context, Poll};
 
 use holdfast_raft::PeerStream;
@@ -124,6 +125,15 @@ impl Stream {
         Some(address.as_pathname()?.display().to_string())
     }
 
+    /// Lends its socket, beneath TLS if there is any.
+    pub(crate) fn with_socket<T>(&self, act: impl FnOnce(BorrowedFd<'_>) -> T) -> T {
+        match self {
+            Self::Tcp(stream) => act(stream.as_fd()),
+            Self::Unix(stream) => act(stream.as_fd()),
+            Self::Tls(stream) => act(stream.borrow().socket().as_fd()),
+        }
+    }
+
     /// Whether what is said here is encrypted.
     pub const fn is_tls(&self) -> bool {
         matches!(self, Self::Tls(_))
@@ -142,5 +152,11 @@ impl Stream {
         if let Self::Tls(stream) = self {
             stream.borrow_mut().end();
         }
+    }
+}
+
+impl AsRawFd for Stream {
+    fn as_raw_fd(&self) -> RawFd {
+        self.with_socket(|socket| socket.as_raw_fd())
     }
 }

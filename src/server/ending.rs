@@ -4,6 +4,8 @@ use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use rustix::io::{Errno, ioctl_fionread};
+use rustix::net::shutdown;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
@@ -18,6 +20,8 @@ use crate::snapshot::saving::{AfterSave, Purpose};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long it waits for clients alone, while none of them takes a byte.
 const STALL_MAX: Duration = Duration::from_secs(1);
+/// What is read at a time of input that will not be executed any more.
+const DROPPED_AT_ONCE_BYTES: usize = 256 * 1024;
 
 /// SIGTERM and SIGINT, from when this is made.
 struct Signals([Signal; 2]);
@@ -72,7 +76,9 @@ pub(super) async fn end_in_order(shared: &Shared) {
     // Only now: commands that waited for the hand-over go to the next leader.
     shared.borrow_mut().is_draining = true;
     save_at_end(shared).await;
-    drain(shared).await;
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    drain(shared, deadline).await;
+    linger(shared, deadline).await;
 }
 
 /// Takes the snapshot that was asked for. If it fails nothing is lost: the log holds all.
@@ -102,8 +108,7 @@ fn has_replies_to_come(session: &Session) -> bool {
 }
 
 /// Lets what was executed be committed and its replies leave.
-async fn drain(shared: &Shared) {
-    let deadline = Instant::now() + DRAIN_TIMEOUT;
+async fn drain(shared: &Shared, deadline: Instant) {
     info!("shutting down: waiting for the last writes to be committed");
     let (mut sent_bytes, mut sent_at) = (0, Instant::now());
     loop {
@@ -130,6 +135,39 @@ async fn drain(shared: &Shared) {
                 return;
             }
         }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// A socket that is closed with unread input is reset, and the replies that the kernel still holds are lost. So those who are still
+/// sending are told that nothing more comes, and what they send is dropped until they end, or pause for [`STALL_MAX`].
+async fn linger(shared: &Shared, deadline: Instant) {
+    let mut sending: Vec<_> = shared
+        .borrow()
+        .sessions
+        .iter()
+        .map(|session| Rc::clone(&session.stream))
+        .collect();
+    sending.retain(|stream| {
+        stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
+    });
+    for stream in &sending {
+        stream.end();
+        // It may be broken already: then the next read says so.
+        let _ = stream.with_socket(|socket| shutdown(socket, rustix::net::Shutdown::Write));
+    }
+    let (mut dropped, mut heard_at) = (vec![0; DROPPED_AT_ONCE_BYTES], Instant::now());
+    while !sending.is_empty() && Instant::now() < deadline.min(heard_at + STALL_MAX) {
+        sending.retain(|stream| {
+            match stream.with_socket(|socket| rustix::io::read(socket, &mut dropped)) {
+                Ok(0) => false,
+                Ok(_) => {
+                    heard_at = Instant::now();
+                    true
+                }
+                Err(error) => error == Errno::AGAIN,
+            }
+        });
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }

@@ -134,7 +134,7 @@ pub(crate) fn describe(session: &Session) -> String {
         session.id.0,
         session.address(),
         local_address(session),
-        descriptor(session),
+        session.stream.as_raw_fd(),
         String::from_utf8_lossy(&session.name),
         session.since.elapsed().as_secs(),
         session.active.elapsed().as_secs(),
@@ -254,13 +254,5 @@ pub(super) fn local_address(session: &Session) -> String {
     match session.stream.local() {
         Some(address) => address.to_string(),
         None => format!("{}:0", session.stream.unix_path().unwrap_or_default()),
-    }
-}
-
-fn descriptor(session: &Session) -> i32 {
-    match &*session.stream {
-        Stream::Tcp(stream) => stream.as_raw_fd(),
-        Stream::Unix(stream) => stream.as_raw_fd(),
-        Stream::Tls(stream) => stream.borrow().socket().as_raw_fd(),
     }
 }

@@ -9,6 +9,7 @@ import select
 import signal
 import socket
 import tempfile
+import threading
 import time
 
 import redis
@@ -202,6 +203,29 @@ def signals(place):
             expect(place.client(server).get("a"), "b", f"the value after signal {number}")
 
 
+def a_slow_reader_at_the_end(place):
+    """Who still sends at SIGTERM gets the replies of all that was executed, also those that the kernel holds."""
+    if place.flavour.name != "holdfast":
+        return  # Redis resets the connection
+    with place.server() as (server, link), socket.create_connection(("127.0.0.1", server.port)) as slow:
+
+        def flood():
+            with contextlib.suppress(OSError):
+                while True:
+                    slow.sendall(b"INCR n\r\n" * 1000)
+
+        threading.Thread(target=flood, daemon=True).start()
+        expect(wait_for(lambda: int(link.get("n") or 0) > 200_000, 60), True, "whether replies pile up")
+        os.kill(server.pid, signal.SIGTERM)
+        answered = 0
+        while replies := slow.recv(16384):
+            answered += replies.count(b"\n")
+            time.sleep(0.002)
+        slow.shutdown(socket.SHUT_WR)
+        expect(wait_for(lambda: not server.alive(), 20), True, "whether the process ends")
+        expect(place.client(server.start()).get("n"), str(answered), "how many were executed")
+
+
 def signals_that_save(place):
     """Where that is configured a snapshot is taken first. If it fails the server stays, unless it is forced to go."""
     with place.server("--shutdown-on-sigterm", "save", "--shutdown-on-sigint", "save force") as (server, link):
@@ -294,4 +318,4 @@ def scripts_across_slots(place):
 TESTS = [wait_alone, a_rewritten_file, another_port, another_address, monitors_leave_keys_alone, shutdown_command,
          shutdown_whose_save_fails, shutdown_amid_a_save, a_pipeline_lets_others_in, logs_as_json, signals, a_unix_socket, scripts_across_slots,
          a_file_with_all_options, options_that_are_not_followed, signals_that_save, an_end_that_waits_for_its_snapshot,
-         signals_that_wait_for_nothing]
+         signals_that_wait_for_nothing, a_slow_reader_at_the_end]
