@@ -117,7 +117,9 @@ def fields_expire(server, count, probe):
     with contextlib.closing(Wire(server.port)) as wire:
         for names in blocks:
             wire.link.sendall(encode("HPEXPIREAT", "big", str(deadline), "FIELDS", str(len(names)), *names))
-            for _ in range(1 + len(names)):
+            if wire.line().startswith(b"-"):
+                raise NotDone("it has no deadlines of fields")
+            for _ in names:
                 wire.line()
         if _now_ms(server.port) > deadline - 1000:
             raise NotDone("the fields were not given their deadline in time")
