@@ -13,7 +13,7 @@ use crate::config::{Config, LastSnapshot};
 use crate::core::{Core, Shared, Shutdown};
 use crate::hand_over;
 use crate::replication::Phase;
-use crate::session::Session;
+use crate::session::{Closing, Session};
 use crate::snapshot::saving::{AfterSave, Purpose};
 
 /// How long the end of the process waits for replies to leave.
@@ -142,19 +142,16 @@ async fn drain(shared: &Shared, deadline: Instant) {
 /// A socket that is closed with unread input is reset, and the replies that the kernel still holds are lost. So those who are still
 /// sending are told that nothing more comes, and what they send is dropped until they end, or pause for [`STALL_MAX`].
 async fn linger(shared: &Shared, deadline: Instant) {
-    let mut sending: Vec<_> = shared
-        .borrow()
-        .sessions
-        .iter()
-        .map(|session| Rc::clone(&session.stream))
-        .collect();
-    sending.retain(|stream| {
-        stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
-    });
-    for stream in &sending {
-        stream.end();
-        // It may be broken already: then the next read says so.
-        let _ = stream.with_socket(|socket| shutdown(socket, rustix::net::Shutdown::Write));
+    let mut sending = Vec::new();
+    for session in shared.borrow_mut().sessions.iter_mut() {
+        let stream = &session.stream;
+        if stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0)) {
+            session.closing = Closing::Now; // its task must not parse what is left between the dropped parts
+            stream.end();
+            // It may be broken already: then the next read says so.
+            let _ = stream.with_socket(|socket| shutdown(socket, rustix::net::Shutdown::Write));
+            sending.push(Rc::clone(stream));
+        }
     }
     let (mut dropped, mut heard_at) = (vec![0; DROPPED_AT_ONCE_BYTES], Instant::now());
     while !sending.is_empty() && Instant::now() < deadline.min(heard_at + STALL_MAX) {
