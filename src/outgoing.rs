@@ -27,6 +27,8 @@ pub struct Outgoing {
     sent: u64,
     /// Up to here everything may leave.
     released: u64,
+    /// Where RESET last took the session's rights: what stands before is no stranger's output.
+    reset_at: u64,
     held: VecDeque<Held>,
     /// Replies go to another node, which is told where each of them ends: so far that is done.
     framed: Option<u64>,
@@ -63,6 +65,7 @@ impl Outgoing {
             message_room: Exemption::default(),
             sent: 0,
             released: 0,
+            reset_at: 0,
             held: VecDeque::new(),
             framed: None,
             content: Content::default(),
@@ -197,6 +200,17 @@ impl Outgoing {
     /// How many bytes wait, sendable or held.
     pub fn len(&self) -> usize {
         self.reply.len()
+    }
+
+    /// The session loses its rights here.
+    pub(crate) fn note_reset(&mut self) {
+        self.reset_at = self.end();
+    }
+
+    /// How many of the bytes that wait were written after that.
+    pub(crate) fn len_since_reset(&self) -> usize {
+        let before = usize::try_from(self.reset_at.saturating_sub(self.sent));
+        self.len().saturating_sub(before.unwrap_or(usize::MAX))
     }
 
     /// Gives up all that is held, as this node will not learn its outcome (RULES.md 6): each write is answered `-UNKNOWN`, each

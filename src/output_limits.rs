@@ -70,8 +70,7 @@ impl OutputLimits {
 
     /// Whether a session's output has grown beyond what its class allows.
     pub fn is_exceeded(&self, session: &mut Session) -> bool {
-        let is_stranger = !session.is_known() && !session.was_known;
-        if is_stranger && session.out.len() > UNAUTHENTICATED_OUTPUT_BYTES_MAX {
+        if !session.is_known() && session.out.len_since_reset() > UNAUTHENTICATED_OUTPUT_BYTES_MAX {
             return true;
         }
         let limit = self.of(session);

@@ -177,8 +177,6 @@ pub struct Session {
     pub user: Rc<User>,
     /// Whether it may run commands.
     pub is_authenticated: bool,
-    /// It could before a RESET: what it was answered then is no stranger's output.
-    pub(crate) was_known: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
@@ -278,7 +276,6 @@ impl Session {
             name: Box::default(),
             library: Default::default(),
             is_authenticated: user.is_open(),
-            was_known: false,
             user,
             no_evict: false,
             no_touch: false,

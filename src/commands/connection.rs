@@ -167,7 +167,9 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     session.reply_mode = ReplyMode::On;
     session.no_evict = false;
     session.no_touch = false;
-    session.was_known |= session.is_known();
+    if session.is_known() {
+        session.out.note_reset();
+    }
     session.user = Rc::clone(core.users.default_user());
     session.is_authenticated = session.user.is_open();
     session.out.reply.set_protocol(Protocol::Resp2);

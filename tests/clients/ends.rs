@@ -108,6 +108,22 @@ fn replies_before_a_reset_are_not_those_of_a_stranger() {
     assert_eq!(client.ask("INCR n\r\nGET value\r\nRESET"), "1");
     assert_eq!((client.next().len(), &*client.next()), (2000, "RESET"));
     assert!(client.ask("GET value").starts_with("NOAUTH"));
+
+    // Those behind it are: these pile up behind a reply that is not read.
+    let [mut greedy, mut owner] = [node.client(), node.client()];
+    expect(
+        &mut owner,
+        &[
+            ("AUTH secret", "OK"),
+            ("SETRANGE large 7999999 x", "8000000"),
+        ],
+    );
+    expect(&mut greedy, &[("AUTH secret", "OK")]);
+    greedy.tell(&format!(
+        "GET large\r\nRESET{}",
+        "\r\nGET value".repeat(100)
+    ));
+    eventually("it is closed", || owner.info("connected_clients") == 2);
 }
 
 #[test]
