@@ -243,10 +243,19 @@ pub(crate) fn any_about_to_run(
 ) -> bool {
     match &session.transaction {
         None => test(command, words),
-        Some(transaction) if command.spec.name == "exec" => transaction.commands.iter().any(|queued| {
-            let words: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-            matches!(core.registry.find(&words), Found::Command(command) if test(command, &words))
-        }),
-        Some(_) => false,
+        Some(_) => command.spec.name == "exec" && any_queued(core, session, test),
     }
+}
+
+/// Whether `test` says so of a command that the session has queued.
+pub(crate) fn any_queued(
+    core: &Core,
+    session: &Session,
+    mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
+) -> bool {
+    let mut queued = session.transaction.iter().flat_map(|multi| &multi.commands);
+    queued.any(|line| {
+        let words: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        matches!(core.registry.find(&words), Found::Command(command) if test(command, &words))
+    })
 }

@@ -9,10 +9,10 @@ use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
-use crate::commands::{ServerHandler, functions, scripting};
+use crate::commands::{ServerHandler, functions, scripting, transactions};
 use crate::core::Core;
 use crate::forward::frame::Piece;
-use crate::registry::{Found, Registered};
+use crate::registry::Registered;
 use crate::replication::Phase;
 use crate::session::{Session, SessionId};
 
@@ -133,13 +133,8 @@ impl Core {
 
     /// Whether a command that a session has queued writes or publishes.
     pub(crate) fn transaction_writes(&self, session: &Session) -> bool {
-        let commands = session.transaction.iter().flat_map(|multi| &multi.commands);
-        commands.into_iter().any(|command| {
-            let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-            match self.registry.find(&words) {
-                Found::Command(command) => self.writes_or_publishes(command, &words),
-                Found::UnknownCommand | Found::UnknownSubcommand(_) => false,
-            }
+        transactions::any_queued(self, session, |command, words| {
+            self.writes_or_publishes(command, words)
         })
     }
 
