@@ -10,17 +10,11 @@ use crate::commands::client::total_bytes;
 use crate::core::Core;
 use crate::session::{Closing, Session, SessionId};
 
+#[doc(hidden)]
+pub use holdfast_config::ClientsBound;
+
 /// A bound below this would leave no connection to set a better one.
 const BYTES_MIN: usize = 128 * 1024;
-
-/// `maxmemory-clients`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientsBound {
-    /// Bytes; 0 for no bound.
-    Bytes(usize),
-    /// So many hundredths of `maxmemory`.
-    Percent(usize),
-}
 
 impl Core {
     /// How many bytes all connections may take; none for any number.

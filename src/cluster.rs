@@ -6,85 +6,24 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use holdfast_config::Config;
+use holdfast_config::nodes::{PEER_PORT_OFFSET, parse_list, read_port};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::replay::check_entry;
+use holdfast_net::bind::{BindError, listen_on_all};
+use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
+use holdfast_net::{Address, Port};
 use holdfast_raft::{
     Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, TcpAccept, TcpDial,
 };
 use tracing::warn;
 
 use crate::clock::wall_ms;
-use crate::config::Config;
 use crate::identity::Identity;
-use crate::members::Address;
-use crate::net::bind::{Unbound, listen_at_all};
-use crate::server::Port;
 use crate::snapshot;
-use crate::tls::{Handshakes, TlsAccept, TlsDial};
-
-/// Peers listen so many ports above the clients' unless `peer-port` says otherwise.
-const PEER_PORT_OFFSET: i32 = 10_000;
 
 /// What is wrong with a password in a cluster that [`is_open_to_peers`].
 pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but whoever reaches the peer port would need none: set `cluster-secret`, the same on all nodes";
-
-/// Reads one `id=host:port[:peer-port][/tls-port]` of `cluster`. A peer port that is not named lies `offset` above the other.
-///
-/// # Errors
-/// It is written differently; the text says how.
-pub(crate) fn parse_listed(word: &str, offset: i32) -> Result<Listed, String> {
-    let wrong = || format!("'{word}' is not id=host:port[:peer-port][/tls-port]");
-    let (id, address) = word.split_once('=').ok_or_else(wrong)?;
-    let (address, tls_port) = match address.split_once('/') {
-        Some((address, tls_port)) => (address, Some(read_port(tls_port).ok_or_else(wrong)?)),
-        None => (address, None),
-    };
-    let id: u64 = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
-    // An IPv6 address stands in brackets, so that its colons are its own.
-    let (host, ports) = match address.rfind(']') {
-        Some(end) => address.split_at(end + 1),
-        None => address.split_at(address.find(':').ok_or_else(wrong)?),
-    };
-    let mut ports = ports.strip_prefix(':').ok_or_else(wrong)?.split(':');
-    let port = ports.next().and_then(read_port).ok_or_else(wrong)?;
-    let peer_port = match ports.next() {
-        Some(peer_port) => read_port(peer_port).ok_or_else(wrong)?,
-        None => u16::try_from(i32::from(port) + offset)
-            .map_err(|_| format!("'{word}' needs a peer port: {port} + {offset} is none"))?,
-    };
-    if host.is_empty() || ports.next().is_some() {
-        return Err(wrong());
-    }
-    Ok(Listed {
-        id,
-        peer_address: format!("{host}:{peer_port}"),
-        client_address: match tls_port {
-            Some(tls_port) => format!("{host}:{port}/{tls_port}"),
-            None => format!("{host}:{port}"),
-        },
-    })
-}
-
-fn read_port(text: &str) -> Option<u16> {
-    text.parse().ok().filter(|port| *port > 0)
-}
-
-/// Reads all of `cluster`, with the `offset` of [`parse_listed`].
-///
-/// # Errors
-/// A word is no node, or two have one id.
-pub(crate) fn parse_list(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
-    let list: Vec<Listed> = text
-        .split_whitespace()
-        .map(|word| parse_listed(word, offset))
-        .collect::<Result<_, _>>()?;
-    for (at, listed) in list.iter().enumerate() {
-        if list.iter().skip(at + 1).any(|other| other.id == listed.id) {
-            return Err(format!("node {} is listed twice", listed.id));
-        }
-    }
-    Ok(list)
-}
 
 /// Whether anybody who reaches the peer port is taken for a node, and may name any user.
 pub(crate) fn is_open_to_peers(config: &Config) -> bool {
@@ -170,7 +109,8 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     let (accept, dial): (Arc<dyn Accept>, Arc<dyn Dial>) = if config.tls.is_between_nodes() {
         // Two threads: a new leader connects to its followers while all of their clients connect to it.
         let start = || {
-            Handshakes::start().map_err(|error| format!("cannot start a thread for TLS: {error}"))
+            HandshakeThread::start()
+                .map_err(|error| format!("cannot start a thread for TLS: {error}"))
         };
         let accept = TlsAccept {
             sockets: Arc::new(sockets),
@@ -241,9 +181,9 @@ fn announced(config: &Config, listed: &str) -> String {
 }
 
 fn listen(config: &Config, port: u16) -> Result<Vec<TcpListener>, String> {
-    let listeners = listen_at_all(config, port).map_err(|Unbound { address, source }| {
-        format!("cannot listen for peers on {address}: {source}")
-    })?;
+    let listeners = listen_on_all(&config.bind, port, config.tcp_backlog).map_err(
+        |BindError { address, source }| format!("cannot listen for peers on {address}: {source}"),
+    )?;
     if listeners.is_empty() {
         return Err(format!(
             "cannot listen for peers at port {port} of any address of `bind`"
@@ -294,42 +234,5 @@ mod tests {
         // Where all use TLS there is one port.
         (config.port, config.announced.tls_port) = (0, 0);
         assert_eq!(told(&config, "a:6380"), "b:16379");
-    }
-
-    #[test]
-    fn the_list_of_nodes_is_read_as_written() {
-        let list =
-            parse_list("1=10.0.0.1:7001  2=[::1]:7002:9002", PEER_PORT_OFFSET).expect("two nodes");
-        assert_eq!(list[0].client_address, "10.0.0.1:7001");
-        assert_eq!(list[0].peer_address, "10.0.0.1:17001");
-        assert_eq!(list[1].client_address, "[::1]:7002");
-        assert_eq!(list[1].peer_address, "[::1]:9002");
-        let list =
-            parse_list("1=h:7001/7101 2=h:7002:9002/7102", PEER_PORT_OFFSET).expect("two nodes");
-        assert_eq!(list[0].client_address, "h:7001/7101");
-        assert_eq!(list[0].peer_address, "h:17001");
-        assert_eq!(list[1].client_address, "h:7002/7102");
-        assert_eq!(list[1].peer_address, "h:9002");
-        assert!(
-            parse_list("", PEER_PORT_OFFSET)
-                .expect("no node")
-                .is_empty()
-        );
-        for wrong in [
-            "1",
-            "1=h",
-            "0=h:1",
-            "x=h:1",
-            "1=h:0",
-            "1=:1",
-            "1=h:1:2:3",
-            "1=h:60000",
-            "1=h:1/",
-            "1=h:1/0",
-            "1=h:1/2/3",
-            "1=h:1 1=h:2",
-        ] {
-            assert!(parse_list(wrong, PEER_PORT_OFFSET).is_err(), "{wrong}");
-        }
     }
 }

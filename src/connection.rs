@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
+use holdfast_net::Stream;
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError, Stage};
 use smallvec::SmallVec;
 use tokio::time::Sleep;
@@ -19,8 +20,7 @@ use crate::ahead::{Ahead, Rest};
 use crate::core::{Core, Shared};
 use crate::dispatch::{self, Flow, Refusal};
 use crate::forward::{route, upstream};
-use crate::net::Stream;
-use crate::output_limits::close_for_output;
+use crate::output_limits::{close_for_output, exceeds_output_limit, output_limit};
 use crate::session::{Closing, Session, SessionId};
 
 const COMMANDS_PER_POLL_MAX: usize = 64;
@@ -122,7 +122,7 @@ impl Connection {
         let was_over_bounds = self.is_over_bounds(core, session);
         let mut read = self.read(core, session, context);
         let count_before = session.commands_count;
-        let limit = core.config.output_limits.of(session);
+        let limit = output_limit(&core.config.output_limits, session);
         session.out.reply.set_bytes_max(limit.bytes_max());
         let ran = self.run_commands(core, session);
         session.out.reply.set_bytes_max(usize::MAX);
@@ -163,7 +163,7 @@ impl Connection {
         if !sent && self.await_writable(context) == Next::Again {
             return Next::Again;
         }
-        if core.config.output_limits.is_exceeded(session) {
+        if exceeds_output_limit(&core.config.output_limits, session) {
             close_for_output(session);
             return Next::End;
         }

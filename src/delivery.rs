@@ -4,10 +4,12 @@
 //! and a session that is not given one is closed.
 //! One command may cause any number of them, so limits are looked at for each.
 
+use holdfast_config::OutputLimits;
+
 use crate::allocator;
 use crate::core::Core;
 use crate::forward::frame::Piece;
-use crate::output_limits::{OutputLimits, close_for_output};
+use crate::output_limits::{close_for_output, output_limit};
 use crate::pubsub::{self, Message};
 use crate::replication::Phase;
 use crate::session::{Closing, Session, SessionId};
@@ -147,7 +149,7 @@ impl Core {
         if session.closing == Closing::Now {
             return;
         }
-        if session.out.len() >= self.config.output_limits.of(session).bytes_max() {
+        if session.out.len() >= output_limit(&self.config.output_limits, session).bytes_max() {
             return close_for_output(session);
         }
         let need = match self.replication.phase() {

@@ -384,9 +384,13 @@ fn check(
             Refusal::NotAuthenticated
         });
     }
-    if command.has(Flags::PROTECTED) {
-        core.config
-            .check_protected(command.spec.name, &session.stream)?;
+    if command.has(Flags::PROTECTED) && !core.config.debug_command.allows(&session.stream) {
+        let name = if command.spec.name == "debug" {
+            "DEBUG"
+        } else {
+            "MODULE"
+        };
+        return Err(Refusal::Protected(name, "enable-debug-command"));
     }
     if let Err(denied) = session.user.check(command, arguments)
         && !is_asked_by_a_node(session, command)

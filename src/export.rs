@@ -14,27 +14,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_config::ExportOptions;
 use thiserror::Error;
 use tracing::{error, info, warn};
 
-pub use losses::{Losses, Target};
+pub use losses::Losses;
 
 use crate::core::{Core, Shared};
 use crate::snapshot::InstallError;
 use crate::snapshot::saving::Purpose;
 use converting::{Job, Output};
 
+#[doc(hidden)]
+pub use holdfast_config::{ExportOptions as Wish, ExportTarget as Target};
+
 /// How often it is looked whether the snapshot is there.
 const POLL: Duration = Duration::from_millis(5);
-
-/// What is to be exported.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wish {
-    /// Where to: a name that ends in `.rdb` is a file, any other an append-only directory.
-    pub path: PathBuf,
-    /// For which server.
-    pub target: Target,
-}
 
 /// What was exported.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,17 +82,17 @@ pub enum ExportError {
 }
 
 /// Exports while the node serves.
-pub(crate) async fn run(shared: Shared, wish: Wish) {
-    let result = export(&shared, &wish).await;
+pub(crate) async fn run(shared: Shared, options: ExportOptions) {
+    let result = export(&shared, &options).await;
     note(&mut shared.borrow_mut(), result);
 }
 
 /// Exports what the data directory holds once it is loaded, and ends the process.
-pub(crate) async fn run_and_end(shared: Shared, wish: Wish) {
+pub(crate) async fn run_and_end(shared: Shared, options: ExportOptions) {
     while !shared.borrow().replication.may_serve() {
         tokio::time::sleep(POLL).await;
     }
-    let result = export(&shared, &wish).await;
+    let result = export(&shared, &options).await;
     let exit_code = i32::from(result.is_err());
     let mut core = shared.borrow_mut();
     note(&mut core, result);
@@ -118,19 +113,19 @@ fn note(core: &mut Core, result: Result<Exported, ExportError>) {
     core.transfers.last_export = Some(result.map_err(|error| error.to_string()));
 }
 
-async fn export(shared: &Shared, wish: &Wish) -> Result<Exported, ExportError> {
-    refuse_existing(&wish.path)?;
+async fn export(shared: &Shared, options: &ExportOptions) -> Result<Exported, ExportError> {
+    refuse_existing(&options.path)?;
     let ends_at = shared.borrow_mut().request_save(Purpose::Save);
     while shared.borrow().snapshots.facts.ended_count < ends_at {
         tokio::time::sleep(POLL).await;
     }
-    let job = job(&shared.borrow(), wish)?;
+    let job = job(&shared.borrow(), options)?;
     let written = tokio::task::spawn_blocking(move || converting::run(job));
     written.await.unwrap_or(Err(ExportError::Died))
 }
 
 /// What the thread needs. The snapshot is opened here: a newer one may take its place meanwhile.
-fn job(core: &Core, wish: &Wish) -> Result<Job, ExportError> {
+fn job(core: &Core, options: &ExportOptions) -> Result<Job, ExportError> {
     let facts = &core.snapshots.facts;
     let published = match (&facts.last_error, &facts.last_published) {
         (None, Some(published)) => published,
@@ -154,8 +149,8 @@ fn job(core: &Core, wish: &Wish) -> Result<Job, ExportError> {
         snapshot,
         size,
         encodings: core.keyspace.encodings,
-        target: wish.target,
-        output: Output::at(&wish.path),
+        target: options.target,
+        output: Output::at(&options.path),
     })
 }
 

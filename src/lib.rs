@@ -1,6 +1,6 @@
 //! The Holdfast server. `src/ARCHITECTURE.md` shows the path of a write and of a read through it.
 //!
-//! - `server` puts a node together · `config` · `logging` · `identity`, `mark` · `net`, `connection` sockets and tasks · `tls` certificates
+//! - `server` puts a node together · `command_line` · `reconfigure` · `logging` · `identity`, `mark` · `connection` the task of a client
 //! - `core` what the one thread of commands works on · `session`, `sessions`, `outgoing`, `output_limits`
 //! - `registry`, `dispatch`, `commands/` from a command line to its reply
 //! - `cluster` the other nodes, as the options name them · `members` as clients are told of them · `sentinel`
@@ -20,8 +20,8 @@ pub mod blocked;
 pub mod client_memory;
 pub mod clock;
 pub mod cluster;
+pub mod command_line;
 pub mod commands;
-pub mod config;
 pub mod connection;
 pub mod core;
 mod delivery;
@@ -41,12 +41,12 @@ mod members;
 pub mod memory;
 pub mod migration;
 pub mod monitor;
-pub mod net;
 pub mod outgoing;
 pub mod output_limits;
 pub mod pubsub;
 pub mod rates;
 pub mod reaper;
+mod reconfigure;
 pub mod registry;
 mod replica_link;
 pub mod replication;
@@ -60,12 +60,25 @@ pub mod sessions;
 pub mod simulation;
 pub mod snapshot;
 pub mod stats;
-pub mod tls;
 mod tracking;
 pub mod transfers;
 mod turns;
 pub mod waiting;
 pub mod watch;
+
+// Paths that release 0.1.0 exported.
+#[doc(hidden)]
+pub use holdfast_net::{self as net, tls};
+#[doc(hidden)]
+pub mod config {
+    pub use holdfast_config::*;
+
+    pub mod start {
+        pub use holdfast_config::start::{Start, StartError};
+
+        pub use crate::command_line::parse as start;
+    }
+}
 
 /// The Redis version whose behaviour clients find here.
 pub const REDIS_VERSION: &str = "7.0.15";

@@ -5,38 +5,22 @@ mod file;
 mod lines;
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
+use holdfast_config::{Config, LogFormat, LogLevel};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::config::{Config, LogFormat, LogLevel};
 use file::LogFile;
 use lines::Lines;
 
+#[doc(hidden)]
+pub use holdfast_config::LevelControl;
+
 /// Where the process's lines go, once that is set up.
 static LINES: OnceLock<Lines> = OnceLock::new();
-
-/// Changes how much is logged while the process runs.
-#[derive(Clone, Default)]
-pub struct LevelControl(Option<Arc<dyn Fn(Targets) + Send + Sync>>);
-
-impl std::fmt::Debug for LevelControl {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(if self.0.is_some() { "set up" } else { "none" })
-    }
-}
-
-impl LevelControl {
-    /// Logs from this level on.
-    pub fn set(&self, level: LogLevel) {
-        if let Some(change) = &self.0 {
-            change(filter(level));
-        }
-    }
-}
 
 /// Openraft's own lines are for its developers: they show when debugging only.
 fn filter(level: LogLevel) -> Targets {
@@ -68,8 +52,8 @@ pub fn set_up(config: &Config) -> io::Result<LevelControl> {
         LogFormat::Json => all.with(lines.json()).init(),
         LogFormat::Human => all.with(lines.with_ansi(to_terminal)).init(),
     }
-    let change = move |filter| drop(handle.reload(filter));
-    Ok(LevelControl(Some(Arc::new(change))))
+    let change = move |level| drop(handle.reload(filter(level)));
+    Ok(LevelControl::new(change))
 }
 
 /// Waits until all that was logged is written: to be called before the process ends.

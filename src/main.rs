@@ -4,9 +4,9 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use holdfast::allocator::{self, Counting};
-use holdfast::config::start::{Start, start};
-use holdfast::config::{Config, descriptors};
-use holdfast::logging;
+use holdfast::{command_line, logging};
+use holdfast_config::start::Start;
+use holdfast_config::{Config, descriptors};
 use tracing::{error, warn};
 
 #[global_allocator]
@@ -14,7 +14,7 @@ static ALLOCATOR: Counting = Counting;
 
 fn main() -> ExitCode {
     end_on_panic();
-    match start(std::env::args_os().skip(1)) {
+    match command_line::parse(std::env::args_os().skip(1)) {
         Ok(Start::Print(text)) => {
             // A reader that has gone away has seen enough.
             let _ = std::io::stdout().write_all(text.as_bytes());

@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use holdfast_engine::{CommandError, number};
+use holdfast_net::{Address, Port};
 use holdfast_raft::{PeerStatus, Status};
 
 use crate::core::Core;
 use crate::import::primary::{LinkState, READ_ONLY};
 use crate::replication::{DISK_FULL, Phase};
-use crate::server::Port;
 use crate::session::Session;
 
 /// A follower that has answered within this time is online.
@@ -23,48 +22,6 @@ const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
 /// What a leader answers that has room itself.
 const OTHER_DISKS_FULL: &str = "MISCONF The disks of other nodes are full: writes are refused until a majority has room again. Their logs say more.";
-
-/// Where clients reach a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Address {
-    /// A name or an IP address; one of version 6 stands without brackets.
-    pub(crate) host: String,
-    /// 0 if it is not known.
-    pub(crate) port: u16,
-}
-
-impl Address {
-    /// Reads the words of `replicaof`; `None` for NO ONE.
-    pub(crate) fn of_primary(host: &[u8], port: &[u8]) -> Result<Option<Self>, CommandError> {
-        if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
-            return Ok(None);
-        }
-        // It will stand in INFO, and in the configuration file.
-        let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(byte);
-        if host.is_empty() || !host.iter().all(is_plain) {
-            return Err(CommandError::PrimaryHost);
-        }
-        let port = number::parse_i64(port).and_then(|port| u16::try_from(port).ok());
-        Ok(Some(Self {
-            host: String::from_utf8_lossy(host).into_owned(),
-            port: port.ok_or(CommandError::PrimaryPort)?,
-        }))
-    }
-
-    /// Reads `host:port` or `host:port/tls-port`, of which clients are told one port.
-    pub(crate) fn parse(text: &str, told: Port) -> Self {
-        let (host, ports) = text.rsplit_once(':').unwrap_or((text, ""));
-        let port = match (ports.split_once('/'), told) {
-            (None, _) => ports,
-            (Some((plain, _)), Port::Plain) => plain,
-            (Some((_, tls)), Port::Tls) => tls,
-        };
-        Self {
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().unwrap_or(0),
-        }
-    }
-}
 
 /// A node that follows, or another server that replicates from this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -310,24 +267,4 @@ fn bind_of(bound: Option<&String>) -> &str {
 /// One more than an index, so that an empty log is at 0.
 fn offset_of(index: Option<u64>) -> u64 {
     index.map_or(0, |index| index.saturating_add(1))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_are_read_with_and_without_brackets() {
-        let is = |text, told, host: &str, port| {
-            let host = host.to_owned();
-            let address = Address::parse(text, told);
-            assert_eq!(address, Address { host, port }, "{text} {told:?}");
-        };
-        is("10.0.0.1:7001", Port::Plain, "10.0.0.1", 7001);
-        is("10.0.0.1:7001", Port::Tls, "10.0.0.1", 7001);
-        is("[::1]:7002", Port::Plain, "::1", 7002);
-        is("[::1]:7002/7102", Port::Plain, "::1", 7002);
-        is("[::1]:7002/7102", Port::Tls, "::1", 7102);
-        is("node-a", Port::Plain, "node-a", 0);
-    }
 }

@@ -2,6 +2,7 @@
 //! `1700000000.123456 [0 127.0.0.1:50000] "SET" "a" "b"`.
 
 use bytes::Bytes;
+use holdfast_config::quote;
 use holdfast_engine::command::Flags;
 
 use crate::core::Core;
@@ -80,22 +81,4 @@ fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     }
     line.extend_from_slice(b"\r\n");
     line
-}
-
-/// Writes bytes between quotes, with escapes for what cannot be printed.
-pub(crate) fn quote(bytes: &[u8], into: &mut Vec<u8>) {
-    into.push(b'"');
-    for &byte in bytes {
-        match byte {
-            b'\\' | b'"' => into.extend_from_slice(&[b'\\', byte]),
-            b'\n' => into.extend_from_slice(b"\\n"),
-            b'\r' => into.extend_from_slice(b"\\r"),
-            b'\t' => into.extend_from_slice(b"\\t"),
-            0x07 => into.extend_from_slice(b"\\a"),
-            0x08 => into.extend_from_slice(b"\\b"),
-            0x20..=0x7e => into.push(byte),
-            other => into.extend_from_slice(format!("\\x{other:02x}").as_bytes()),
-        }
-    }
-    into.push(b'"');
 }

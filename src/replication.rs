@@ -19,6 +19,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_config::ReplicationLimits;
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId, Epoch};
 use holdfast_engine::commands::CommandTable;
@@ -39,6 +40,9 @@ use leader::Leader;
 use crate::identity::Owner;
 use crate::snapshot::place::Place;
 
+#[doc(hidden)]
+pub use holdfast_config::ReplicationLimits as Limits;
+
 /// Bits of a proposal's token that name the batch; the rest count the attempts.
 const TOKEN_SEQ_BITS: u32 = 40;
 
@@ -53,27 +57,6 @@ pub enum Phase {
     Frozen,
     /// Another node leads, or none.
     Following,
-}
-
-/// Bounds of uncommitted work.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Batches proposed and not committed; the next one fills while they are. One where a node is alone and busy.
-    pub batches_in_flight_max: usize,
-    /// Bytes of uncommitted effects; beyond it write commands are parked.
-    pub uncommitted_bytes_max: usize,
-    /// Size at which a batch is closed before its turn ends, in bytes.
-    pub batch_bytes_target: usize,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            batches_in_flight_max: 2,
-            uncommitted_bytes_max: 64 << 20,
-            batch_bytes_target: 256 << 10,
-        }
-    }
 }
 
 /// What the core must act on.
@@ -167,7 +150,7 @@ pub struct Replication {
     leader: Leader,
     /// When the lease was first seen to be over.
     lease_over_since: Option<Instant>,
-    limits: Limits,
+    limits: ReplicationLimits,
     /// Where the snapshots are: for a roll-back.
     dir: PathBuf,
     owner: Owner,
@@ -175,7 +158,7 @@ pub struct Replication {
 
 impl Replication {
     /// Before the first event. The snapshots of `owner`'s log are in `dir`.
-    pub fn new(raft: Raft, limits: Limits, dir: PathBuf, owner: Owner) -> Self {
+    pub fn new(raft: Raft, limits: ReplicationLimits, dir: PathBuf, owner: Owner) -> Self {
         Self {
             lease: raft.lease(),
             log_end_at_start: raft.log_end(),

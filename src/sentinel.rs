@@ -1,10 +1,10 @@
 //! What Sentinel's clients are told: every node answers for the cluster as a Sentinel would, with the nodes themselves as the
 //! Sentinels. A change of the leader is published on `+switch-master`, to subscribers of this node only.
 
+use holdfast_net::{Address, Port};
+
 use crate::core::Core;
 use crate::forward::frame::Piece;
-use crate::members::Address;
-use crate::server::Port;
 use crate::session::Session;
 
 /// Channels on which a Sentinel speaks.

@@ -16,8 +16,11 @@ use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_net::Port;
+use holdfast_net::tls::TlsError;
 use holdfast_raft::{
     ArchiveOptions, Event as RaftEvent, Events, Loss, Options, PeerOptions, Raft, RaftError,
 };
@@ -27,7 +30,6 @@ use tracing::{error, info, warn};
 
 use crate::acl::seeds::{SeedError, Seeds};
 use crate::commands::raft::answer_changes;
-use crate::config::Config;
 use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
 use crate::identity::{Identity, IdentityError};
@@ -38,12 +40,11 @@ use crate::replication::{Replication, ReplicationError};
 use crate::scripting::suspended;
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::{InstallError, reading, saving};
-use crate::tls::TlsError;
 use crate::{
     expiry, export, hand_over, import, loading, memory, migration, transfers, turns, waiting,
 };
 use directory::Claim;
-pub(crate) use listening::{Listening, Port, listen};
+pub(crate) use listening::{Listening, listen};
 use listening::{accept, accept_at, listen_unix};
 use own_files::OwnFiles;
 
@@ -148,7 +149,7 @@ impl ServerError {
 /// The node could not start; nothing was served.
 pub fn run(mut config: Config) -> Result<i32, ServerError> {
     refuse_huge_pages();
-    if let Some(loaded) = config.tls.read(&config.settings)? {
+    if let Some(loaded) = config.tls.load()? {
         config.tls.credentials.replace(loaded);
     }
     let claim = Claim::of(&mut config)?;

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use holdfast_engine::OnTimeout;
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 use indexmap::IndexSet;
 
 use crate::acl::User;
 use crate::forward::passed::Passed;
 use crate::forward::upstream::Upstream;
-use crate::net::Stream;
 use crate::outgoing::Outgoing;
 use crate::rates::Traffic;
 use crate::registry::Registered;

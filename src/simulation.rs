@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_config::ReplicationLimits;
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::comparison::{self, Cursor};
 use holdfast_engine::digest::{self, Digest};
@@ -23,7 +24,7 @@ pub use crate::cluster::check_payload;
 use crate::dispatch::Refusal;
 use crate::identity::Owner;
 use crate::outgoing::Outgoing;
-use crate::replication::{Change, Limits, Phase, Replication};
+use crate::replication::{Change, Phase, Replication};
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::reading::{self, LoadProgress};
 use crate::snapshot::saving::Snapshots;
@@ -141,7 +142,12 @@ impl Node {
             ..Encodings::default()
         };
         let mut node = Self {
-            replication: Replication::new(raft, Limits::default(), dir.to_owned(), owner),
+            replication: Replication::new(
+                raft,
+                ReplicationLimits::default(),
+                dir.to_owned(),
+                owner,
+            ),
             keyspace: Keyspace::new(1, encodings, seed),
             table: CommandTable::default(),
             dir: dir.to_owned(),

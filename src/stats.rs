@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
 use std::collections::HashMap;
 
-use crate::config::Config;
 use crate::rates::{Rates, Traffic};
 use crate::registry::Registered;
 use crate::sensitive;

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Instant;
 
+use holdfast_config::ExportOptions;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::core::Shared;
@@ -17,7 +18,7 @@ use crate::import::{self, Imported};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Errand {
     /// To write all data.
-    Export(export::Wish),
+    Export(ExportOptions),
     /// To read files of other servers.
     Import(import::Wish),
 }

@@ -1,6 +1,8 @@
 //! All that is said of one user: whether it is on, its passwords, its selectors. Parsed from rules, and
 //! told as rules again: as `ACL LIST` shows them, and as the log and snapshots keep them.
 
+use holdfast_config::ChannelDefault;
+
 use super::check::Denied;
 use super::rule::{PasswordHash, RuleError};
 use super::selector::Selector;
@@ -18,16 +20,6 @@ pub(crate) struct Rights {
     /// The selector that every user has.
     root: Selector,
     selectors: Vec<Selector>,
-}
-
-/// What users may do with channels about whom nothing is said (`acl-pubsub-default`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ChannelDefault {
-    /// Nothing.
-    #[default]
-    None,
-    /// Everything.
-    All,
 }
 
 const SKIPS: &str = "skip-sanitize-payload";

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use holdfast_config::file::Line;
+use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::CommandError;
 use holdfast_engine::users::UserStore;
 use thiserror::Error;
 
-use super::rights::{ChannelDefault, Rights, merge_selectors};
+use super::rights::{Rights, merge_selectors};
 use super::rule::{RuleError, digest_of, is_one_word};
 use super::{DEFAULT_USER, record_removal, record_seeded, record_user};
-use crate::config::Config;
-use crate::config::file::Line;
 use crate::core::Core;
 use crate::registry::Registry;
 
@@ -301,6 +301,6 @@ pub(crate) fn write_file(core: &Core, path: &Path) -> std::io::Result<Vec<u8>> {
         text.extend_from_slice(&user.rights().text());
         text.push(b'\n');
     }
-    crate::config::rewrite::replace_file(path, &text)?;
+    holdfast_config::rewrite::replace_file(path, &text)?;
     Ok(text)
 }

@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::users::UserStore;
 use tracing::error;
 
 use super::DEFAULT_USER;
 use super::check::Denied;
 use super::denials::Denials;
-use super::rights::{ChannelDefault, Rights};
+use super::rights::Rights;
 use super::rule::PasswordHash;
 use super::seeds::Seeds;
 use crate::cluster;
-use crate::config::Config;
 use crate::core::Core;
 use crate::mark::Mark;
 use crate::registry::{Registered, Registry};

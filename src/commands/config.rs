@@ -2,22 +2,22 @@
 
 use std::collections::HashSet;
 
+use holdfast_config::kind::Origin;
+use holdfast_config::options::{self, Changes, Definition};
+use holdfast_config::rewrite::Added;
+use holdfast_config::{Config, SetError, descriptors, rewrite};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
+use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::acl::rights::Rights;
 use crate::acl::{self, DEFAULT_USER};
-use crate::config::kind::Origin;
-use crate::config::options::{self, Changes, Definition};
-use crate::config::rewrite::Added;
-use crate::config::{Config, SetError, descriptors, rewrite};
 use crate::core::Core;
 use crate::session::Session;
-use crate::tls::Loaded;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
@@ -168,12 +168,12 @@ fn set_default_password(core: &mut Core) -> Result<(), CommandError> {
 fn read_certificates(
     pairs: &[(&[u8], &[u8])],
     changed: &Config,
-) -> Result<Option<Loaded>, CommandError> {
+) -> Result<Option<TlsContext>, CommandError> {
     let is_of_tls = |name: &[u8]| name.to_ascii_lowercase().starts_with(b"tls-");
     let Some((name, _)) = pairs.iter().find(|(name, _)| is_of_tls(name)) else {
         return Ok(None);
     };
-    changed.tls.read(&changed.settings).map_err(|error| {
+    changed.tls.load().map_err(|error| {
         warn!(%error, "the certificates stay as they were");
         let reason = "Unable to update TLS configuration. Check server logs.".to_owned();
         failed(name, SetError::Refused(reason))
@@ -222,7 +222,7 @@ fn check_names(
 
 fn is_forbidden(core: &Core, session: &Session, definition: &Definition) -> bool {
     definition.changes == Changes::Protected
-        && !Config::allows(core.config.protected_configs, &session.stream)
+        && !core.config.protected_configs.allows(&session.stream)
 }
 
 fn set_one(

@@ -10,13 +10,13 @@ mod protocol;
 
 use std::time::Duration;
 
+use holdfast_config::rewrite::Added;
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Command, Flags, Group};
 use holdfast_engine::{Args, CommandError, number};
 use tracing::info;
 
 use super::{ServerHandler, write_help};
-use crate::config::rewrite::Added;
 use crate::core::Core;
 use crate::session::Session;
 

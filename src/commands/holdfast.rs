@@ -3,13 +3,13 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use holdfast_config::{ExportOptions, ExportTarget};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
-use crate::export::{Target, Wish};
 use crate::import::{self, Present};
 use crate::replication::Phase;
 use crate::session::Session;
@@ -101,12 +101,15 @@ fn path(core: &Core, name: &[u8]) -> Result<PathBuf, CommandError> {
 fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let path = path(core, args.next()?)?;
     let target = if args.accept("TARGET") {
-        Target::of_name(args.next()?).ok_or(CommandError::ExportTarget)?
+        ExportTarget::of_name(args.next()?).ok_or(CommandError::ExportTarget)?
     } else {
-        Target::default()
+        ExportTarget::default()
     };
     args.finish()?;
-    if !core.transfers.begin(Errand::Export(Wish { path, target })) {
+    if !core
+        .transfers
+        .begin(Errand::Export(ExportOptions { path, target }))
+    {
         return Err(CommandError::TransferUnderway);
     }
     session.out.reply.simple("Background export started");

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
@@ -154,8 +155,7 @@ fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), Com
     let id = id(args)?;
     let word = format!("{id}={}", String::from_utf8_lossy(args.next()?));
     let offset = cluster::peer_port_offset(&core.config, core.replication.raft().id());
-    let listed =
-        cluster::parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
+    let listed = parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
     Ok((id, listed.peer_address))
 }
 

@@ -1,6 +1,7 @@
 //! SYNC, PSYNC, REPLCONF: what a Redis server (or a tool) says that wants to follow this one; and
 //! REPLICAOF, which makes this one follow another.
 
+use holdfast_config::nodes::parse_primary;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError, number};
@@ -8,7 +9,6 @@ use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
 use crate::core::Core;
-use crate::members::Address;
 use crate::session::{Closing, Session};
 
 /// The family.
@@ -183,7 +183,7 @@ fn replicaof(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let address = Address::of_primary(args.next()?, args.next()?)?;
+    let address = parse_primary(args.next()?, args.next()?)?;
     if address != core.config.redis_replication.primary || core.primary.error.is_some() {
         core.set_primary(address)?;
         // Who hears OK may take the primary down: what came from it must be durable by then.

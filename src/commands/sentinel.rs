@@ -4,11 +4,11 @@
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Arity, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
+use holdfast_net::{Address, Port};
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
-use crate::members::{Address, is_heard};
-use crate::server::Port;
+use crate::members::is_heard;
 use crate::session::Session;
 
 /// The family.

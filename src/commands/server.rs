@@ -8,13 +8,13 @@ mod wait_aof;
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use holdfast_config::LastSnapshot;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use super::{ANYTIME, ServerHandler};
 use crate::blocked;
-use crate::config::LastSnapshot;
 use crate::core::Core;
 use crate::import::primary::LinkState;
 use crate::session::{Closing, Session};

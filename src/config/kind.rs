@@ -243,9 +243,27 @@ pub(super) fn quoted(word: &[u8]) -> String {
         return String::from_utf8_lossy(word).into_owned();
     }
     let mut quoted = Vec::new();
-    crate::monitor::quote(word, &mut quoted);
+    quote(word, &mut quoted);
     // Quoting leaves ASCII only.
     String::from_utf8_lossy(&quoted).into_owned()
+}
+
+/// Writes bytes between quotes, with escapes for what cannot be printed.
+pub fn quote(bytes: &[u8], into: &mut Vec<u8>) {
+    into.push(b'"');
+    for &byte in bytes {
+        match byte {
+            b'\\' | b'"' => into.extend_from_slice(&[b'\\', byte]),
+            b'\n' => into.extend_from_slice(b"\\n"),
+            b'\r' => into.extend_from_slice(b"\\r"),
+            b'\t' => into.extend_from_slice(b"\\t"),
+            0x07 => into.extend_from_slice(b"\\a"),
+            0x08 => into.extend_from_slice(b"\\b"),
+            0x20..=0x7e => into.push(byte),
+            other => into.extend_from_slice(format!("\\x{other:02x}").as_bytes()),
+        }
+    }
+    into.push(b'"');
 }
 
 #[cfg(test)]

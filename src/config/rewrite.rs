@@ -129,7 +129,7 @@ fn lines_of(definition: &Definition, settings: &Settings, place: usize) -> Vec<V
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
+    use crate::Config;
 
     fn config(changes: &[(&str, &str)]) -> Config {
         let mut config = Config::default();

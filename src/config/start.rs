@@ -11,7 +11,16 @@ use thiserror::Error;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
 use super::{Config, SetError, help, options};
-use crate::export::Target;
+use crate::ExportTarget;
+
+/// What the parser needs to know about the server.
+#[derive(Debug)]
+pub struct Program {
+    /// The text that `--version` prints.
+    pub version: String,
+    /// The names that `rename-command` may rename.
+    pub commands: Vec<&'static str>,
+}
 
 /// What the command line asks for.
 #[derive(Debug)]
@@ -47,10 +56,13 @@ pub enum StartError {
 ///
 /// # Errors
 /// Something in it is not understood; nothing was done.
-pub fn start(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
+pub fn start(
+    arguments: impl IntoIterator<Item = OsString>,
+    program: &Program,
+) -> Result<Start, StartError> {
     let arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
     match arguments.first().map(Vec::as_slice) {
-        Some(b"--version" | b"-v") => return Ok(Start::Print(version())),
+        Some(b"--version" | b"-v") => return Ok(Start::Print(program.version.clone())),
         Some(b"--help" | b"-h") => return Ok(Start::Print(help::text())),
         _ => {}
     }
@@ -75,7 +87,7 @@ pub fn start(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, Sta
         lines.extend(file::read(Path::new("-"))?);
     }
     lines.extend(option_lines(rest, &mut config)?);
-    set_all(&mut config, &lines)?;
+    set_all(&mut config, &lines, program)?;
     if let Some(wish) = &config.once.export {
         if wish.path.as_os_str().is_empty() {
             return Err(StartError::Arguments("--target is for --export".to_owned()));
@@ -91,15 +103,6 @@ pub fn start(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, Sta
     }
     config.is_running = true;
     Ok(Start::Serve(Box::new(config)))
-}
-
-/// What `--version` prints.
-fn version() -> String {
-    format!(
-        "holdfast {} (speaks Redis {})\n",
-        env!("CARGO_PKG_VERSION"),
-        crate::REDIS_VERSION
-    )
 }
 
 /// `CONFIG GET dir` answers where the directory is, wherever the process was started.
@@ -138,7 +141,9 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             continue;
         }
         if argument == b"--target" {
-            let target = arguments.next().and_then(|name| Target::of_name(name));
+            let target = arguments
+                .next()
+                .and_then(|name| ExportTarget::of_name(name));
             let why = "--target is one of 7.0, 7.4, 8 and stack";
             let target = target.ok_or_else(|| StartError::Arguments(why.to_owned()))?;
             config.once.export.get_or_insert_default().target = target;
@@ -191,7 +196,7 @@ fn first_value<'a>(
     arguments.next().cloned()
 }
 
-fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
+fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(), StartError> {
     let mut seen = HashSet::new();
     for line in lines {
         let Some((name, words)) = line.words.split_first() else {
@@ -219,7 +224,11 @@ fn set_all(config: &mut Config, lines: &[Line]) -> Result<(), StartError> {
             b"list-max-ziplist-entries" | b"list-max-ziplist-value" | b"lua-replicate-commands" => {
                 Ok(())
             }
-            b"rename-command" => config.acl.renames.add(&words).map_err(refused),
+            b"rename-command" => config
+                .acl
+                .renames
+                .add(&words, &program.commands)
+                .map_err(refused),
             b"sentinel" => Err(refused("this is no Sentinel")),
             _ => config.set(name, &words, origin),
         };
@@ -237,7 +246,11 @@ mod tests {
     use super::*;
 
     fn serve(arguments: &[&str]) -> Result<Config, String> {
-        match start(arguments.iter().map(OsString::from)) {
+        let program = Program {
+            version: String::new(),
+            commands: vec!["get"],
+        };
+        match start(arguments.iter().map(OsString::from), &program) {
             Ok(Start::Serve(config)) => Ok(*config),
             Ok(Start::Print(text)) => Err(text),
             Err(error) => Err(error.to_string()),
@@ -298,7 +311,10 @@ mod tests {
         assert!(serve(&["--replicaof", "no", "one"]).is_ok());
         let config = serve(&["--export", "/a/b.rdb", "--target", "stack"]).expect("valid");
         let wish = config.once.export.expect("an export");
-        assert_eq!((wish.path, wish.target), ("/a/b.rdb".into(), Target::Stack));
+        assert_eq!(
+            (wish.path, wish.target),
+            ("/a/b.rdb".into(), ExportTarget::Stack)
+        );
         assert_eq!(config.port, 0);
         let config = serve(&["--requirepass", "a b\"", "--accept-data-loss"]).expect("valid");
         assert_eq!(config.passwords, [b"a b\""[..].into()]);

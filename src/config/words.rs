@@ -4,7 +4,7 @@
 use holdfast_engine::notify::NotifyClasses;
 
 use super::kind::{Origin, integer, memory, one_of, quoted};
-use crate::output_limits::{OutputLimit, OutputLimits};
+use crate::{OutputLimit, OutputLimits};
 
 /// Addresses one may listen on.
 const ADDRESSES_MAX: usize = 16;

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use holdfast_config::ExportTarget;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::saved::{self, Beyond, ValueBuilder};
@@ -17,7 +18,8 @@ use holdfast_formats::rdb::{
     Checksum, Compression, Content, KeyAttributes, KeyRecord, RdbReader, RdbWriter, Record,
 };
 
-use super::{ExportError, Exported, Losses, Target};
+use super::losses::{file_version, keeps};
+use super::{ExportError, Exported, Losses};
 use crate::snapshot::{InstallError, reading, write_head};
 
 /// The names that Redis gives by default.
@@ -31,7 +33,7 @@ pub(super) struct Job {
     pub(super) snapshot: File,
     pub(super) size: u64,
     pub(super) encodings: Encodings,
-    pub(super) target: Target,
+    pub(super) target: ExportTarget,
     pub(super) output: Output,
 }
 
@@ -168,7 +170,7 @@ struct Written {
 fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
     let write = || failed("write", path);
     let file = File::create_new(path).map_err(failed("create", path))?;
-    let version = job.target.file_version();
+    let version = file_version(job.target);
     let mut writer = RdbWriter::for_version(file, Compression::Lzf, version).map_err(write())?;
     let is_base = matches!(job.output, Output::AppendOnly(_));
     write_head(&mut writer, is_base).map_err(write())?;
@@ -219,7 +221,7 @@ fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
 /// An image that is being written.
 struct Image {
     writer: RdbWriter<File>,
-    target: Target,
+    target: ExportTarget,
     database: Option<u64>,
     written: Written,
     error: Option<io::Error>,
@@ -228,7 +230,7 @@ struct Image {
 impl Image {
     fn key(&mut self, database: u64, record: &KeyRecord, mut value: Value) -> io::Result<()> {
         let beyond = saved::beyond_stock(value.as_ref());
-        if let Some(beyond) = beyond.filter(|beyond| !self.target.keeps(*beyond)) {
+        if let Some(beyond) = beyond.filter(|beyond| !keeps(self.target, *beyond)) {
             self.written.losses.add(beyond, &record.key);
             match (beyond, &mut value) {
                 (Beyond::FieldDeadlines, Value::Hash(hash)) => {

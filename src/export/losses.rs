@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_config::ExportTarget;
 use holdfast_engine::saved::Beyond;
 use holdfast_formats::rdb::FileVersion;
 
@@ -13,47 +14,22 @@ const NAMED_KEYS_MAX: usize = 10;
 /// A longer name of a key is cut.
 const NAME_BYTES_MAX: usize = 100;
 
-/// A server that loads what is exported.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Target {
-    /// Redis 7.0 and 7.2, and Valkey up to 8.
-    #[default]
-    Redis7_0,
-    /// Redis 7.4, which has deadlines of hash fields.
-    Redis7_4,
-    /// Redis 8, which has filters and time series, too.
-    Redis8,
-    /// Redis Stack 7.4.
-    Stack,
+/// The RDB version that the target loads.
+pub(super) const fn file_version(target: ExportTarget) -> FileVersion {
+    match target {
+        ExportTarget::Redis7_0 => FileVersion::Redis(10),
+        ExportTarget::Redis7_4 | ExportTarget::Redis8 | ExportTarget::Stack => {
+            FileVersion::Redis(12)
+        }
+    }
 }
 
-impl Target {
-    /// The target of this name.
-    #[must_use]
-    pub fn of_name(name: &[u8]) -> Option<Self> {
-        match name.to_ascii_lowercase().as_slice() {
-            b"7.0" => Some(Self::Redis7_0),
-            b"7.4" => Some(Self::Redis7_4),
-            b"8" => Some(Self::Redis8),
-            b"stack" => Some(Self::Stack),
-            _ => None,
-        }
-    }
-
-    /// The version of its files.
-    pub(super) const fn file_version(self) -> FileVersion {
-        match self {
-            Self::Redis7_0 => FileVersion::Redis(10),
-            Self::Redis7_4 | Self::Redis8 | Self::Stack => FileVersion::Redis(12),
-        }
-    }
-
-    /// Whether it keeps this.
-    pub(super) const fn keeps(self, beyond: Beyond) -> bool {
-        match (self, beyond) {
-            (Self::Redis7_0, _) | (Self::Redis7_4, Beyond::Bloom | Beyond::TimeSeries) => false,
-            (Self::Redis7_4, Beyond::FieldDeadlines) | (Self::Redis8 | Self::Stack, _) => true,
-        }
+/// Whether the target can store this kind of data.
+pub(super) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
+    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack};
+    match (target, beyond) {
+        (Redis7_0, _) | (Redis7_4, Beyond::Bloom | Beyond::TimeSeries) => false,
+        (Redis7_4, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
     }
 }
 
@@ -160,13 +136,13 @@ mod tests {
     #[test]
     fn each_target_keeps_what_it_has() {
         let kept = |name: &[u8]| {
-            let target = Target::of_name(name).expect("a target");
-            [Beyond::FieldDeadlines, Beyond::Bloom, Beyond::TimeSeries].map(|it| target.keeps(it))
+            let target = ExportTarget::of_name(name).expect("a target");
+            [Beyond::FieldDeadlines, Beyond::Bloom, Beyond::TimeSeries].map(|it| keeps(target, it))
         };
         assert_eq!(kept(b"7.0"), [false, false, false]);
         assert_eq!(kept(b"7.4"), [true, false, false]);
         assert_eq!(kept(b"8"), [true, true, true]);
         assert_eq!(kept(b"STACK"), [true, true, true]);
-        assert_eq!(Target::of_name(b"6"), None);
+        assert_eq!(ExportTarget::of_name(b"6"), None);
     }
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use holdfast_net::Stream;
 use holdfast_raft::ClientLink;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -12,7 +13,6 @@ use tracing::{debug, warn};
 use crate::connection::Connection;
 use crate::core::Shared;
 use crate::forward::report::{How, Ran};
-use crate::net::Stream;
 use crate::registry::Registered;
 use crate::session::{Closing, Session, SessionId};
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_net::Stream;
 use holdfast_raft::PeerStream;
 use holdfast_resp::{Protocol, encode_command};
 use tokio::sync::oneshot;
@@ -21,7 +22,6 @@ pub(crate) use moving::drive;
 
 use super::frame::Piece;
 use super::mirror::Aftermath;
-use crate::net::Stream;
 use crate::session::{OwnedCommand, Session, Transaction};
 
 /// Bytes of commands without a reply, at most: beyond it the client is not read.

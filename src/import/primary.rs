@@ -17,12 +17,12 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use holdfast_engine::CommandError;
+use holdfast_net::Address;
 use tokio::sync::Notify;
 use tracing::{error, info};
 
 use crate::core::{Core, Shared};
 use crate::mark::Mark;
-use crate::members::Address;
 
 /// What writers are told.
 pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use holdfast_engine::Caller;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_net::Stream;
 use tokio::net::UnixStream;
 use tracing::warn;
 
@@ -14,7 +15,6 @@ use super::ImportError;
 use crate::acl::users::User;
 use crate::core::Core;
 use crate::dispatch;
-use crate::net::Stream;
 use crate::registry::Found;
 use crate::session::Session;
 

@@ -1,10 +1,11 @@
 //! The sections about the cluster: replication, in Redis's terms, and raft.
 
+use holdfast_net::Port;
+
 use super::Text;
 use crate::core::Core;
 use crate::import::primary::LinkState;
 use crate::replication::Phase;
-use crate::server::Port;
 use crate::session::Session;
 
 /// `# Replication`: the leader is a master, the others are its replicas.

@@ -8,11 +8,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use holdfast_engine::CommandError;
 use holdfast_formats::rdb::Compression;
+use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::{DecimalText, encode_command};
 use rustls::ClientConfig;
 
 use super::{Name, Order};
-use crate::net::blocking::{self, Connection};
 
 /// Commands are given to the socket in pieces of this size.
 const WRITE_BYTES: usize = 64 * 1024;

@@ -6,32 +6,35 @@ use std::net::{TcpListener, ToSocketAddrs as _};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use tracing::info;
 
-use crate::config::Config;
-
 /// An address of `bind` that cannot be had.
 #[derive(Debug)]
-pub(crate) struct Unbound {
+pub struct BindError {
     /// As `host:port`.
-    pub(crate) address: String,
-    pub(crate) source: io::Error,
+    pub address: String,
+    /// The error of the operating system.
+    pub source: io::Error,
 }
 
 /// Listens at `port` of each address, without blocking. One with a `-` before it is passed over if it cannot be had.
 ///
 /// # Errors
 /// Another one cannot.
-pub(crate) fn listen_at_all(config: &Config, port: u16) -> Result<Vec<TcpListener>, Unbound> {
+pub fn listen_on_all(
+    addresses: &[String],
+    port: u16,
+    backlog: u32,
+) -> Result<Vec<TcpListener>, BindError> {
     let mut sockets = Vec::new();
-    for bind in &config.bind {
+    for bind in addresses {
         let (bind, is_optional) = bind
             .strip_prefix('-')
             .map_or((bind.as_str(), false), |bind| (bind, true));
-        match listen_at(bind, port, config.tcp_backlog) {
+        match listen_at(bind, port, backlog) {
             Ok(socket) => sockets.push(socket),
             Err(error) if is_optional => info!(bind, port, %error, "not listening there"),
             Err(source) => {
                 let address = format!("{bind}:{port}");
-                return Err(Unbound { address, source });
+                return Err(BindError { address, source });
             }
         }
     }

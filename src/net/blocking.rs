@@ -16,15 +16,15 @@ const READ_BYTES: usize = 256 << 10;
 const LINE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Bytes both ways, with or without TLS.
-pub(crate) trait Duplex: Read + Write {}
+pub trait Duplex: Read + Write {}
 
 impl<S: Read + Write> Duplex for S {}
 
 /// Reads are buffered, writes are not.
-pub(crate) type Connection = BufReader<Box<dyn Duplex>>;
+pub type Connection = BufReader<Box<dyn Duplex>>;
 
 /// Connects to `address` within `timeout`: from the host `source` if there is one and that can be done, as Redis does.
-pub(crate) fn connect(
+pub fn connect(
     address: SocketAddr,
     source: Option<&str>,
     timeout: Duration,
@@ -59,7 +59,7 @@ fn bound_to(host: &str, target: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Speaks over `socket`; each read and write may take `timeout`.
-pub(crate) fn over(
+pub fn over(
     socket: TcpStream,
     timeout: Duration,
     tls: Option<&Arc<ClientConfig>>,
@@ -79,14 +79,14 @@ pub(crate) fn over(
 }
 
 /// Sends all of it.
-pub(crate) fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> {
+pub fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> {
     let stream = connection.get_mut();
     stream.write_all(bytes)?;
     stream.flush()
 }
 
 /// The next line, without its CRLF. A line feed alone, a primary's sign of life, is an empty one.
-pub(crate) fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
+pub fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     connection
         .take(LINE_BYTES_MAX)

@@ -1,359 +1,265 @@
-//! TLS over a socket that does not block: the bytes that clients and other nodes see as plain, encrypted on their way.
+//! TLS: what connections with clients and between nodes are encrypted with, as the `tls-` options say it. Read at start and by
+//! `CONFIG SET`; the connections themselves are `net::TlsStream`.
 //!
-//! Always holds: what was decrypted has been handed on or stands in `early`, so that nothing readable hides in the library
-//! while the socket is quiet; and at most one record of what is written is under way, which counts as written once the socket
-//! has taken all of it. The other end can decrypt no part of a record, so it never answers what does not count yet.
+//! - `files` certificates and keys · `choices` protocol versions and cipher suites · `authorities` whose certificates count
+//! - `peers` the links between nodes
+//!
+//! Always holds: what is in force was read whole. Files that cannot be used leave everything as it was.
 
-use std::future::poll_fn;
-use std::io::{self, BufRead as _, Write as _};
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+mod authorities;
+mod choices;
+mod files;
+mod peers;
+mod settings;
+pub(crate) mod stream;
 
-use bytes::{Buf as _, BytesMut};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::TcpStream;
+use std::path::PathBuf;
+use std::sync::{Arc, PoisonError, RwLock};
 
-/// What is read from the socket at once, in bytes.
-const READ_BYTES: usize = 16 * 1024;
-/// The plaintext of one record, at most (RFC 8446, section 5.1).
-const RECORD_BYTES_MAX: usize = 16 * 1024;
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
+use rustls::server::{NoServerSessionStorage, ServerConfig, WebPkiClientVerifier};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
+use thiserror::Error;
 
-/// One end of a TLS connection.
+pub use peers::{HandshakeThread, TlsAccept, TlsDial};
+pub use settings::{ClientAuth, Settings};
+
+/// Why TLS cannot be spoken as the options want it.
+#[derive(Debug, Error)]
+pub enum TlsError {
+    /// An option is missing.
+    #[error("{option} is not set: {needed_for}")]
+    Missing {
+        /// Its name.
+        option: &'static str,
+        /// Why it is needed.
+        needed_for: &'static str,
+    },
+    /// A file or folder cannot be read.
+    #[error("{option}: cannot read {}: {source}", path.display())]
+    Unreadable {
+        /// The option that names it.
+        option: &'static str,
+        /// The file or folder.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// A file does not hold what it should.
+    #[error("{option}: {} {reason}", path.display())]
+    Unusable {
+        /// The option that names it.
+        option: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The value of an option leaves nothing to choose from.
+    #[error("{option}: {reason}")]
+    Value {
+        /// Its name.
+        option: &'static str,
+        /// What is wrong with it.
+        reason: String,
+    },
+}
+
+/// Where TLS is spoken, and with what.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    /// `tls-port`; 0 for none.
+    pub port: u16,
+    /// `tls-replication`.
+    pub secures_replication: bool,
+    /// `tls-cluster`.
+    pub secures_cluster: bool,
+    /// The other `tls-*` options.
+    pub settings: Settings,
+    /// What new connections are made with. Clones share it.
+    pub credentials: Credentials,
+}
+
+impl Tls {
+    /// Whether nodes speak TLS with each other. Their links carry what in Redis goes over two kinds of connection, so that
+    /// either option secures them.
+    pub const fn is_between_nodes(&self) -> bool {
+        self.secures_replication || self.secures_cluster
+    }
+
+    /// What MIGRATE connects with: as in Redis, `tls-cluster` has it speak TLS.
+    pub fn for_migration(&self) -> Option<Arc<ClientConfig>> {
+        self.for_dialing().filter(|_| self.secures_cluster)
+    }
+
+    /// What REPLICAOF connects with.
+    pub fn for_primary(&self) -> Option<Arc<ClientConfig>> {
+        self.for_dialing().filter(|_| self.secures_replication)
+    }
+
+    fn for_dialing(&self) -> Option<Arc<ClientConfig>> {
+        Some(Arc::clone(&self.credentials.loaded()?.peers.as_ref()?.dial))
+    }
+
+    /// Reads the certificates that the options name, if TLS is spoken anywhere.
+    ///
+    /// # Errors
+    /// Something is missing or cannot be used.
+    pub fn load(&self) -> Result<Option<TlsContext>, TlsError> {
+        let is_spoken = self.port != 0 || self.is_between_nodes();
+        is_spoken
+            .then(|| TlsContext::read(&self.settings, self.is_between_nodes()))
+            .transpose()
+    }
+}
+
+/// What new connections are made with. Shared by the threads that make them.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials(Arc<RwLock<Option<Arc<TlsContext>>>>);
+
+impl Credentials {
+    /// From now on connections are made with this; those that are there go on as they are.
+    pub fn replace(&self, loaded: TlsContext) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(loaded));
+    }
+
+    fn loaded(&self) -> Option<Arc<TlsContext>> {
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// For a client that has connected.
+    pub fn for_client(&self) -> Option<Arc<ServerConfig>> {
+        self.loaded().map(|loaded| Arc::clone(&loaded.clients))
+    }
+}
+
+/// Certificates and keys that have been read.
 #[derive(Debug)]
-pub struct TlsStream {
-    socket: TcpStream,
-    tls: Connection,
-    /// Decrypted before anybody read: what came behind the end of the handshake, while that was driven by a write.
-    early: BytesMut,
-    /// Plaintext of the record that is under way, in bytes.
-    leaving_bytes: usize,
-    /// The last read took all that the socket had.
-    is_drained: bool,
-    /// The other end says nothing more.
-    has_ended: bool,
+pub struct TlsContext {
+    /// For clients that connect.
+    clients: Arc<ServerConfig>,
+    /// For the links between nodes, and for MIGRATE, if they are secured.
+    peers: Option<Peers>,
 }
 
-impl TlsStream {
-    /// The end of a server, for a socket that was accepted.
-    ///
-    /// # Errors
-    /// The library refuses the configuration.
-    pub fn accept(socket: TcpStream, config: Arc<ServerConfig>) -> io::Result<Self> {
-        let tls = ServerConnection::new(config).map_err(io::Error::other)?;
-        Ok(Self::new(socket, tls.into()))
-    }
+/// Both ends of a link between nodes.
+#[derive(Debug)]
+struct Peers {
+    accept: Arc<ServerConfig>,
+    dial: Arc<ClientConfig>,
+}
 
-    /// The end of a client, for a socket that was connected.
-    ///
-    /// # Errors
-    /// The library refuses the configuration.
-    pub fn connect(socket: TcpStream, config: Arc<ClientConfig>) -> io::Result<Self> {
-        // An address is not announced to the other end, unlike a name: nobody asks for a certificate by name here.
-        let name = ServerName::from(socket.peer_addr()?.ip());
-        let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        Ok(Self::new(socket, tls.into()))
+impl TlsContext {
+    fn read(settings: &Settings, is_between_nodes: bool) -> Result<Self, TlsError> {
+        let basis = Basis::read(settings)?;
+        let mut clients = basis.server(settings, settings.client_auth)?;
+        clients.ignore_client_order = settings.prefers_server_ciphers;
+        if settings.caches_sessions {
+            // Clients keep their sessions themselves, encrypted by a key that changes: no memory is needed here.
+            clients.ticketer = ring::Ticketer::new().map_err(|error| TlsError::Value {
+                option: "tls-session-caching",
+                reason: error.to_string(),
+            })?;
+        } else {
+            clients.send_tls13_tickets = 0;
+        }
+        let peers = is_between_nodes.then(|| {
+            // Certificates count at each connection: nodes keep no sessions.
+            let mut accept = basis.server(settings, ClientAuth::Required)?;
+            accept.send_tls13_tickets = 0;
+            let dial = Arc::new(basis.client(settings)?);
+            let accept = Arc::new(accept);
+            Ok(Peers { accept, dial })
+        });
+        Ok(Self {
+            clients: Arc::new(clients),
+            peers: peers.transpose()?,
+        })
     }
+}
 
-    fn new(socket: TcpStream, mut tls: Connection) -> Self {
-        // The bound is one record, as `write` keeps it: a record that the library took in part would be counted wrong.
-        tls.set_buffer_limit(None);
-        Self {
-            socket,
-            tls,
-            early: BytesMut::new(),
-            leaving_bytes: 0,
-            is_drained: false,
-            has_ended: false,
-        }
-    }
+/// What both ends of a connection need.
+struct Basis {
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    authorities: Arc<RootCertStore>,
+}
 
-    /// Whether both ends have not agreed yet: nobody has proved anything.
-    pub fn is_handshaking(&self) -> bool {
-        self.tls.is_handshaking()
-    }
-
-    /// Reads what has arrived into the buffer. 0 means that the other end has hung up, whether it said so or not: many clients
-    /// do not, and each command is whole or not, whatever ends the connection.
-    ///
-    /// # Errors
-    /// `WouldBlock` when no plaintext has arrived; else the connection is broken, and the other end has been told why.
-    pub fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
-        let before = buffer.len();
-        if !self.early.is_empty() {
-            self.is_drained = false; // what the socket has by now is not known
-            buffer.extend_from_slice(&std::mem::take(&mut self.early));
-        } else if !self.has_ended {
-            self.receive(buffer)?;
-        }
-        match buffer.len() - before {
-            0 if !self.has_ended => Err(io::ErrorKind::WouldBlock.into()),
-            count => Ok(count),
-        }
-    }
-
-    /// Reads from the socket once, and decrypts all of it.
-    fn receive(&mut self, plaintext: &mut BytesMut) -> io::Result<()> {
-        let mut arrived = [0; READ_BYTES];
-        let count = self.socket.try_read(&mut arrived)?;
-        self.is_drained = count < arrived.len();
-        self.has_ended = count == 0;
-        let mut rest = arrived.get(..count).unwrap_or_default();
-        while !rest.is_empty() && !self.has_ended {
-            // The library takes some kilobytes at a time, and none once the other end has ended the connection.
-            self.tls.read_tls(&mut rest)?;
-            if let Err(error) = self.tls.process_new_packets() {
-                // Best effort: the alert tells the other end why, if it still listens.
-                drop(self.send_own());
-                return Err(self.refusal(&error));
-            }
-            self.has_ended = take_plaintext(&mut self.tls, plaintext)?;
-        }
-        self.send_own()
-    }
-
-    /// Sends what the library has to say by itself: its part of the handshake, tickets, alerts. A record that is under way is
-    /// left to `write`, which counts it.
-    fn send_own(&mut self) -> io::Result<()> {
-        if self.leaving_bytes > 0 {
-            return Ok(());
-        }
-        match self.send_all() {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
-            sent => sent,
-        }
-    }
-
-    fn send_all(&mut self) -> io::Result<()> {
-        while self.tls.wants_write() {
-            self.tls.write_tls(&mut Unblocked(&self.socket))?;
-        }
-        Ok(())
-    }
-
-    /// Writes the first of these bytes, a record at most. After `WouldBlock` the next call must begin with the same bytes, of
-    /// which some may have left already.
-    ///
-    /// # Errors
-    /// `WouldBlock` when the socket takes nothing now, or the handshake is not over; else the connection is broken.
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        while self.tls.is_handshaking() {
-            self.shake_hands()?;
-        }
-        if self.leaving_bytes == 0 {
-            let record = bytes.get(..RECORD_BYTES_MAX).unwrap_or(bytes);
-            self.leaving_bytes = self.tls.writer().write(record)?;
-        }
-        if bytes.len() < self.leaving_bytes {
-            return Err(io::Error::other("bytes were taken back that are under way"));
-        }
-        self.send_all()?;
-        Ok(std::mem::take(&mut self.leaving_bytes))
-    }
-
-    /// Resolves once both ends have agreed. The end of a server knows by then that the client's certificate is valid.
-    ///
-    /// # Errors
-    /// They do not agree, or the connection is broken.
-    pub async fn agree(&mut self) -> io::Result<()> {
-        while self.tls.is_handshaking() {
-            match self.shake_hands() {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    poll_fn(|context| self.poll_writable(context)).await?;
-                }
-                step => step?,
-            }
-        }
-        Ok(())
-    }
-
-    /// One step of the handshake.
-    fn shake_hands(&mut self) -> io::Result<()> {
-        self.send_all()?;
-        let mut early = std::mem::take(&mut self.early);
-        let received = self.receive(&mut early);
-        self.early = early;
-        let is_cut = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionReset;
-        if self.has_ended || received.as_ref().is_err_and(is_cut) {
-            let text = format!(
-                "{} hung up during the handshake, as one that speaks no TLS does",
-                self.peer_name()
-            );
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
-        }
-        received
-    }
-
-    /// Everything that had arrived was read: see [`Stream::note_drained`](super::Stream::note_drained).
-    pub fn note_drained(&self) {
-        if self.is_drained {
-            let nothing = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
-            // The closure's own error, which is what the call is for.
-            drop(self.socket.try_io(Interest::READABLE, nothing));
-        }
-    }
-
-    /// Resolves when `read` may have something to say.
-    pub fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if !self.early.is_empty() || self.has_ended {
-            return Poll::Ready(Ok(()));
-        }
-        // What the socket did not take of the handshake goes out from here: nobody else waits to write yet.
-        while self.leaving_bytes == 0 && self.tls.wants_write() {
-            if self.socket.poll_write_ready(context)?.is_pending() {
-                break;
-            }
-            self.send_own()?;
-        }
-        self.socket.poll_read_ready(context)
-    }
-
-    /// Resolves when `write` may get on. During the handshake that takes a word of the other end.
-    pub fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.tls.is_handshaking() && !self.tls.wants_write() {
-            return self.socket.poll_read_ready(context);
-        }
-        self.socket.poll_write_ready(context)
-    }
-
-    /// Tells the other end that this was all, so that it need not fear that something was cut off. Best effort.
-    pub fn end(&mut self) {
-        // Behind half a record nothing could be understood; and the other half must not go out any more, as whoever wrote it
-        // may have given it to somebody else since.
-        if self.leaving_bytes == 0 && !self.tls.is_handshaking() {
-            self.tls.send_close_notify();
-            drop(self.send_all());
-        }
-    }
-
-    /// The same connection, whose socket this thread's runtime watches from now on.
-    ///
-    /// # Errors
-    /// The socket cannot be watched.
-    pub fn adopt(self) -> io::Result<Self> {
-        let socket = TcpStream::from_std(self.socket.into_std()?)?;
-        Ok(Self { socket, ..self })
-    }
-
-    /// The socket, to ask it for addresses.
-    pub const fn socket(&self) -> &TcpStream {
-        &self.socket
-    }
-
-    /// The library's error in words for those who run nodes and clients.
-    fn refusal(&self, error: &rustls::Error) -> io::Error {
-        use rustls::{CertificateError, Error};
-        let what = match error {
-            Error::InvalidMessage(_) if self.tls.is_handshaking() => "does not speak TLS",
-            Error::NoCertificatesPresented => "presents no certificate",
-            // A signature is wrong where another authority has the same name.
-            Error::InvalidCertificate(
-                CertificateError::UnknownIssuer | CertificateError::BadSignature,
-            ) => "presents a certificate that no trusted authority has signed",
-            Error::InvalidCertificate(_) => "presents a certificate that is not valid",
-            Error::AlertReceived(_) => "refuses this end",
-            _ => "breaks the rules of TLS",
+impl Basis {
+    fn read(settings: &Settings) -> Result<Self, TlsError> {
+        #[expect(
+            deprecated,
+            reason = "it lacks key exchange that withstands quantum computers, which only providers with C libraries have"
+        )]
+        let provider = CryptoProvider {
+            cipher_suites: choices::suites(settings),
+            // By speed: the library would begin with P-384, which costs the core's thread milliseconds a client.
+            kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+            ..ring::default_provider()
         };
-        let text = format!("{} {what}: {error}", self.peer_name());
-        io::Error::new(io::ErrorKind::PermissionDenied, text)
+        Ok(Self {
+            provider: Arc::new(provider),
+            versions: choices::versions(settings)?,
+            authorities: Arc::new(authorities::read(settings)?),
+        })
     }
 
-    fn peer_name(&self) -> String {
-        let peer = self.socket.peer_addr().map(|peer| peer.ip().to_string());
-        peer.unwrap_or_else(|_| "the other end".to_owned())
-    }
-}
-
-/// Moves what was decrypted to the end of `plaintext`. Returns whether the other end has said that this was all.
-fn take_plaintext(tls: &mut Connection, plaintext: &mut BytesMut) -> io::Result<bool> {
-    let mut reader = tls.reader();
-    loop {
-        match reader.fill_buf() {
-            Ok([]) => return Ok(true),
-            Ok(part) => {
-                let count = part.len();
-                plaintext.extend_from_slice(part);
-                reader.consume(count);
-            }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
-            Err(error) => return Err(error),
+    /// The authorities, where somebody's certificate must be checked.
+    fn authorities(&self) -> Result<Arc<RootCertStore>, TlsError> {
+        if self.authorities.is_empty() {
+            return Err(TlsError::Missing {
+                option: "tls-ca-cert-file",
+                needed_for: "tls-auth-clients, tls-replication and tls-cluster check certificates, and somebody must have \
+                             signed them; tls-ca-cert-dir names such authorities, too",
+            });
         }
+        Ok(Arc::clone(&self.authorities))
+    }
+
+    /// For the end that is connected to. `asks` is a value of `tls-auth-clients`: whether the other end must, need not or may
+    /// have a certificate.
+    fn server(&self, settings: &Settings, asks: ClientAuth) -> Result<ServerConfig, TlsError> {
+        let own = files::Identity::of_server(settings)?;
+        let provider = Arc::clone(&self.provider);
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&self.versions)
+            .map_err(choices::contradiction)?;
+        let builder = if asks == ClientAuth::No {
+            builder.with_no_client_auth()
+        } else {
+            let authorities = self.authorities()?;
+            let verifier = WebPkiClientVerifier::builder_with_provider(authorities, provider);
+            let verifier = match asks {
+                ClientAuth::Optional => verifier.allow_unauthenticated(),
+                _ => verifier,
+            };
+            builder.with_client_cert_verifier(verifier.build().map_err(authorities::unusable)?)
+        };
+        let mut config = own.prove(|chain, key| builder.with_single_cert(chain, key))?;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        Ok(config)
+    }
+
+    /// For the end that connects.
+    fn client(&self, settings: &Settings) -> Result<ClientConfig, TlsError> {
+        let own = if settings.client_cert_file.is_empty() {
+            files::Identity::of_server(settings)?
+        } else {
+            files::Identity::of_client(settings)?
+        };
+        let verifier = authorities::Signed::by(self.authorities()?, &self.provider);
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(&self.versions)
+            .map_err(choices::contradiction)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config = own.prove(|chain, key| builder.with_client_auth_cert(chain, key))?;
+        config.resumption = Resumption::disabled();
+        Ok(config)
     }
 }
-
-/// A socket as the library wants to write to it.
-struct Unblocked<'s>(&'s TcpStream);
-
-impl io::Write for Unblocked<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, parts: &[io::IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(parts)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-// Between nodes, whose links are tokio's.
-
-impl AsyncRead for TlsStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        loop {
-            if self.early.is_empty() {
-                ready!(self.poll_readable(context))?;
-                let mut plaintext = std::mem::take(&mut self.early);
-                let read = self.read(&mut plaintext);
-                self.early = plaintext;
-                match read {
-                    Ok(_) => {}
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                    Err(error) => return Poll::Ready(Err(error)),
-                }
-            }
-            let count = self.early.len().min(buffer.remaining());
-            buffer.put_slice(self.early.get(..count).unwrap_or_default());
-            self.early.advance(count);
-            return Poll::Ready(Ok(()));
-        }
-    }
-}
-
-impl AsyncWrite for TlsStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        loop {
-            match self.write(bytes) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    ready!(self.poll_writable(context))?;
-                }
-                written => return Poll::Ready(written),
-            }
-        }
-    }
-
-    /// What counts as written has left.
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.end();
-        Poll::Ready(Ok(()))
-    }
-}
-
-#[cfg(test)]
-mod tests;

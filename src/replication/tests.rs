@@ -26,9 +26,9 @@ impl Node {
         };
         let options = Options::new(1, dir.path().to_owned(), owner.log_id);
         let (raft, events) = Raft::start(options).expect("a new log");
-        let limits = Limits {
+        let limits = ReplicationLimits {
             batches_in_flight_max: 3,
-            ..Limits::default()
+            ..ReplicationLimits::default()
         };
         let replication = Replication::new(raft, limits, dir.path().to_owned(), owner);
         let mut node = Self {

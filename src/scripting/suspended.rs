@@ -8,13 +8,14 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use holdfast_net::Stream;
+
 use super::Kind;
 use super::machine::Machine;
 use super::run::{self, Running, Step, advance};
 use crate::commands::transactions::{self, Rest};
 use crate::core::{Core, Shared};
 use crate::dispatch;
-use crate::net::Stream;
 use crate::session::{OwnedCommand, Session};
 
 /// How long a suspended script runs before the sockets are served again.

@@ -4,11 +4,11 @@
 //! Always holds: what a loss gives up is kept beside, a cluster's data is never given up by one node, and only damage is a
 //! reason to try something else.
 
+use holdfast_config::Config;
 use holdfast_raft::Loss;
 use tracing::error;
 
 use super::{Beginning, ServerError};
-use crate::config::Config;
 use crate::snapshot::files::{self, Generation};
 use crate::snapshot::reading;
 

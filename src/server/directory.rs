@@ -6,11 +6,11 @@
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
+use holdfast_config::Config;
 use holdfast_raft::PeerOptions;
 use tracing::warn;
 
 use super::ServerError;
-use crate::config::Config;
 use crate::identity::{self, Identity, IdentityError};
 use crate::mark::Mark;
 use crate::{cluster, import};

@@ -4,12 +4,12 @@ use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use holdfast_config::{Config, LastSnapshot};
 use rustix::io::{Errno, ioctl_fionread};
 use rustix::net::shutdown;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
-use crate::config::{Config, LastSnapshot};
 use crate::core::{Core, Shared, Shutdown};
 use crate::hand_over;
 use crate::replication::Phase;

@@ -9,6 +9,9 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use holdfast_config::Config;
+use holdfast_net::bind::{BindError, listen_on_all};
+use holdfast_net::{Port, Stream, TlsStream};
 use rustix::net::Shutdown;
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::mpsc::UnboundedSender;
@@ -16,11 +19,8 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 use super::ServerError;
-use crate::config::Config;
 use crate::connection::Connection;
 use crate::core::{Core, Shared};
-use crate::net::bind::{Unbound, listen_at_all};
-use crate::net::{Stream, TlsStream};
 use crate::session::{Closing, Session};
 
 /// A socket that clients connect to.
@@ -30,33 +30,6 @@ pub(crate) enum Listener {
     Unix(UnixListener),
     /// For clients that speak TLS.
     Tls(Rc<TcpListener>),
-}
-
-/// A port of the configuration. Each can be moved while clients connect to the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Port {
-    /// `port`.
-    Plain,
-    /// `tls-port`.
-    Tls,
-}
-
-impl Port {
-    /// Its number; 0 for none.
-    pub(crate) const fn number(self, config: &Config) -> u16 {
-        match self {
-            Self::Plain => config.port,
-            Self::Tls => config.tls.port,
-        }
-    }
-
-    /// The option that sets it.
-    pub(crate) const fn option(self) -> &'static str {
-        match self {
-            Self::Plain => "port",
-            Self::Tls => "tls-port",
-        }
-    }
 }
 
 /// All sockets of one port.
@@ -94,7 +67,7 @@ impl Listening {
         changed: &Config,
         now: &Config,
     ) -> Result<(), (&'static str, ServerError)> {
-        let is_moved = |port: &Port| port.number(changed) != port.number(now);
+        let is_moved = |port: &Port| changed.port_number(*port) != now.port_number(*port);
         // Two sockets cannot listen at one address, be it that the one listens at all addresses.
         let is_rebound = |port: &Port| !is_moved(port) && changed.bind != now.bind;
         let ports = [Port::Plain, Port::Tls];
@@ -153,11 +126,11 @@ fn log_failure(action: &str, result: rustix::io::Result<()>) {
 
 /// Listens on the addresses of `bind` at a port.
 pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, ServerError> {
-    let number = port.number(config);
-    let failed = |Unbound { address, source }| ServerError::Listen { address, source };
+    let number = config.port_number(port);
+    let failed = |BindError { address, source }| ServerError::Listen { address, source };
     let bound = match number {
         0 => Vec::new(),
-        _ => listen_at_all(config, number).map_err(failed)?,
+        _ => listen_on_all(&config.bind, number, config.tcp_backlog).map_err(failed)?,
     };
     let mut sockets = Vec::new();
     for socket in bound {

@@ -5,9 +5,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use holdfast_config::Config;
 use tracing::warn;
-
-use crate::config::Config;
 
 /// Those that this process has made. They go with it.
 #[derive(Debug, Default)]

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::config::SavePoint;
+use holdfast_config::SavePoint;
+
 use crate::core::Core;
 use crate::replication::Phase;
 use crate::snapshot::saving::Purpose;

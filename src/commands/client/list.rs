@@ -6,13 +6,13 @@ use std::os::fd::AsRawFd;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
+use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 
 use super::command;
 use crate::commands::ServerHandler;
 use crate::core::Core;
 use crate::forward::upstream::Upstream;
-use crate::net::Stream;
 use crate::session::{Closing, Session};
 
 pub(super) const LIST: Command<ServerHandler> = command("list", list)

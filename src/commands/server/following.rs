@@ -5,12 +5,12 @@ use std::time::Duration;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
+use holdfast_net::Address;
 
 use super::FACTS;
 use crate::commands::ServerHandler;
 use crate::core::Core;
 use crate::hand_over::{Stage, Wish};
-use crate::members::Address;
 use crate::replication::Phase;
 use crate::session::{Reads, Session};
 

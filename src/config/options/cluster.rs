@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::super::words as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
-use crate::members::Address;
+use crate::nodes::{parse_list, parse_primary};
 
 const NO_REPLICAS: &str =
     "nodes replicate through Raft; a Redis replica always gets a snapshot file and the stream";
@@ -25,7 +25,7 @@ pub(super) const OPTIONS: &[Definition] = &[
          empty for a node that stays alone",
         |config, value| {
             // Where peer ports lie that are not named, `peer-port` may still say.
-            let list = crate::cluster::parse_list(&value.string(), 0)?;
+            let list = parse_list(&value.string(), 0)?;
             config.cluster = list.iter().map(|listed| listed.id).collect();
             Ok(())
         },
@@ -97,7 +97,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             "host and port of a server that this node, alone and empty, copies until REPLICAOF NO ONE",
             |config, value| {
                 if let Some((host, port)) = value.string().split_once(' ') {
-                    let address = Address::of_primary(host.as_bytes(), port.as_bytes());
+                    let address = parse_primary(host.as_bytes(), port.as_bytes());
                     config.redis_replication.primary = address.map_err(|error| error.to_string())?;
                 } else {
                     config.redis_replication.primary = None;

@@ -4,8 +4,8 @@ use super::super::{Permission, words as readers};
 use super::{
     Definition, INT_MAX, LONG_MAX, UINT_MAX, choice, integer, memory, text, words, yes_no,
 };
-use crate::client_memory::ClientsBound;
-use crate::config::kind::Kind;
+use crate::ClientsBound;
+use crate::kind::Kind;
 
 /// The lines.
 pub(super) const OPTIONS: &[Definition] = &[

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::{Buf as _, BytesMut};
+use holdfast_net::Stream;
 use tracing::debug;
 
 use super::ends::read_commands;
@@ -15,7 +16,6 @@ use super::{
 use crate::core::Core;
 use crate::forward::frame::{HEAD_BYTES, Piece, read_head};
 use crate::forward::report;
-use crate::net::Stream;
 use crate::session::{Closing, Session};
 
 /// Buffers larger than this are given back once they are empty.

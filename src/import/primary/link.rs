@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
+use holdfast_net::Address;
+use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::encode_command;
 use rustls::ClientConfig;
 use tempfile::{NamedTempFile, TempPath};
@@ -18,8 +20,6 @@ use tracing::info;
 
 use super::stream::{Stream, Unit};
 use crate::import::{POLL, REPORT_INTERVAL};
-use crate::members::Address;
-use crate::net::blocking::{self, Connection};
 use crate::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
 /// How often the primary is told the offset, which is a sign of life, too.

@@ -13,6 +13,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-formats", &["holdfast-resp"]),
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
     ("holdfast-lua", &["holdfast-resp"]),
+    ("holdfast-net", &["holdfast-raft"]),
+    ("holdfast-config", BELOW_THE_CONFIG),
     ("holdfast", SERVER),
     ("holdfast-doctor", BELOW_THE_SERVER),
     ("holdfast-benches", ALL),
@@ -27,6 +29,16 @@ const SERVER: &[&str] = &[
     "holdfast-lua",
     "holdfast-wal",
     "holdfast-raft",
+    "holdfast-net",
+    "holdfast-config",
+];
+
+const BELOW_THE_CONFIG: &[&str] = &[
+    "holdfast-resp",
+    "holdfast-engine",
+    "holdfast-wal",
+    "holdfast-raft",
+    "holdfast-net",
 ];
 
 const BELOW_THE_SERVER: &[&str] = &[

@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::{Credentials, Peers};
-use crate::net::TlsStream;
+use crate::TlsStream;
 
 /// A node that connects has agreed within this time, or loses its connection.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -28,14 +28,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A thread for handshakes.
 #[derive(Debug)]
-pub(crate) struct Handshakes(Handle);
+pub struct HandshakeThread(Handle);
 
-impl Handshakes {
+impl HandshakeThread {
     /// Starts it. It ends with the process.
     ///
     /// # Errors
     /// The operating system has no thread left.
-    pub(crate) fn start() -> io::Result<Self> {
+    pub fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         std::thread::Builder::new()
@@ -47,9 +47,11 @@ impl Handshakes {
 
 /// Connects to other nodes.
 #[derive(Debug)]
-pub(crate) struct TlsDial {
-    pub(crate) credentials: Credentials,
-    pub(crate) handshakes: Handshakes,
+pub struct TlsDial {
+    /// The certificates in use.
+    pub credentials: Credentials,
+    /// Runs the handshakes.
+    pub handshakes: HandshakeThread,
 }
 
 impl Dial for TlsDial {
@@ -73,10 +75,13 @@ impl Dial for TlsDial {
 
 /// Takes connections from other nodes.
 #[derive(Debug)]
-pub(crate) struct TlsAccept {
-    pub(crate) sockets: Arc<TcpAccept>,
-    pub(crate) credentials: Credentials,
-    pub(crate) handshakes: Handshakes,
+pub struct TlsAccept {
+    /// The listening sockets.
+    pub sockets: Arc<TcpAccept>,
+    /// The certificates in use.
+    pub credentials: Credentials,
+    /// Runs the handshakes.
+    pub handshakes: HandshakeThread,
 }
 
 impl Accept for TlsAccept {

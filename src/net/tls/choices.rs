@@ -6,8 +6,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
 use tracing::warn;
 
-use super::{TlsError, text_of};
-use crate::config::options::Settings;
+use super::{Settings, TlsError};
 
 /// `tls-ciphers`: suites of TLS 1.2.
 const OF_TLS12: &[(&str, CipherSuite)] = &[
@@ -55,20 +54,15 @@ const OF_TLS13: &[(&str, CipherSuite)] = &[
 
 /// The suites of both options, in their order.
 pub(super) fn suites(settings: &Settings) -> Vec<SupportedCipherSuite> {
-    let mut names = chosen(settings, "tls-ciphersuites", OF_TLS13);
-    names.extend(chosen(settings, "tls-ciphers", OF_TLS12));
+    let mut names = chosen(&settings.ciphersuites, "tls-ciphersuites", OF_TLS13);
+    names.extend(chosen(&settings.ciphers, "tls-ciphers", OF_TLS12));
     let offered = ring::ALL_CIPHER_SUITES;
     let suite = |name: &CipherSuite| offered.iter().find(|suite| suite.suite() == *name);
     names.iter().filter_map(suite).copied().collect()
 }
 
 /// What one option names; everything if it names nothing that is there, as an expression of OpenSSL may.
-fn chosen(
-    settings: &Settings,
-    option: &'static str,
-    offered: &[(&str, CipherSuite)],
-) -> Vec<CipherSuite> {
-    let text = text_of(settings, option);
+fn chosen(text: &str, option: &'static str, offered: &[(&str, CipherSuite)]) -> Vec<CipherSuite> {
     let mut chosen = Vec::new();
     let mut unknown = Vec::new();
     for word in text.split([':', ',', ' ']).filter(|word| !word.is_empty()) {
@@ -97,7 +91,7 @@ pub(super) fn versions(
     settings: &Settings,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     const OPTION: &str = "tls-protocols";
-    let text = text_of(settings, OPTION);
+    let text = &settings.protocols;
     if text.trim().is_empty() {
         return Ok(vec![&TLS13, &TLS12]);
     }
@@ -135,15 +129,15 @@ pub(super) fn contradiction(error: rustls::Error) -> TlsError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
-    use crate::config::kind::Origin;
 
     fn settings(option: &str, value: &str) -> Settings {
-        let mut config = Config::default();
-        config
-            .set(option.as_bytes(), &[value.as_bytes()], Origin::Command)
-            .expect("any text");
-        config.settings
+        let mut settings = Settings::default();
+        *match option {
+            "tls-ciphers" => &mut settings.ciphers,
+            "tls-ciphersuites" => &mut settings.ciphersuites,
+            _ => &mut settings.protocols,
+        } = value.to_owned();
+        settings
     }
 
     #[test]

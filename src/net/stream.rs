@@ -1,9 +1,5 @@
 //! Sockets of clients, TCP with or without TLS, or Unix, without blocking: what `connection` and `session` need of them.
 
-pub(crate) mod bind;
-pub(crate) mod blocking;
-mod tls;
-
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +10,7 @@ use holdfast_raft::PeerStream;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
-pub use tls::TlsStream;
+use crate::TlsStream;
 
 /// A client's socket.
 #[derive(Debug)]
@@ -126,7 +122,7 @@ impl Stream {
     }
 
     /// Lends its socket, beneath TLS if there is any.
-    pub(crate) fn with_socket<T>(&self, act: impl FnOnce(BorrowedFd<'_>) -> T) -> T {
+    pub fn with_socket<T>(&self, act: impl FnOnce(BorrowedFd<'_>) -> T) -> T {
         match self {
             Self::Tcp(stream) => act(stream.as_fd()),
             Self::Unix(stream) => act(stream.as_fd()),

@@ -12,8 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::{TlsError, files, text_of};
-use crate::config::options::Settings;
+use super::{Settings, TlsError, files};
 
 const FILE: &str = "tls-ca-cert-file";
 const FOLDER: &str = "tls-ca-cert-dir";
@@ -21,12 +20,12 @@ const FOLDER: &str = "tls-ca-cert-dir";
 /// The authorities of both options, which may be none.
 pub(super) fn read(settings: &Settings) -> Result<RootCertStore, TlsError> {
     let mut trusted = RootCertStore::empty();
-    let (file, folder) = (text_of(settings, FILE), text_of(settings, FOLDER));
+    let (file, folder) = (&settings.ca_cert_file, &settings.ca_cert_dir);
     if !file.is_empty() {
-        add(&mut trusted, FILE, Path::new(&file))?;
+        add(&mut trusted, FILE, Path::new(file))?;
     }
     if !folder.is_empty() {
-        for path in files_in(Path::new(&folder))? {
+        for path in files_in(Path::new(folder))? {
             // Beside certificates such folders hold lists of revoked ones, and notes.
             if let Err(error) = add(&mut trusted, FOLDER, &path) {
                 tracing::debug!(%error, "no authority in this file");

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::{TlsError, text_of};
-use crate::config::options::Settings;
+use super::{Settings, TlsError};
 
 /// Who this node is: its certificate, with those that lead to an authority, and the key to it.
 pub(super) struct Identity {
@@ -17,14 +16,31 @@ pub(super) struct Identity {
 }
 
 impl Identity {
+    /// For accepted connections.
+    pub(super) fn of_server(settings: &Settings) -> Result<Self, TlsError> {
+        Self::read(
+            ("tls-cert-file", &settings.cert_file),
+            ("tls-key-file", &settings.key_file),
+        )
+    }
+
+    /// For outgoing connections.
+    pub(super) fn of_client(settings: &Settings) -> Result<Self, TlsError> {
+        Self::read(
+            ("tls-client-cert-file", &settings.client_cert_file),
+            ("tls-client-key-file", &settings.client_key_file),
+        )
+    }
+
     /// Reads the files that two options name.
-    pub(super) fn read(
-        settings: &Settings,
-        certificate: &'static str,
-        key: &'static str,
+    fn read(
+        (certificate, certificate_path): (&'static str, &str),
+        (key, key_path): (&'static str, &str),
     ) -> Result<Self, TlsError> {
-        let (certificate_path, key_path) =
-            (path_of(settings, certificate)?, path_of(settings, key)?);
+        let (certificate_path, key_path) = (
+            path_of(certificate, certificate_path)?,
+            path_of(key, key_path)?,
+        );
         Ok(Self {
             chain: certificates(certificate, &certificate_path)?,
             key: private_key(key, &key_path)?,
@@ -61,9 +77,9 @@ pub(super) fn advice(error: &rustls::Error) -> &'static str {
     }
 }
 
-fn path_of(settings: &Settings, option: &'static str) -> Result<PathBuf, TlsError> {
-    match text_of(settings, option) {
-        path if path.is_empty() => Err(TlsError::Missing {
+fn path_of(option: &'static str, path: &str) -> Result<PathBuf, TlsError> {
+    match path {
+        "" => Err(TlsError::Missing {
             option,
             needed_for: "TLS needs a certificate and its key",
         }),

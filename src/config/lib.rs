@@ -3,16 +3,19 @@
 //!
 //! - `options` the table of all options · `kind`, `words` how their values are read
 //! - `file` the syntax of redis.conf · `start` the command line · `help` what `--help` prints
-//! - `running` effects on a running node · `rewrite` `CONFIG REWRITE` · `descriptors` `maxclients` · `renames` `rename-command`
+//! - `rewrite` `CONFIG REWRITE` · `descriptors` `maxclients` · `renames` `rename-command`
 
 pub mod descriptors;
+mod export;
 pub mod file;
 mod help;
 pub mod kind;
+mod limits;
+mod logging;
+pub mod nodes;
 pub mod options;
 mod renames;
 pub mod rewrite;
-mod running;
 pub mod start;
 mod words;
 
@@ -23,25 +26,20 @@ use std::time::Duration;
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_net::tls::Tls;
+use holdfast_net::{Address, Port, Stream};
 use holdfast_wal::Method;
 use thiserror::Error;
 use tracing::warn;
 
 use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
-use renames::Renames;
 
-use crate::acl::rights::ChannelDefault;
-use crate::client_memory::ClientsBound;
-use crate::dispatch::Refusal;
-use crate::export;
-use crate::logging::LevelControl;
-use crate::members::Address;
-use crate::net::Stream;
-use crate::output_limits::OutputLimits;
-use crate::replication::Limits;
-use crate::server::Port;
-use crate::tls::Tls;
+pub use export::{ExportOptions, ExportTarget};
+pub use kind::quote;
+pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
+pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
+pub use renames::Renames;
 
 /// Who may use commands that look into the process or stop it: `enable-debug-command`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,38 +53,15 @@ pub enum Permission {
     Yes,
 }
 
-/// The process's own log.
-#[derive(Clone, Debug, Default)]
-pub struct Logging {
-    /// `loglevel`.
-    pub level: LogLevel,
-    /// `log-format`.
-    pub format: LogFormat,
-    /// `logfile`; none for standard error.
-    pub file: Option<PathBuf>,
-    /// Changes how much is logged.
-    pub level_control: LevelControl,
-}
-
-/// How much the process logs: `loglevel`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names are those of the configuration")]
-pub enum LogLevel {
-    Debug,
-    Verbose,
-    #[default]
-    Notice,
-    Warning,
-}
-
-/// The form of the process's log: `log-format`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Lines for people.
-    #[default]
-    Human,
-    /// A JSON object a line.
-    Json,
+impl Permission {
+    /// Whether the client on this connection has the permission.
+    pub fn allows(self, stream: &Stream) -> bool {
+        match self {
+            Self::Yes => true,
+            Self::Local => stream.peer().is_none_or(|peer| peer.ip().is_loopback()),
+            Self::No => false,
+        }
+    }
 }
 
 /// Why an option was not set. `Display` is the reason in Redis's words.
@@ -143,7 +118,17 @@ pub struct AclOptions {
     /// `acllog-max-len`.
     pub log_length_max: usize,
     /// `rename-command`, which holds for all of them.
-    pub(crate) renames: Renames,
+    pub renames: Renames,
+}
+
+/// What users may do with channels about whom nothing is said (`acl-pubsub-default`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ChannelDefault {
+    /// Nothing.
+    #[default]
+    None,
+    /// Everything.
+    All,
 }
 
 /// What is no option, and holds for one start.
@@ -160,7 +145,7 @@ pub struct ForThisStart {
     /// What to import.
     pub import: Option<PathBuf>,
     /// Where to export to, before the process ends.
-    pub export: Option<export::Wish>,
+    pub export: Option<ExportOptions>,
 }
 
 /// How the log is written.
@@ -246,7 +231,7 @@ pub struct MinReplicas {
 
 /// Whether a snapshot is taken before the process ends. The log holds all that was acknowledged in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LastSnapshot {
+pub enum LastSnapshot {
     /// None is.
     None,
     /// The process ends even if it fails.
@@ -257,7 +242,7 @@ pub(crate) enum LastSnapshot {
 
 impl LastSnapshot {
     /// By SHUTDOWN's flags SAVE and FORCE.
-    pub(crate) const fn by_flags(saves: bool, is_forced: bool) -> Self {
+    pub const fn by_flags(saves: bool, is_forced: bool) -> Self {
         match (saves, is_forced) {
             (false, _) => Self::None,
             (true, true) => Self::Tried,
@@ -273,21 +258,21 @@ impl LastSnapshot {
 
 /// Redis's own replication, in both directions.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RedisReplication {
+pub struct RedisReplication {
     /// `repl-ping-replica-period`: seconds between two signs of life to a Redis replica.
-    pub(crate) ping_seconds: u64,
+    pub ping_seconds: u64,
     /// `replicaof`.
-    pub(crate) primary: Option<Address>,
+    pub primary: Option<Address>,
     /// `bind-source-addr`.
-    pub(crate) source: Option<String>,
+    pub source: Option<String>,
     /// `masteruser`; empty for the default user.
-    pub(crate) user: Vec<u8>,
+    pub user: Vec<u8>,
     /// `masterauth`; empty for none.
-    pub(crate) password: Vec<u8>,
+    pub password: Vec<u8>,
     /// `repl-timeout`: for how long the primary may be silent.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
     /// `replica-serve-stale-data`.
-    pub(crate) serves_stale_data: bool,
+    pub serves_stale_data: bool,
 }
 
 /// The configuration in force.
@@ -362,7 +347,7 @@ pub struct Config {
     /// Where files of the log are kept.
     pub log_archive: LogArchive,
     /// Bounds of uncommitted work.
-    pub replication: Limits,
+    pub replication: ReplicationLimits,
     /// `save`.
     pub save_points: Vec<SavePoint>,
     /// `holdfast-snapshot-log-bytes`; 0 for never.
@@ -404,9 +389,9 @@ pub struct Config {
     /// `pidfile`.
     pub pid_file: Option<PathBuf>,
     /// `shutdown-on-sigterm`.
-    pub(crate) on_sigterm: LastSnapshot,
+    pub on_sigterm: LastSnapshot,
     /// `shutdown-on-sigint`.
-    pub(crate) on_sigint: LastSnapshot,
+    pub on_sigint: LastSnapshot,
     /// `enable-debug-command`.
     pub debug_command: Permission,
     /// `enable-protected-configs`.
@@ -414,7 +399,7 @@ pub struct Config {
     /// `hz`: how often a second the core looks after time-outs and expiry.
     pub hz: u32,
     /// Servers that follow this one by Redis's protocol, and the one that this follows.
-    pub(crate) redis_replication: RedisReplication,
+    pub redis_replication: RedisReplication,
     /// `node-id`; none for what the data directory says.
     pub node_id: Option<u64>,
     /// `cluster`: the ids of the listed nodes; none for a node that stays alone.
@@ -492,7 +477,7 @@ impl Config {
             log_files: LogFiles::default(),
             transfers: TransferOptions::default(),
             log_archive: LogArchive::default(),
-            replication: Limits::default(),
+            replication: ReplicationLimits::default(),
             save_points: Vec::new(),
             snapshot_log_bytes: 0,
             snapshot_log_seconds: 0,
@@ -559,7 +544,7 @@ impl Config {
     }
 
     /// Sets `replicaof`, which a running node changes by the command of that name only.
-    pub(crate) fn set_primary(&mut self, address: Option<Address>) {
+    pub fn set_primary(&mut self, address: Option<Address>) {
         let (place, _) = options::find(b"replicaof").expect("it is in the table");
         let text = address
             .as_ref()
@@ -587,8 +572,16 @@ impl Config {
         }
     }
 
+    /// The number of a client port; 0 if it is disabled.
+    pub const fn port_number(&self, port: Port) -> u16 {
+        match port {
+            Port::Plain => self.port,
+            Port::Tls => self.tls.port,
+        }
+    }
+
     /// The port of clients: the one for TLS if there is no other.
-    pub(crate) const fn client_port(&self) -> u16 {
+    pub const fn client_port(&self) -> u16 {
         if self.port == 0 {
             self.tls.port
         } else {
@@ -597,37 +590,12 @@ impl Config {
     }
 
     /// The port that clients are told for this node: the announced one, or else `otherwise`.
-    pub(crate) const fn told_port(&self, told: Port, otherwise: u16) -> u16 {
+    pub const fn told_port(&self, told: Port, otherwise: u16) -> u16 {
         let serves_both = self.port != 0 && self.tls.port != 0;
         let announced = match told {
             Port::Tls if serves_both || self.announced.tls_port != 0 => self.announced.tls_port,
             Port::Plain | Port::Tls => self.announced.port,
         };
         if announced == 0 { otherwise } else { announced }
-    }
-
-    /// Whether the client at the other end of `stream` has a permission.
-    pub(crate) fn allows(permission: Permission, stream: &Stream) -> bool {
-        let is_local = stream.peer().is_none_or(|peer| peer.ip().is_loopback());
-        match permission {
-            Permission::Yes => true,
-            Permission::Local => is_local,
-            Permission::No => false,
-        }
-    }
-
-    /// Whether a protected command may be used by the client at the other end of `stream`.
-    pub(crate) fn check_protected(
-        &self,
-        name: &'static str,
-        stream: &Stream,
-    ) -> Result<(), Refusal> {
-        if Self::allows(self.debug_command, stream) {
-            return Ok(());
-        }
-        Err(Refusal::Protected(
-            if name == "debug" { "DEBUG" } else { "MODULE" },
-            "enable-debug-command",
-        ))
     }
 }
