@@ -1,12 +1,18 @@
-//! Sessions that wait for a key: registered when their command finds nothing, served in the turn
-//! in which the key changes, in the order in which they came, as in Redis. Their replies are held
-//! like any other.
+//! Blocked clients. A session blocks when its command finds nothing to return. When one of its keys
+//! changes, the command runs again in the same event-loop iteration, first come first served, as in
+//! Redis. Its reply is held until commit like any other.
+//!
+//! Permissions are checked again before each attempt, because the user may have changed during the
+//! wait. The statistics record a blocked command once, when its wait ends.
 
 mod queues;
 
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::keyspace::Touch;
+use holdfast_engine::command::Group;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
+use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, OnTimeout};
 use holdfast_resp::Reply;
 
@@ -14,9 +20,10 @@ pub use queues::BlockedKeys;
 use queues::{Awaits, KeyState, Place, Ticket};
 
 use crate::core::Core;
-use crate::dispatch;
-use crate::registry::Found;
-use crate::session::{Blocked, OwnedCommand, Session, SessionId};
+use crate::dispatch::{self, Refusal};
+use crate::forward::report::How;
+use crate::registry::{Found, Registered};
+use crate::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
 
 /// How often a command whose time is over looks whether this node still leads.
 const LEASE_LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -49,10 +56,14 @@ pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, argume
     };
     core.blocked
         .add(session.id, session.database, &block.keys, awaits);
+    let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
+    let (command, original) = match block.command {
+        Some(rewritten) => (rewritten, Some(sent)),
+        None => (sent, None),
+    };
+    session.blocked_call = BlockedCall { original, nanos: 0 };
     session.blocked = Some(Blocked {
-        command: block
-            .command
-            .unwrap_or_else(|| arguments.iter().map(|&argument| argument.into()).collect()),
+        command,
         database: session.database,
         keys: block.keys,
         deadline: block
@@ -168,10 +179,20 @@ impl Core {
 
     fn try_again_with(&mut self, session: &mut Session, blocked: Blocked, key: &[u8]) {
         let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
-        let registry = std::rc::Rc::clone(&self.registry);
+        let registry = Rc::clone(&self.registry);
         let Found::Command(command) = registry.find(&arguments) else {
             return;
         };
+        if let Err(denied) = session.user.check(command, &arguments) {
+            if !self.is_key_ready(command, blocked.database, key) {
+                session.blocked = Some(blocked);
+                return;
+            }
+            self.note_denied(session, command, &arguments, denied);
+            dispatch::count_rejected(session, command);
+            self.refuse_blocked(session, &blocked, &Refusal::Denied(denied.text(command)));
+            return;
+        }
         let woken_by = blocked.keys.iter().position(|known| **known == *key);
         let caller = Caller {
             may_block: true,
@@ -190,8 +211,9 @@ impl Core {
         });
         let reply_before = session.out.reply.len();
         self.replicas.unit_only_reads = false;
-        self.command_began = std::time::Instant::now();
-        let need = dispatch::call(self, session, command, &arguments, caller);
+        self.command_began = Instant::now();
+        let executed = dispatch::execute(self, session, command, &arguments, caller);
+        session.blocked_call.nanos += executed.nanos;
         session.database = selected;
         if session.out.reply.len() == reply_before {
             session.blocked = Some(blocked);
@@ -200,9 +222,69 @@ impl Core {
         }
         session.blocked = None;
         self.stop_waiting(session.id, &blocked);
+        let error = executed.error.map(|error| error.to_string());
+        self.record_blocked_call(session, &blocked, error.as_deref());
         dispatch::silence(session, reply_before);
-        self.settle(session, need);
+        self.settle(session, executed.need);
         session.wake();
+    }
+
+    /// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose group may be gone.
+    fn is_key_ready(&self, command: &Registered, database: DatabaseIndex, key: &[u8]) -> bool {
+        let stored = self.keyspace.stored(database, self.keyspace.key(key));
+        command.full_name == "xreadgroup"
+            || matches!(
+                (command.spec.group, stored.map(Entry::value)),
+                (Group::List, Some(ValueRef::List(_)))
+                    | (Group::SortedSet, Some(ValueRef::SortedSet(_)))
+                    | (Group::Stream, Some(ValueRef::Stream(_)))
+            )
+    }
+
+    /// Ends a wait with a refusal instead of running the command.
+    fn refuse_blocked(&mut self, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
+        self.stop_waiting(session.id, blocked);
+        session.blocked_call = BlockedCall::default();
+        let reply_before = session.out.reply.len();
+        dispatch::refuse(self, session, refusal);
+        dispatch::silence(session, reply_before);
+        // The reply reveals the write that ended the wait.
+        self.settle(session, self.keyspace.dirty.need_of_all());
+        session.wake();
+    }
+
+    /// Adds a command whose wait has ended to commandstats, the latency records and the slow log.
+    fn record_blocked_call(
+        &mut self,
+        session: &mut Session,
+        blocked: &Blocked,
+        error: Option<&str>,
+    ) {
+        let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
+        let sent = original.as_ref().unwrap_or(&blocked.command);
+        let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
+        let registry = Rc::clone(&self.registry);
+        let Found::Command(command) = registry.find(&arguments) else {
+            return;
+        };
+        if let Some(text) = error {
+            self.stats.count_error_for(session, text);
+        }
+        let failed = error.is_some();
+        if blocked.is_work {
+            // The call itself was recorded when the work started.
+            let failures = &command.calls.failed;
+            failures.set(failures.get() + u64::from(failed));
+            return;
+        }
+        let how = How {
+            failed,
+            ..How::default()
+        };
+        dispatch::note_run(self, session, command, &arguments, nanos, how);
+        if let Some(passed) = &session.passed {
+            passed.note_run(command, nanos, how, "");
+        }
     }
 
     fn stop_waiting(&mut self, id: SessionId, blocked: &Blocked) {
@@ -224,6 +306,7 @@ impl Core {
             return;
         }
         self.stop_waiting(session.id, &blocked);
+        self.record_blocked_call(session, &blocked, None);
         let reply_before = session.out.reply.len();
         blocked.on_timeout.write(&mut session.out.reply);
         // That nothing came is a fact about the keys: it depends on all that was executed.
@@ -235,16 +318,7 @@ impl Core {
 
     /// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).
     pub(crate) fn unblock_with_error(&mut self, id: SessionId, text: &str) {
-        if let Some(session) = self.sessions.get(id)
-            && let Some(blocked) = &session.blocked
-        {
-            self.stats.count_error_for(session, text);
-            let words: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
-            if let Found::Command(command) = self.registry.find(&words) {
-                command.calls.failed.set(command.calls.failed.get() + 1);
-            }
-        }
-        self.unblock_with(id, |reply| reply.error(text));
+        self.unblock(0, id, Some(text), |reply| reply.error(text));
     }
 
     /// Ends a session's wait with a reply that depends on no batch.
@@ -259,11 +333,23 @@ impl Core {
         id: SessionId,
         write: impl FnOnce(&mut Reply),
     ) {
+        self.unblock(need, id, None, write);
+    }
+
+    /// Ends a session's wait. `error` is the text of the reply if the command is to count as failed.
+    fn unblock(
+        &mut self,
+        need: u64,
+        id: SessionId,
+        error: Option<&str>,
+        write: impl FnOnce(&mut Reply),
+    ) {
         let Some(mut session) = self.sessions.take(id) else {
             return;
         };
         if let Some(blocked) = session.blocked.take() {
             self.stop_waiting(id, &blocked);
+            self.record_blocked_call(&mut session, &blocked, error);
             let reply_before = session.out.reply.len();
             write(&mut session.out.reply);
             dispatch::silence(&mut session, reply_before);
@@ -287,6 +373,7 @@ impl Core {
     pub(crate) fn forget_blocked(&mut self, session: &mut Session) {
         if let Some(blocked) = session.blocked.take() {
             self.stop_waiting(session.id, &blocked);
+            session.blocked_call = BlockedCall::default();
         }
     }
 }
@@ -294,7 +381,6 @@ impl Core {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_engine::keyspace::DatabaseIndex;
 
     #[test]
     fn what_goes_on_elsewhere_has_the_rest_of_its_time() {

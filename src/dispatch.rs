@@ -5,7 +5,7 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::{Args, Caller, CommandError, Engine};
 use smallvec::SmallVec;
 use thiserror::Error;
@@ -19,7 +19,7 @@ use crate::latency::Event;
 use crate::memory::Room;
 use crate::registry::{Found, Registered, Run};
 use crate::replication::Phase;
-use crate::session::{Closing, Needs, ReplyMode, Session};
+use crate::session::{Closing, NO_COMMAND, Needs, ReplyMode, Session};
 use crate::{blocked, memory, monitor};
 
 /// Whether the next command of the session may be read.
@@ -106,7 +106,10 @@ pub(crate) fn dispatch_as_named(
     let mut meant = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
     match core.config.acl.renames.translate(&mut meant) {
         Some(meant) => dispatch(core, session, meant),
-        None => refuse_as(core, session, &unknown_command(arguments)),
+        None => {
+            session.last_command = NO_COMMAND;
+            refuse_as(core, session, &unknown_command(arguments))
+        }
     }
 }
 
@@ -122,7 +125,6 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
         Ok(command) => command,
         Err(refusal) => return turn_down(core, session, arguments, refusal, reply_before),
     };
-    session.last_command = command.full_name;
     if core.must_pause(session, command, arguments)
         || core.must_wait_for_migration(session, command, arguments)
         || must_wait_for_room(core, session, command, arguments)
@@ -148,18 +150,21 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
     if core.must_wait_for_expiry(session, command, arguments) {
         return Flow::Park;
     }
-    let mut need = call_alone(core, session, command, arguments);
-    if !command.has(Flags::LOCAL) && session.blocked.is_none() {
-        let is_decided = need <= core.replication.committed();
-        if is_decided && !core.replication.may_serve() {
-            if may_run_again(core, command) {
-                // A majority may be about to answer, as at the beginning of a leadership; if not, this node is soon fenced.
-                session.out.reply.truncate(reply_before);
-                core.park(session.id);
-                return Flow::Park;
-            }
-            need = refuse_if_stale(core, session, reply_before, need);
-        }
+    let executed = execute_alone(core, session, command, arguments);
+    let mut need = executed.need;
+    let may_be_stale = !command.has(Flags::LOCAL)
+        && session.blocked.is_none()
+        && need <= core.replication.committed()
+        && !core.replication.may_serve();
+    if may_be_stale && may_run_again(core, command) {
+        // A quorum may be about to renew the lease; if not, this node steps down soon. Only the final attempt is recorded.
+        session.out.reply.truncate(reply_before);
+        core.park(session.id);
+        return Flow::Park;
+    }
+    record(core, session, command, arguments, &executed);
+    if may_be_stale {
+        need = refuse_if_stale(core, session, reply_before, need);
     }
     // What a client has subscribed to is told as a push, which CLIENT REPLY OFF does not silence.
     let silenced_from = if announces_subscriptions(command) {
@@ -183,12 +188,12 @@ pub fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> 
 
 /// Runs a command that is no part of a transaction or a script.
 #[inline]
-fn call_alone(
+fn execute_alone(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> u64 {
+) -> Executed {
     let caller = Caller {
         may_block: true,
         no_touch: session.no_touch,
@@ -199,11 +204,11 @@ fn call_alone(
     let is_unheard = matches!(session.reply_mode, ReplyMode::Off | ReplyMode::Skip)
         && matches!(command.run, Run::Engine(_));
     let muted = is_unheard.then(|| session.out.reply.mute());
-    let need = call(core, session, command, arguments, caller);
+    let executed = execute(core, session, command, arguments, caller);
     if let Some(muted) = muted {
         session.out.reply.unmute(&muted);
     }
-    need
+    executed
 }
 
 /// CLIENT CACHING holds for the next command, or for a whole transaction: also if that is answered here, and the leader tracks.
@@ -334,7 +339,8 @@ pub(crate) fn refuse_as(core: &mut Core, session: &mut Session, refusal: &Refusa
     finish(core, session, reply_before, 0)
 }
 
-fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) {
+/// Writes the error reply for a refusal and counts it.
+pub(crate) fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) {
     if let Some(transaction) = &mut session.transaction {
         transaction.is_broken = true;
     }
@@ -346,25 +352,36 @@ fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) {
 /// All that is checked before a command runs, in Redis's order.
 fn admit<'r>(
     core: &mut Core,
-    session: &Session,
+    session: &mut Session,
     registry: &'r crate::registry::Registry,
     arguments: &[&[u8]],
 ) -> Result<&'r Registered, Refusal> {
     let command = match registry.find(arguments) {
         Found::Command(command) => command,
-        Found::UnknownCommand => return Err(unknown_command(arguments)),
+        Found::UnknownCommand => {
+            session.last_command = NO_COMMAND;
+            return Err(unknown_command(arguments));
+        }
         Found::UnknownSubcommand(container) => {
+            session.last_command = NO_COMMAND;
             return Err(unknown_subcommand(container, arguments));
         }
     };
+    // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
+    session.last_command = command.full_name;
     let checked = check(core, session, command, arguments);
     if checked.is_err() {
-        command.calls.reject();
-        if let Some(passed) = &session.passed {
-            passed.note_rejected(command);
-        }
+        count_rejected(session, command);
     }
     checked.map(|()| command)
+}
+
+/// Counts a command in `rejected_calls`, here and on the follower that forwarded it.
+pub(crate) fn count_rejected(session: &Session, command: &Registered) {
+    command.calls.reject();
+    if let Some(passed) = &session.passed {
+        passed.note_rejected(command);
+    }
 }
 
 fn check(
@@ -590,7 +607,7 @@ pub(crate) fn queue(
     session.out.reply.simple("QUEUED");
 }
 
-/// Runs a command; returns the batch that its reply depends on. Counts, logs and shows it.
+/// Executes and records a command. Returns the batch that its reply depends on.
 pub fn call(
     core: &mut Core,
     session: &mut Session,
@@ -598,7 +615,30 @@ pub fn call(
     arguments: &[&[u8]],
     caller: Caller,
 ) -> u64 {
-    let runs_again = session.blocked.is_some();
+    let executed = execute(core, session, command, arguments, caller);
+    record(core, session, command, arguments, &executed);
+    executed.need
+}
+
+/// The result of one attempt to execute a command.
+#[derive(Debug)]
+pub(crate) struct Executed {
+    /// The batch that the reply depends on.
+    pub(crate) need: u64,
+    /// How long the attempt took.
+    pub(crate) nanos: u64,
+    /// The error that it replied with.
+    pub(crate) error: Option<CommandError>,
+}
+
+/// Runs a command's handler without recording the call: a command may need several attempts, but counts once.
+pub(crate) fn execute(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    caller: Caller,
+) -> Executed {
     let began = core.command_began;
     let is_in_unit = !caller.may_block;
     core.is_unit_open |= is_in_unit;
@@ -643,22 +683,37 @@ pub fn call(
     core.command_began = ended;
     let nanos = ended.saturating_duration_since(began).as_nanos();
     let nanos = u64::try_from(nanos).unwrap_or(u64::MAX);
+    Executed { need, nanos, error }
+}
+
+/// Feeds an executed command to MONITOR and adds it to the statistics. A command that has blocked is added when its wait ends.
+#[inline]
+fn record(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    executed: &Executed,
+) {
     // Shown only now: the line depends on the effects of the command that it shows (RULES.md 5).
-    if !core.monitors.is_empty() && !runs_again {
+    if !core.monitors.is_empty() {
         monitor::feed(core, session, command, arguments);
     }
+    if session.blocked.as_ref().is_some_and(|wait| !wait.is_work) {
+        session.blocked_call.nanos = executed.nanos;
+        return;
+    }
+    let error = executed.error.as_ref();
     let how = How {
-        again: runs_again,
         in_script: session.is_script,
         failed: error.is_some(),
-        rejected: false,
+        ..How::default()
     };
-    let error = error.and_then(|error| core.stats.count_error_of(&error));
-    note_run(core, session, command, arguments, nanos, how);
+    let error = error.and_then(|error| core.stats.count_error_of(error));
+    note_run(core, session, command, arguments, executed.nanos, how);
     if let Some(passed) = &session.passed {
-        passed.note_run(command, nanos, how, &error.unwrap_or_default());
+        passed.note_run(command, executed.nanos, how, &error.unwrap_or_default());
     }
-    need
 }
 
 /// Counts a command that ran, here or for a client of this node at the leader.
@@ -677,10 +732,7 @@ pub(crate) fn note_run(
     }
     core.latency
         .note(event_of(command), micros, core.config.latency_threshold_ms);
-    // A command that waits is one call, however often it looks at its keys.
-    if !how.again {
-        calls.count.set(calls.count.get() + 1);
-    }
+    calls.count.set(calls.count.get() + 1);
     calls.micros.set(calls.micros.get() + micros);
     if how.failed {
         calls.failed.set(calls.failed.get() + 1);
@@ -712,6 +764,11 @@ fn run_of_server(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> (u64, Option<CommandError>) {
+    // A script is shown first: before the commands that it calls, and also if it fails to start.
+    let runs_script = command.spec.group == Group::Scripting && command.has(Flags::SKIP_MONITOR);
+    if runs_script && !core.monitors.is_empty() {
+        monitor::show(core, session, arguments);
+    }
     session.need = 0;
     let reply_before = session.out.reply.len();
     let mut args = Args::new(arguments, command.name_words);

@@ -29,6 +29,9 @@ pub struct SessionId(pub u64);
 /// A command line that owns its words.
 pub type OwnedCommand = Vec<Box<[u8]>>;
 
+/// What `cmd=` of CLIENT LIST shows before the first command and after an unknown one.
+pub(crate) const NO_COMMAND: &str = "NULL";
+
 /// Whether and when the connection ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Closing {
@@ -82,6 +85,15 @@ pub struct Blocked {
     pub on_timeout: OnTimeout,
     /// It waits for work of the server's own, such as a save, which ends by itself.
     pub is_work: bool,
+}
+
+/// What the statistics need to record a blocked command when its wait ends.
+#[derive(Debug, Default)]
+pub(crate) struct BlockedCall {
+    /// The arguments as the client sent them, if the handler has rewritten them (`$` of XREAD).
+    pub(crate) original: Option<OwnedCommand>,
+    /// The execution time of all attempts so far, without the time spent waiting.
+    pub(crate) nanos: u64,
 }
 
 /// The commands between MULTI and EXEC.
@@ -211,6 +223,8 @@ pub struct Session {
     pub may_block: bool,
     /// The command that it waits with.
     pub blocked: Option<Blocked>,
+    /// The pending statistics of that command.
+    pub(crate) blocked_call: BlockedCall,
     /// Whether the connection ends.
     pub closing: Closing,
     /// The client has ended its side: it sends nothing more, and waits for replies at most.
@@ -294,6 +308,7 @@ impl Session {
             subscriptions: Subscriptions::default(),
             may_block: true,
             blocked: None,
+            blocked_call: BlockedCall::default(),
             closing: Closing::No,
             has_hung_up: false,
             since: now,
@@ -304,7 +319,7 @@ impl Session {
             refuses_input: false,
             expiring: BTreeSet::new(),
             counted: Counted::default(),
-            last_command: "NULL",
+            last_command: NO_COMMAND,
             commands_count: 0,
             input_bytes: 0,
             input_free_bytes: 0,
@@ -325,7 +340,11 @@ impl Session {
         session.passed.clone_from(&self.passed);
         session.database = self.database;
         session.no_touch = self.no_touch;
+        // ACL LOG describes the calling client through this session.
         session.name = self.name.clone();
+        session.library.clone_from(&self.library);
+        session.last_command = self.last_command;
+        session.active = self.active;
         session.may_block = false;
         session.is_script = true;
         session

@@ -27,7 +27,7 @@ pub(crate) struct Ran<'a> {
 /// How a command ran.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct How {
-    /// It had waited, and was counted then.
+    /// A further attempt of a blocked command that was reported before. Only older leaders set this.
     pub again: bool,
     /// A script called it.
     pub in_script: bool,
@@ -107,6 +107,9 @@ pub(super) fn take(
         };
         if ran.how.rejected {
             command.calls.reject();
+            continue;
+        }
+        if ran.how.again {
             continue;
         }
         let is_slow = core.stats.slowlog.takes(ran.nanos / 1000) && !ran.how.in_script;

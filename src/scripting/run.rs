@@ -21,7 +21,7 @@ use crate::memory;
 use crate::registry::{Found, Registered, Registry};
 use crate::replication::Phase;
 use crate::session::{Session, SessionId};
-use crate::{blocked, dispatch, monitor};
+use crate::{blocked, dispatch};
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const TOO_LARGE: &str =
@@ -133,9 +133,6 @@ pub(crate) fn start(
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
         core.scripts.put_back(start.kind, start.machine);
         return Err(error(Outcome::failed(text)));
-    }
-    if !core.monitors.is_empty() {
-        monitor::show(core, session, start.command);
     }
     if let Some(cacher) = &session.tracking {
         core.declare_keys(cacher, start.command);

@@ -1,6 +1,8 @@
 //! What clients of one server see of each other: channels, connections, and what is told of them.
 
 mod batches;
+mod blocked;
+mod diagnostics;
 mod ends;
 mod node;
 mod removal;
