@@ -314,7 +314,7 @@ fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), Serve
 }
 
 /// A huge page is cleared when it is first touched: milliseconds in which nobody is served, for
-/// each two megabytes of growth. Small pages cost microseconds (benches/RESULTS.md).
+/// each two megabytes of growth. Small pages cost microseconds (docs/internals/performance.md).
 fn refuse_huge_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         warn!(%error, "transparent huge pages cannot be turned off; growth may stall commands");

@@ -3,7 +3,7 @@
 //! A batch costs the same whatever it holds: three threads are woken and the disk is written once. Clients that wait for the same
 //! sync write again at about the same time, so a batch is left open for as long as each look at the sockets brings another write,
 //! within [`GATHERED_FOR_MAX`]. 50 clients that write one by one get more done so, and the slowest replies come earlier
-//! (benches/RESULTS.md). Many that write without a pause are better off in two groups that take turns: see `halves`.
+//! (docs/internals/performance.md). Many that write without a pause are better off in two groups that take turns: see `halves`.
 
 mod halves;
 

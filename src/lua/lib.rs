@@ -1,7 +1,7 @@
 //! The way between a script and the commands that it calls, on Lua's interface for C: arguments become
 //! words, replies become values, and nothing is made for the host in between. A binding that makes a
 //! value of its own of each argument and each result costs as much as the command itself
-//! (`benches/RESULTS.md`, *Scripts*). All that is not passed through by every call is on mlua, in the server.
+//! (`docs/internals/performance.md`). All that is not passed through by every call is on mlua, in the server.
 
 mod calls;
 #[cfg(test)]

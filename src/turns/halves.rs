@@ -2,7 +2,7 @@
 //!
 //! Left to themselves they end up in one batch: then the core is idle while that is synced, and the disk while the next one fills.
 //! A batch that is closed when half of them are in it is synced while the other half is served. Smaller groups cost more syncs than
-//! they gain (benches/RESULTS.md).
+//! they gain (docs/internals/performance.md).
 
 use std::time::{Duration, Instant};
 

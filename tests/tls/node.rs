@@ -151,7 +151,7 @@ impl Node {
 }
 
 /// A port where nobody listens and that no other test of this run gets, from the range of the proofs from outside
-/// (tests/README.md).
+/// (docs/internals/testing.md).
 pub(crate) fn free_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     let first = std::env::var("HOLDFAST_PROOF_PORT").ok();

@@ -21,7 +21,7 @@ pub(crate) fn try_lease(file: &File) -> bool {
 /// Has the calling thread run as soon as it wakes, unless an operator has given it another policy than the usual one.
 ///
 /// The writer works for some microseconds, three times a sync, and everybody waits for it. Woken on a busy processor it stood behind
-/// the running thread for a quarter of its time (benches/RESULTS.md). Since Linux 6.12 a thread may ask for short slices, which lets it go
+/// the running thread for a quarter of its time (docs/internals/performance.md). Since Linux 6.12 a thread may ask for short slices, which lets it go
 /// first and gives it no larger share; that needs no privilege, and older kernels pass over it.
 ///
 /// # Errors

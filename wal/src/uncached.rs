@@ -2,7 +2,7 @@
 //! would make room for them.
 //!
 //! Pages are given back a megabyte at a time. Where some hundred megabytes came free at once, the disk of a virtual machine often stood
-//! still soon after, for 50 to 230 ms, and each sync of the log with it (benches/RESULTS.md).
+//! still soon after, for 50 to 230 ms, and each sync of the log with it (docs/internals/performance.md).
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -113,7 +113,7 @@ fn effects_alone_give_the_same_contents() {
 
 /// `cargo test --release -p holdfast-engine effects -- --ignored`
 #[test]
-#[ignore = "a thousand rounds of each command: tests/README.md says how to run it"]
+#[ignore = "a thousand rounds of each command: docs/internals/testing.md says how to run it"]
 fn effects_alone_give_the_same_contents_a_thousand_times() {
     run_all(0x5eed_0002, SUCCESSES_LONG);
 }
