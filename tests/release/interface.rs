@@ -1,0 +1,110 @@
+//! Every command, option, command-line flag and INFO field of the release still exists.
+
+use std::collections::BTreeSet;
+use std::process::{Command, Output};
+
+use crate::client::Client;
+use crate::fixtures::{json_lines, lines, words};
+use crate::nodes::Nodes;
+
+const UNKNOWN_OPTION: &str = "no-such-option";
+
+#[test]
+fn every_command_and_subcommand_exists() {
+    let mut nodes = Nodes::single();
+    let client = &mut nodes.clients()[0];
+    let list = client.ask(&["COMMAND", "LIST"]);
+    let mut found: BTreeSet<_> = words(&list).into_iter().map(str::to_owned).collect();
+    // As in Redis, COMMAND does not list the subcommands of DEBUG.
+    for line in words(&client.ask(&["DEBUG", "HELP"])) {
+        let name = line.split(' ').next().unwrap_or_default();
+        found.insert(format!("debug|{}", name.to_lowercase()));
+    }
+    assert_none_missing("commands.txt", |name| found.contains(name));
+    let unlisted = ["DEBUG", "SET-SKIP-CHECKSUM-VALIDATION", "0"];
+    assert_eq!(client.ask(&unlisted), "OK");
+}
+
+#[test]
+fn config_get_answers_every_option() {
+    let mut nodes = Nodes::single();
+    let client = &mut nodes.clients()[0];
+    assert_none_missing("options.txt", |name| {
+        client.ask(&["CONFIG", "GET", name]).get(name).is_some()
+    });
+}
+
+#[test]
+fn the_command_line_accepts_every_flag_and_option() {
+    assert!(!accepts(&["--no-such-flag", "1"]));
+    assert!(!accepts(&["--port", "none"]));
+    for line in json_lines("flags.jsonl") {
+        assert!(accepts(&words(&line)), "{line} is refused");
+    }
+    for flag in ["--help", "-h", "--version", "-v"] {
+        let output = run_server(&[flag]);
+        assert!(output.status.success(), "{flag}: {output:?}");
+        assert!(!output.stdout.is_empty(), "{flag} prints nothing");
+    }
+}
+
+#[test]
+fn a_single_node_reports_every_info_field() {
+    let mut nodes = Nodes::single();
+    let found = info_fields(&mut nodes.clients()[0]);
+    assert_none_missing("info-single.txt", |field| found.contains(field));
+}
+
+#[test]
+fn leaders_and_followers_report_every_info_field() {
+    let (of_leader, of_follower) = Nodes::cluster().wait_for(|nodes| {
+        let mut clients = nodes.try_clients()?;
+        let fields = (info_fields(&mut clients[0]), info_fields(&mut clients[1]));
+        // On a busy machine the leader may have changed, or not have heard its followers yet.
+        let is_stable = clients[0].info_field("connected_slaves") == "2";
+        is_stable.then_some(fields)
+    });
+    assert_none_missing("info-leader.txt", |field| of_leader.contains(field));
+    assert_none_missing("info-follower.txt", |field| of_follower.contains(field));
+}
+
+fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
+    let mut missing = lines(list);
+    missing.retain(|name| !exists(name));
+    assert!(missing.is_empty(), "missing from {list}: {missing:?}");
+}
+
+/// Arguments are checked in order, so an error about an added last one shows that the others were
+/// accepted. No server starts.
+fn accepts(arguments: &[&str]) -> bool {
+    let unknown = format!("--{UNKNOWN_OPTION}");
+    let output = run_server(&[arguments, &[&unknown, "1"]].concat());
+    String::from_utf8_lossy(&output.stderr).contains(UNKNOWN_OPTION)
+}
+
+fn run_server(arguments: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+    command.args(arguments).output().expect("the server runs")
+}
+
+/// Sections, `section.field`, and `section.field.part` for values such as `keys=1,expires=0`.
+fn info_fields(client: &mut Client) -> BTreeSet<String> {
+    // The command statistics have a line for INFO only once it has run.
+    client.info();
+    let (mut fields, mut section) = (BTreeSet::new(), String::new());
+    for line in client.info().lines() {
+        if let Some(title) = line.strip_prefix("# ") {
+            section = title.to_lowercase();
+            fields.insert(section.clone());
+        } else if let Some((name, value)) = line.split_once(':') {
+            let field = match name.trim_end_matches(|c: char| c.is_ascii_digit()) {
+                numbered @ ("raft_peer" | "slave") => format!("{section}.{numbered}N"),
+                _ => format!("{section}.{name}"),
+            };
+            let parts = value.split(',').filter_map(|part| part.split_once('='));
+            fields.extend(parts.map(|(part, _)| format!("{field}.{part}")));
+            fields.insert(field);
+        }
+    }
+    fields
+}

@@ -1,0 +1,11 @@
+//! Checks the promises of the release against the current server: its stored data opens with the
+//! same contents, and its commands, options, flags and INFO fields still exist.
+//!
+//! `record/` wrote the fixtures with the released binaries. The doctor's half of these checks is
+//! `tools/doctor/tests/release.rs`.
+
+mod client;
+mod fixtures;
+mod interface;
+mod nodes;
+mod stored_data;

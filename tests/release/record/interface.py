@@ -1,0 +1,94 @@
+"""Lists what programs can rely on: commands, options, flags and INFO fields."""
+
+import re
+import subprocess
+
+# What neither CONFIG GET nor the option table of --help shows, each with sample arguments.
+FLAGS = [
+    ["--import", "dump.rdb"],
+    ["--export", "dump.rdb"],
+    *(["--export", "dump.rdb", "--target", target] for target in ("7.0", "7.4", "8", "stack")),
+    ["--rejoin"],
+    ["--force-new-cluster"],
+    ["--accept-data-loss"],
+    ["--rename-command", "flushall", "wipe"],
+    ["--user", "someone", "on"],
+    ["--loadmodule", "module.so"],
+    ["--list-max-ziplist-entries", "1"],
+    ["--list-max-ziplist-value", "1"],
+    ["--lua-replicate-commands", "yes"],
+]
+SAMPLE_VALUES = {"FIRST-LAST": "0-8191", "SIZE": "512M"}
+UNKNOWN_OPTION = "no-such-option"
+
+
+def commands(client):
+    """Commands and subcommands. DEBUG lists its subcommands only in its help."""
+    debug = [line.split()[0].lower() for line in client("DEBUG", "HELP")[1:] if not line.startswith(" ")]
+    return sorted(client("COMMAND", "LIST") + [f"debug|{name}" for name in debug])
+
+
+def options(client, server):
+    """The names that CONFIG GET answers, hidden ones included."""
+    names = set(client("CONFIG", "GET", "*")) | set(re.findall(r"--([a-z][\w-]+)", _output(server, "--help")))
+    return sorted(name for name in names if client("CONFIG", "GET", name))
+
+
+def flags(client, server):
+    """Command lines that the server accepts: every flag, and every option with its current value."""
+    lines = list(FLAGS)
+    for name in options(client, server):
+        value = "data" if name == "dir" else client("CONFIG", "GET", name)[name]
+        candidates = [[f"--{name}", value], [f"--{name}", *value.split()], [f"--{name}", "no", "one"]]
+        lines.append(next(line for line in candidates if _accepts(server, line)))
+    assert all(_accepts(server, line) for line in lines)
+    return lines
+
+
+def info_fields(client):
+    """`section.field`, and `section.field.part` for values such as `keys=1,expires=0`. Peers' numbers become N."""
+    fields, section = set(), ""
+    for line in client("INFO", "everything").splitlines():
+        if line.startswith("# "):
+            section = line[2:].lower()
+            fields.add(section)
+        elif line:
+            name, value = line.split(":", 1)
+            name = re.sub(r"^(raft_peer|slave)\d+$", r"\1N", name)
+            # These have one line for each command or error seen so far; INFO's own stands for all.
+            if section.endswith("stats") and section != "stats" and not name.endswith("_info"):
+                continue
+            fields.add(f"{section}.{name}")
+            fields.update(f"{section}.{name}.{part}" for part in re.findall(r"(?:^|,)([a-z][\w.]*)=", value))
+    return sorted(fields)
+
+
+def doctor_flags(doctor):
+    """Command lines that the doctor accepts before `--help`: every subcommand, flag, alias and listed value."""
+    listing = _output(doctor, "--help").split("Commands:\n")[1].split("\n\n")[0]
+    names = re.findall(r"^  (\w+)", listing, re.MULTILINE) + re.findall(r"\[alias: (\w+)\]", listing)
+    lines = [["-h"], ["-V"], ["--version"]]
+    for name in sorted(set(names) - {"help"}):
+        text = _output(doctor, name, "--help")
+        lines += [[name], [name, "-h"]]
+        for shells in re.findall(r"\[possible values: (.*)\]", text):
+            lines += [[name, shell] for shell in shells.split(", ")]
+        for entry in re.split(r"^ +(?=--|-h,)", text.split("Options:")[1], flags=re.MULTILINE)[1:]:
+            if found := re.match(r"(--[\w-]+)(?: <(\S+)>)?", entry):
+                flag, placeholder = found.groups()
+                values = re.findall(r"^ +- (\w+):", entry, re.MULTILINE) or [SAMPLE_VALUES.get(placeholder, "1")]
+                for spelling in [flag, *re.findall(r"\[alias: (--[\w-]+)\]", entry)]:
+                    lines += [[name, spelling, value] for value in values] if placeholder else [[name, spelling]]
+    for line in lines:
+        _output(doctor, *line, "--help")
+    return lines
+
+
+def _accepts(server, line):
+    """Options are checked in order, so an error about the last one shows that the others were accepted."""
+    run = subprocess.run([server, *line, f"--{UNKNOWN_OPTION}", "1"], capture_output=True, text=True, check=False)
+    return UNKNOWN_OPTION in run.stderr
+
+
+def _output(*command):
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout

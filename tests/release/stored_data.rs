@@ -1,0 +1,78 @@
+//! Data directories that the release wrote open with the contents that the release found in them.
+
+use serde_json::{Value as Json, json};
+
+use crate::client::Client;
+use crate::fixtures::{json_lines, words};
+use crate::nodes::Nodes;
+
+#[test]
+fn a_single_node_directory_opens_with_all_its_contents() {
+    check_fixture(Nodes::single(), "single");
+}
+
+#[test]
+fn three_node_directories_open_with_all_their_contents_on_every_node() {
+    check_fixture(Nodes::cluster(), "cluster");
+}
+
+#[test]
+fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
+    let recorded = json!([{"a": [1, 2]}]);
+    for (reply, is_accepted) in [
+        (json!([{"a": [1, 2]}]), true),
+        (json!([{"a": [1, 2], "b": 3}]), true),
+        (json!([{"a": [1, 3]}]), false),
+        (json!([{"a": [1, 2, 3]}]), false),
+        (json!([{"b": [1, 2]}]), false),
+        (json!({"error": "ERR"}), false),
+    ] {
+        assert_eq!(agrees(&reply, &recorded), is_accepted, "{reply}");
+    }
+}
+
+/// Compares the contents, again after a snapshot by this version, and then writes to them.
+fn check_fixture(mut nodes: Nodes, fixture: &str) {
+    let reads = format!("{fixture}/reads.jsonl.zst");
+    for mut client in nodes.clients() {
+        check_own_copy(&mut client, &reads);
+        assert_eq!(client.ask(&["SAVE"]), "OK");
+    }
+    nodes.restart();
+    for mut client in nodes.clients() {
+        check_own_copy(&mut client, &reads);
+    }
+    let continuation = format!("{fixture}/continuation.jsonl.zst");
+    check_replies(&mut nodes.clients()[0], &continuation);
+}
+
+fn check_own_copy(client: &mut Client, reads: &str) {
+    // Without READONLY a follower would forward the reads to the leader.
+    assert_eq!(client.ask(&["READONLY"]), "OK");
+    check_replies(client, reads);
+}
+
+fn check_replies(client: &mut Client, file: &str) {
+    for pair in json_lines(file) {
+        let (command, recorded) = (words(&pair[0]), &pair[1]);
+        let reply = client.ask(&command);
+        assert!(
+            agrees(&reply, recorded),
+            "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
+        );
+    }
+}
+
+/// Equality, except that maps may have more fields: replies such as XINFO's grow with versions.
+/// For hashes, the recorded HLEN rules that out.
+fn agrees(reply: &Json, recorded: &Json) -> bool {
+    match (reply, recorded) {
+        (Json::Object(reply), Json::Object(recorded)) => recorded
+            .iter()
+            .all(|(name, value)| reply.get(name).is_some_and(|found| agrees(found, value))),
+        (Json::Array(reply), Json::Array(recorded)) => {
+            reply.len() == recorded.len() && reply.iter().zip(recorded).all(|(a, b)| agrees(a, b))
+        }
+        _ => reply == recorded,
+    }
+}

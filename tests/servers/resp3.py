@@ -1,0 +1,67 @@
+"""A RESP3 client whose replies are JSON values, for the programs that record fixtures.
+
+Bytes become the characters U+0000 to U+00FF, maps become objects, sets become sorted arrays, and
+doubles stay text. `tests/release/client.rs` reads replies in the same way.
+"""
+
+import json
+import socket
+
+from .wire import encode
+
+
+class ReplyError(RuntimeError):
+    """The server answered with an error."""
+
+
+class Client:
+    """One connection to a server on this machine."""
+
+    def __init__(self, port, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=60)
+        self.stream = self.socket.makefile("rb")
+        self("HELLO", 3)
+
+    def __call__(self, *arguments):
+        """Sends one command and returns its reply."""
+        self.socket.sendall(encode(*(str(argument).encode("latin-1") for argument in arguments)))
+        try:
+            return self._read()
+        except ReplyError as error:
+            raise ReplyError(f"{str(arguments)[:200]}: {error}") from None
+
+    def info(self):
+        """Every INFO field, by name."""
+        lines = self("INFO", "everything").splitlines()
+        return dict(line.split(":", 1) for line in lines if ":" in line)
+
+    def _read(self):
+        line = self.stream.readline().decode("latin-1")
+        if not line:
+            raise ConnectionError("the server closed the connection")
+        kind, rest = line[0], line[1:-2]
+        match kind:
+            case "-":
+                raise ReplyError(rest)
+            case "+" | "," | "(":
+                return rest
+            case ":":
+                return int(rest)
+            case "#":
+                return rest == "t"
+            case "_":
+                return None
+            case "$" | "=":
+                text = self.stream.read(int(rest) + 2)[:-2].decode("latin-1")
+                return text if kind == "$" else text[len("txt:") :]
+            case "*":
+                return [self._read() for _ in range(int(rest))]
+            case "~":
+                return sorted((self._read() for _ in range(int(rest))), key=_set_order)
+            case "%":
+                return {str(self._read()): self._read() for _ in range(int(rest))}
+        raise ValueError(f"not RESP3: {line!r}")
+
+
+def _set_order(member):
+    return member if isinstance(member, str) else json.dumps(member)
