@@ -1,12 +1,18 @@
-//! ACL: who may run which command on which keys and channels. What users are is replicated state
-//! (`holdfast_engine::users`), as text; here it is parsed, and asked before each command.
+//! Access control lists: which user may run which commands on which keys and channels.
 //!
-//! - `selector` what a set of rules allows · `rights` all that is said of one user · `rule` their errors
-//! - `check` a command line against them · `users` all users, as sessions share them
-//! - `seeds` definitions in configuration files · `denials` what ACL LOG tells
+//! Users are replicated state, stored as rule strings (`holdfast_engine::users`). This module parses those strings and
+//! checks each command against them.
 //!
-//! What always holds: a session sees its user as the users are now; rules that cannot be parsed allow
-//! nothing; passwords are kept as their SHA-256 only.
+//! - `rule`: rule errors and password hashes
+//! - `selector`: one set of command, key and channel rules
+//! - `rights`: a user's passwords and selectors
+//! - `check`: checks a command against a selector
+//! - `users`: the user table that sessions share
+//! - `seeds`: users defined in configuration files
+//! - `denials`: the ACL LOG
+//!
+//! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only the SHA-256 of a
+//! password is stored.
 
 pub(crate) mod check;
 pub(crate) mod denials;
@@ -24,34 +30,34 @@ use holdfast_engine::CommandError;
 
 use crate::core::Core;
 use crate::scripting::run;
-use rights::words_of;
+use rights::split_rules;
 
-/// The user that every connection is before it says otherwise.
+/// The user of a connection that has not authenticated.
 pub(crate) const DEFAULT_USER: &[u8] = b"default";
 
-/// Gives a user these rules, through the log.
+/// Replaces a user's rules and records the change in the Raft log.
 ///
 /// # Errors
-/// The effect's own.
+/// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
-    let words = words_of(rules);
+    let words = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(words.iter().map(Vec::as_slice));
     run::record(core, &command).map(|_| ())
 }
 
-/// Removes a user, through the log.
+/// Deletes a user and records the change in the Raft log.
 ///
 /// # Errors
-/// The effect's own.
+/// The engine rejects the change.
 pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
     run::record(core, &[b"ACL", b"DELUSER", name]).map(|_| ())
 }
 
-/// Notes in the log that a definition of a configuration file has been taken over.
+/// Records in the Raft log that the configured users with this digest have been applied.
 ///
 /// # Errors
-/// The effect's own.
-pub(crate) fn record_seeded(core: &mut Core, digest: &str) -> Result<(), CommandError> {
+/// The engine rejects the change.
+pub(crate) fn record_config_digest(core: &mut Core, digest: &str) -> Result<(), CommandError> {
     run::record(core, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
 }

@@ -1,8 +1,7 @@
-//! The process's allocator: mimalloc, with a count of the bytes in use for `used_memory` and
-//! `maxmemory`. Each thread counts for itself and adds to the common count in large steps, so that
-//! threads do not fight over one cache line.
+//! The global allocator: mimalloc, plus a count of allocated bytes for `used_memory` and `maxmemory`. Each thread
+//! counts locally and flushes to the global counter in large steps, which avoids contention on one cache line.
 
-#![expect(unsafe_code, reason = "an allocator cannot be written without")]
+#![expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -11,9 +10,9 @@ use std::time::Duration;
 
 use mimalloc::MiMalloc;
 
-/// A thread's own count is added to the common one when it is off by this many bytes.
-const STEP_BYTES: isize = 32 * 1024;
-/// Less than mimalloc's `purge_delay`, so that no other thread finds pages that are due.
+/// A thread flushes its local count once it reaches this many bytes, in either direction.
+const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
+/// Shorter than mimalloc's `purge_delay`, so that other threads never find pages due for purging.
 const PURGE_INTERVAL: Duration = Duration::from_millis(700);
 
 static USED: AtomicIsize = AtomicIsize::new(0);
@@ -21,22 +20,23 @@ static PEAK: AtomicUsize = AtomicUsize::new(0);
 static EXEMPT: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
-    static COUNTED: Cell<isize> = const { Cell::new(0) };
-    static UNCOUNTED: Cell<isize> = const { Cell::new(0) };
+    static FLUSHED: Cell<isize> = const { Cell::new(0) };
+    static UNFLUSHED: Cell<isize> = const { Cell::new(0) };
 }
 
-/// Mimalloc, counted.
+/// Mimalloc with a count of allocated bytes.
 #[derive(Debug)]
 pub struct Counting;
 
-// SAFETY: mimalloc, which is linked, declares them so; any thread may call them at any time.
+// SAFETY: the signatures match those of the linked mimalloc, and any thread may call these functions at any time.
 unsafe extern "C" {
     safe fn mi_thread_init();
     safe fn mi_collect(force: bool);
 }
 
-/// Starts a thread that gives free pages back to the operating system. Mimalloc leaves that to whichever thread passes by a second
-/// after they came free, mostly the core's: after a DEL of a million fields it served nobody for 6 to 10 ms.
+/// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on whichever thread
+/// calls it a second after the pages were freed. That is usually the command thread, which stalls for 6 to 10 ms after
+/// a DEL of a million fields.
 ///
 /// # Errors
 /// The thread cannot be started.
@@ -52,29 +52,29 @@ pub fn start_purging() -> std::io::Result<()> {
     thread.spawn(purge).map(drop)
 }
 
-/// The bytes that are allocated now, exact to 32 KiB for each thread.
+/// The bytes currently allocated, accurate to 32 KiB per thread.
 pub fn used_bytes() -> usize {
-    let used = usize::try_from(USED.load(Ordering::Relaxed) + own_uncounted()).unwrap_or(0);
+    let used = usize::try_from(USED.load(Ordering::Relaxed) + unflushed_bytes()).unwrap_or(0);
     PEAK.fetch_max(used, Ordering::Relaxed);
     used
 }
 
-/// The most that `used_bytes` has ever answered.
+/// The largest value that `used_bytes` has returned.
 pub fn peak_bytes() -> usize {
     used_bytes();
     PEAK.load(Ordering::Relaxed)
 }
 
-/// The bytes of memory that the operating system has given to the process, where it says so.
+/// The resident set size, if the operating system reports it.
 pub fn resident_bytes() -> Option<usize> {
     let text = std::fs::read_to_string("/proc/self/statm").ok()?;
     let pages: usize = text.split(' ').nth(1)?.parse().ok()?;
     pages.checked_mul(rustix::param::page_size())
 }
 
-/// What this thread has allocated less what it has freed, exactly.
-pub(crate) fn own_bytes() -> isize {
-    COUNTED.get().wrapping_add(own_uncounted())
+/// The exact number of bytes that this thread has allocated minus those it has freed.
+pub(crate) fn thread_bytes() -> isize {
+    FLUSHED.get().wrapping_add(unflushed_bytes())
 }
 
 /// The sum of all [`Exemption`]s.
@@ -82,20 +82,20 @@ pub(crate) fn exempt_bytes() -> usize {
     EXEMPT.load(Ordering::Relaxed)
 }
 
-/// Bytes in use that do not count against `maxmemory` until this is ended or dropped.
+/// Allocated bytes that do not count against `maxmemory` until the exemption is ended or dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Exemption(usize);
 
 impl Exemption {
-    /// Covers what this thread has allocated since [`own_bytes`] was `bytes_before`, too.
+    /// Also exempts what this thread has allocated since [`thread_bytes`] returned `bytes_before`.
     pub(crate) fn extend_since(&mut self, bytes_before: isize) {
-        if let Ok(bytes @ 1..) = usize::try_from(own_bytes().wrapping_sub(bytes_before)) {
+        if let Ok(bytes @ 1..) = usize::try_from(thread_bytes().wrapping_sub(bytes_before)) {
             self.0 += bytes;
             EXEMPT.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 
-    /// Covers nothing any more.
+    /// Ends the exemption.
     pub(crate) fn end(&mut self) {
         EXEMPT.fetch_sub(std::mem::take(&mut self.0), Ordering::Relaxed);
     }
@@ -107,22 +107,22 @@ impl Drop for Exemption {
     }
 }
 
-fn own_uncounted() -> isize {
-    UNCOUNTED.try_with(Cell::get).unwrap_or(0)
+fn unflushed_bytes() -> isize {
+    UNFLUSHED.try_with(Cell::get).unwrap_or(0)
 }
 
 fn count(change: isize) {
-    // A thread that is ending has no own count any more: its last few are added at once.
-    let left = UNCOUNTED.try_with(|uncounted| {
-        let total = uncounted.get() + change;
-        let is_large = total.abs() >= STEP_BYTES;
-        uncounted.set(if is_large { 0 } else { total });
+    // An exiting thread may have lost its thread-local count. Its changes go straight to the global counter.
+    let left = UNFLUSHED.try_with(|unflushed| {
+        let total = unflushed.get() + change;
+        let is_large = total.abs() >= FLUSH_THRESHOLD_BYTES;
+        unflushed.set(if is_large { 0 } else { total });
         if is_large { total } else { 0 }
     });
     let add = left.unwrap_or(change);
     if add != 0 {
         USED.fetch_add(add, Ordering::Relaxed);
-        let _ = COUNTED.try_with(|counted| counted.set(counted.get().wrapping_add(add)));
+        let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(add)));
     }
 }
 
@@ -131,29 +131,29 @@ fn signed(bytes: usize) -> isize {
     bytes as isize
 }
 
-// SAFETY: every call is passed on to mimalloc unchanged; counting neither allocates nor unwinds.
+// SAFETY: every call is forwarded to mimalloc unchanged. Counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         count(-signed(layout.size()));
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.dealloc(pointer, layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         count(signed(new_size) - signed(layout.size()));
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.realloc(pointer, layout, new_size) }
     }
 }

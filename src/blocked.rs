@@ -17,7 +17,7 @@ use holdfast_engine::{Block, Caller, OnTimeout};
 use holdfast_resp::Reply;
 
 pub use queues::BlockedKeys;
-use queues::{Awaits, KeyState, Place, Ticket};
+use queues::{DatabaseKey, KeyState, Ticket, WakesOn};
 
 use crate::core::Core;
 use crate::dispatch::{self, Refusal};
@@ -25,10 +25,10 @@ use crate::forward::report::How;
 use crate::registry::{Found, Registered};
 use crate::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
 
-/// How often a command whose time is over looks whether this node still leads.
-const LEASE_LOOK_INTERVAL: Duration = Duration::from_millis(5);
+/// How often a timed-out command rechecks the leader lease.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Makes a session wait for what is no key: whoever does that work unblocks it.
+/// Blocks a session on background work, such as a save. The code that finishes the work unblocks it.
 pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) {
     let nothing = Block {
         command: None,
@@ -42,20 +42,20 @@ pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: 
     }
 }
 
-/// Makes a session wait with its command.
+/// Blocks a session on the keys of `block`.
 pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, arguments: &[&[u8]]) {
     if session.blocked.is_some() {
-        return; // it ran again for nothing, and goes on waiting as before
+        return; // a retry found nothing, so the session keeps its place and deadline
     }
     for key in &block.keys {
         core.keyspace.interest.register(session.database, key);
     }
-    let awaits = match arguments.first() {
-        Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => Awaits::ValueOrRemoval,
-        _ => Awaits::Value,
+    let wakes_on = match arguments.first() {
+        Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => WakesOn::ValueOrRemoval,
+        _ => WakesOn::Value,
     };
     core.blocked
-        .add(session.id, session.database, &block.keys, awaits);
+        .add(session.id, session.database, &block.keys, wakes_on);
     let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
     let (command, original) = match block.command {
         Some(rewritten) => (rewritten, Some(sent)),
@@ -75,14 +75,14 @@ pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, argume
 }
 
 impl Blocked {
-    /// Takes the command to have it go on elsewhere, for as long as is left of its time.
+    /// Takes the command for a retry on another leader, with its timeout reduced to the remaining time.
     pub(crate) fn take_rest(&mut self) -> OwnedCommand {
         let mut command = std::mem::take(&mut self.command);
         if let Some(deadline) = self.deadline
             && let Some((at, unit)) = timeout_of(&command)
             && let Some(word) = command.get_mut(at)
         {
-            // Zero would be for ever.
+            // A timeout of zero would mean no timeout.
             let left = deadline.saturating_duration_since(Instant::now());
             let ms = left.as_millis().max(1);
             let text = match unit {
@@ -101,7 +101,7 @@ enum TimeoutUnit {
     Milliseconds,
 }
 
-/// Which word of a command that waits for keys says for how long.
+/// The index and unit of a blocking command's timeout argument.
 fn timeout_of(command: &[Box<[u8]>]) -> Option<(usize, TimeoutUnit)> {
     let name = command.first()?.to_ascii_lowercase();
     match name.as_slice() {
@@ -114,8 +114,8 @@ fn timeout_of(command: &[Box<[u8]>]) -> Option<(usize, TimeoutUnit)> {
     }
 }
 
-/// Where the time of XREAD and XREADGROUP stands among their options, which come in any order. Groups and keys may be called as
-/// the options are.
+/// The index of the BLOCK value of XREAD or XREADGROUP. Options come in any order, and a group or key may be named like
+/// an option.
 fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
     let mut at = 1;
     loop {
@@ -130,9 +130,9 @@ fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
 }
 
 impl Core {
-    /// Acts on changes of keys that sessions watch or wait for, until nothing more follows.
+    /// Fails watches and serves blocked clients for all changed keys, including keys that serving them changes.
     pub(crate) fn after_touch(&mut self) {
-        // What was changed may have expired while the command ran: nobody is served that.
+        // Advance the clock: a key that expired during the command must not be served.
         self.tick();
         while self.keyspace.interest.any_touched() {
             for (place, touch) in self.keyspace.interest.take_touched() {
@@ -146,15 +146,16 @@ impl Core {
         self.flush_others();
     }
 
-    /// Lets those who wait for a key look at it, in turn. Once it is gone, only those to whom that is news.
-    fn serve_waiting(&mut self, place: &Place) {
+    /// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to its deletion are
+    /// retried.
+    fn serve_waiting(&mut self, place: &DatabaseKey) {
         let (database, name) = place;
         let key = self.keyspace.key(name);
         let mut last = Ticket::default();
         loop {
             let state = match self.keyspace.stored(*database, key) {
-                Some(_) => KeyState::There,
-                None => KeyState::Gone,
+                Some(_) => KeyState::Exists,
+                None => KeyState::Missing,
             };
             let Some((ticket, id)) = self.blocked.next_after(last, place, state) else {
                 return;
@@ -164,12 +165,12 @@ impl Core {
         }
     }
 
-    /// Runs a waiting session's command once more, because of a change of this key.
+    /// Retries a blocked session's command because `key` has changed.
     fn try_again(&mut self, id: SessionId, key: &[u8]) {
         let Some(mut session) = self.sessions.take(id) else {
             return;
         };
-        // One that is ending may still be here for its last replies: what it took would reach nobody.
+        // A closing session may remain to send its last replies. An element that it popped would be lost.
         let is_ending = session.is_ending();
         if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
             self.try_again_with(&mut session, blocked, key);
@@ -188,7 +189,7 @@ impl Core {
                 session.blocked = Some(blocked);
                 return;
             }
-            self.note_denied(session, command, &arguments, denied);
+            self.log_denial(session, command, &arguments, denied);
             dispatch::count_rejected(session, command);
             self.refuse_blocked(session, &blocked, &Refusal::Denied(denied.text(command)));
             return;
@@ -203,7 +204,7 @@ impl Core {
             is_confined: false,
         };
         let selected = std::mem::replace(&mut session.database, blocked.database);
-        // In place while the command runs, so that waiting again changes nothing.
+        // Keep the session marked as blocked during the attempt, so that blocking again is a no-op.
         session.blocked = Some(Blocked {
             command: Vec::new(),
             keys: Vec::new(),
@@ -294,14 +295,14 @@ impl Core {
         self.blocked.remove(id, blocked.database, &blocked.keys);
     }
 
-    /// The session's time is over: answers as its command does then.
+    /// Ends a session's wait with its command's timeout reply.
     pub(crate) fn time_out(&mut self, session: &mut Session) {
         let Some(mut blocked) = session.blocked.take() else {
             return;
         };
         if self.replication.awaits_lease() {
-            // Another node may lead, and have something for it: this one soon knows.
-            blocked.deadline = Some(Instant::now() + LEASE_LOOK_INTERVAL);
+            // Another node may be the leader and have an element. Wait until the lease is renewed or lost.
+            blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
             session.blocked = Some(blocked);
             return;
         }
@@ -309,7 +310,7 @@ impl Core {
         self.record_blocked_call(session, &blocked, None);
         let reply_before = session.out.reply.len();
         blocked.on_timeout.write(&mut session.out.reply);
-        // That nothing came is a fact about the keys: it depends on all that was executed.
+        // A timeout asserts that the keys stayed empty, so it depends on every executed write.
         let need = self.keyspace.dirty.need_of_all();
         let need = dispatch::refuse_if_stale(self, session, reply_before, need);
         dispatch::silence(session, reply_before);
@@ -359,7 +360,7 @@ impl Core {
         self.sessions.put_back(session);
     }
 
-    /// Ends a session's wait as if its time were over (`CLIENT UNBLOCK … TIMEOUT`).
+    /// Ends a session's wait as if it had timed out (`CLIENT UNBLOCK … TIMEOUT`).
     pub(crate) fn unblock_as_timed_out(&mut self, id: SessionId) {
         let Some(mut session) = self.sessions.take(id) else {
             return;
@@ -369,7 +370,7 @@ impl Core {
         self.sessions.put_back(session);
     }
 
-    /// A session that waited is gone.
+    /// Removes a session from the wait queues without a reply.
     pub(crate) fn forget_blocked(&mut self, session: &mut Session) {
         if let Some(blocked) = session.blocked.take() {
             self.stop_waiting(session.id, &blocked);
@@ -383,13 +384,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_on_elsewhere_has_the_rest_of_its_time() {
+    fn a_retried_command_keeps_only_its_remaining_timeout() {
         let rest_of = |text: &str| {
             let mut blocked = Blocked {
                 command: text.split(' ').map(|word| word.as_bytes().into()).collect(),
                 database: DatabaseIndex(0),
                 keys: Vec::new(),
-                // Over already: what is left is the least that is no eternity.
+                // Already expired, so the smallest nonzero timeout remains.
                 deadline: Some(Instant::now()),
                 on_timeout: OnTimeout::Null,
                 is_work: false,
@@ -404,9 +405,9 @@ mod tests {
         assert_eq!(read, "XREAD COUNT 1 BLOCK 1 STREAMS block 0");
         let group = rest_of("XREADGROUP GROUP block c BLOCK 9 STREAMS s >");
         assert_eq!(group, "XREADGROUP GROUP block c BLOCK 1 STREAMS s >");
-        let behind = rest_of("XREADGROUP NOACK BLOCK 9 GROUP block c STREAMS block >");
+        let later = rest_of("XREADGROUP NOACK BLOCK 9 GROUP block c STREAMS block >");
         assert_eq!(
-            behind,
+            later,
             "XREADGROUP NOACK BLOCK 1 GROUP block c STREAMS block >"
         );
         assert_eq!(rest_of("RAFT REMOVE 1"), "RAFT REMOVE 1");

@@ -296,7 +296,7 @@ impl Connection {
             }
         };
         let took = core.command_began.saturating_duration_since(turn.began);
-        core.stats.note_turn(took);
+        core.stats.record_task_time(took);
         core.end_share(session, turn.commands_count);
         self.consume(turn.at);
         // A share that the last command used up leaves nothing: a client that has hung up is done then.

@@ -426,7 +426,7 @@ impl Core {
                 self.announce_leader();
             }
         }
-        self.follow_users();
+        self.sync_users();
         self.wake_applied();
         self.release();
         if !self.keyspace.discarded.is_empty() {
@@ -503,10 +503,10 @@ impl Core {
         self.tick();
         crate::memory::follow_new_limit(self);
         let keys = self.keyspace.keys_count();
-        if let Err(error) = self.take_seeds() {
+        if let Err(error) = self.record_configured_users() {
             error!(%error, "ALARM: the users of the configuration are not taken over");
         }
-        self.follow_users();
+        self.sync_users();
         self.settle_effects();
         info!(keys, "ready to accept commands");
     }

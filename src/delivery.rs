@@ -159,7 +159,7 @@ impl Core {
             _ => self.keyspace.dirty.need_of_all(),
         };
         let committed = self.replication.committed();
-        let bytes_before = allocator::own_bytes();
+        let bytes_before = allocator::thread_bytes();
         message.write_to(session);
         let begins_waiting = session.out.finish_as(Piece::Push, need, committed);
         if need > committed {

@@ -394,7 +394,7 @@ fn check(
         return Err(Refusal::Arity(command.full_name));
     }
     if !session.is_known() && !command.has(Flags::NO_AUTH) {
-        return Err(if core.users.is_unknown {
+        return Err(if core.users.is_loading {
             // Whether a password is needed stands in what is being loaded.
             Refusal::Loading
         } else {
@@ -412,7 +412,7 @@ fn check(
     if let Err(denied) = session.user.check(command, arguments)
         && !is_asked_by_a_node(session, command)
     {
-        core.note_denied(session, command, arguments, denied);
+        core.log_denial(session, command, arguments, denied);
         return Err(Refusal::Denied(denied.text(command)));
     }
     // The leader has said so when the client queued it.
@@ -737,7 +737,8 @@ pub(crate) fn note_run(
     if how.failed {
         calls.failed.set(calls.failed.get() + 1);
     }
-    core.stats.note_command(command, micros, arguments, session);
+    core.stats
+        .record_command(command, micros, arguments, session);
 }
 
 /// Whether the user may read no other keys than those that the command names.
@@ -745,7 +746,10 @@ fn is_confined(session: &Session, command: &Registered, arguments: &[&[u8]]) -> 
     !session.user.is_unrestricted()
         && (matches!(command.spec.name, "sort" | "sort_ro")
             || command.has(Flags::TOUCHES_ARBITRARY_KEYS))
-        && !session.user.rights().reads_all_keys(command, arguments)
+        && !session
+            .user
+            .permissions()
+            .reads_all_keys(command, arguments)
 }
 
 /// Under which name the latency monitor keeps a command. Queued commands are noted one by one.

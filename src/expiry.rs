@@ -133,7 +133,7 @@ impl Core {
         self.after_touch();
         self.deliver_late(session);
         self.park(session.id);
-        self.stats.note_turn(began.elapsed());
+        self.stats.record_task_time(began.elapsed());
     }
 
     /// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.
@@ -158,7 +158,7 @@ impl Core {
         self.after_touch();
         let took = began.elapsed();
         self.stats.expiry_took += took;
-        self.stats.note_turn(took);
+        self.stats.record_task_time(took);
         self.note_latency(Event::ExpireCycle, took);
     }
 }

@@ -1,28 +1,27 @@
-//! What took long: events by kind (LATENCY LATEST, HISTORY, DOCTOR …) above
-//! `latency-monitor-threshold`, and the distribution of each command's durations (`histogram`).
+//! The latency monitor behind LATENCY LATEST, HISTORY and DOCTOR: events that took at least
+//! `latency-monitor-threshold`. A threshold of 0 disables it. `histogram` has the per-command distributions.
 //!
-//! The dispatcher notes commands, the core's periodic work notes expiry, eviction and the log's
-//! slowest sync. Nothing is kept while the threshold is 0.
+//! Dispatch records commands. Periodic tasks record expiry, eviction and the Raft log's slowest fsync.
 
 pub mod histogram;
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// Samples that are kept of each event.
+/// The number of samples kept per event.
 const SAMPLES_MAX: usize = 160;
 
-/// The events that are looked at, in the order of reports.
+/// The monitored events, in the order in which they are reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     /// A command.
     Command,
-    /// A command of constant or logarithmic time.
+    /// A command that runs in constant or logarithmic time.
     FastCommand,
-    /// One round of removing expired keys.
+    /// One cycle of active expiry.
     ExpireCycle,
-    /// One round of evicting keys.
+    /// One cycle of eviction.
     EvictionCycle,
-    /// The log was made durable.
+    /// An fsync of the Raft log.
     Fsync,
 }
 
@@ -35,7 +34,7 @@ impl Event {
         Self::Fsync,
     ];
 
-    /// Its name on the wire: Redis's for the nearest that it has.
+    /// The name in replies: that of the closest Redis event.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Command => "command",
@@ -46,58 +45,58 @@ impl Event {
         }
     }
 
-    /// The event with this name, in any case.
+    /// Finds an event by name, ignoring case.
     pub fn from_name(name: &[u8]) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|event| name.eq_ignore_ascii_case(event.name().as_bytes()))
     }
 }
 
-/// The worst duration of an event in one second.
+/// The longest duration of an event within one second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// When, in seconds since 1970.
+    /// The time in Unix seconds.
     pub at_seconds: i64,
-    /// How long.
+    /// The duration in milliseconds.
     pub ms: u64,
 }
 
-/// What is known of one event.
+/// The recent samples of one event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// Oldest first.
     pub samples: VecDeque<Sample>,
-    /// The longest ever seen.
+    /// The longest duration since the last reset.
     pub max_ms: u64,
 }
 
-/// What a report says of one event.
+/// Statistics of one event, for LATENCY DOCTOR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// How many samples there are.
+    /// The number of samples.
     pub count: u64,
-    /// The shortest.
+    /// The shortest sample.
     pub min_ms: u64,
-    /// The longest.
+    /// The longest duration since the last reset.
     pub max_ms: u64,
-    /// Their mean.
+    /// The mean of the samples.
     pub mean_ms: u64,
-    /// Their mean distance from the mean.
+    /// The mean absolute deviation of the samples.
     pub deviation_ms: u64,
-    /// Seconds between the first and the last of them.
+    /// Seconds between the first and the last sample.
     pub period_seconds: u64,
 }
 
-/// Events by name.
+/// The history of each event.
 #[derive(Debug, Default)]
 pub struct LatencyMonitor {
     events: BTreeMap<Event, History>,
-    /// The log's longest sync as it was at the last look, in microseconds.
+    /// The Raft log's longest fsync as of the previous check, in microseconds.
     fsync_max_micros: Option<u64>,
 }
 
 impl LatencyMonitor {
-    /// Notes an event, if it took as long as the threshold says. 0 turns the monitor off.
+    /// Records an event that reached the threshold. A threshold of 0 disables the monitor.
     #[inline]
     pub fn note(&mut self, event: Event, micros: u64, threshold_ms: u64) {
         if threshold_ms > 0 && micros >= threshold_ms.saturating_mul(1000) {
@@ -105,7 +104,7 @@ impl LatencyMonitor {
         }
     }
 
-    /// Notes the log's longest sync so far, where it has grown since the last look.
+    /// Records the Raft log's longest fsync if it has grown since the previous check.
     pub fn note_longest_fsync(&mut self, micros: u64, threshold_ms: u64) {
         let before = self.fsync_max_micros.replace(micros);
         if before.is_some_and(|before| micros > before) {
@@ -116,7 +115,7 @@ impl LatencyMonitor {
     fn add(&mut self, event: Event, ms: u64, at_seconds: i64) {
         let history = self.events.entry(event).or_default();
         history.max_ms = history.max_ms.max(ms);
-        // Of one second only the worst is kept.
+        // Keep only the longest sample of each second.
         if let Some(last) = history.samples.back_mut()
             && last.at_seconds == at_seconds
         {
@@ -129,22 +128,22 @@ impl LatencyMonitor {
         history.samples.push_back(Sample { at_seconds, ms });
     }
 
-    /// Every event that happened.
+    /// The events that have samples.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (Event, &History)> {
         self.events.iter().map(|(event, history)| (*event, history))
     }
 
-    /// What is known of an event.
+    /// The history of an event, if it has samples.
     pub fn history(&self, event: Event) -> Option<&History> {
         self.events.get(&event)
     }
 
-    /// Forgets an event; says whether it had happened.
+    /// Clears an event's history. Returns whether it had any.
     pub fn reset(&mut self, event: Event) -> bool {
         self.events.remove(&event).is_some()
     }
 
-    /// Forgets all events; returns how many there were.
+    /// Clears all histories. Returns how many there were.
     pub fn reset_all(&mut self) -> usize {
         let count = self.events.len();
         self.events.clear();
@@ -153,12 +152,12 @@ impl LatencyMonitor {
 }
 
 impl History {
-    /// What a report says.
+    /// Computes the statistics of the samples.
     pub fn summary(&self) -> Summary {
         let count = self.samples.len() as u64;
         let all = || self.samples.iter().map(|sample| sample.ms);
         let mean_ms = all().sum::<u64>().checked_div(count).unwrap_or(0);
-        let away = all().map(|ms| ms.abs_diff(mean_ms)).sum::<u64>();
+        let total_deviation = all().map(|ms| ms.abs_diff(mean_ms)).sum::<u64>();
         let (first, last) = (self.samples.front(), self.samples.back());
         let period = first.zip(last);
         Summary {
@@ -166,7 +165,7 @@ impl History {
             min_ms: all().min().unwrap_or(0),
             max_ms: self.max_ms,
             mean_ms,
-            deviation_ms: away.checked_div(count).unwrap_or(0),
+            deviation_ms: total_deviation.checked_div(count).unwrap_or(0),
             period_seconds: period.map_or(0, |(first, last)| {
                 last.at_seconds.abs_diff(first.at_seconds)
             }),
@@ -179,12 +178,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_worst_of_a_second_is_kept() {
+    fn only_the_longest_sample_of_a_second_is_kept() {
         let mut monitor = LatencyMonitor::default();
         for (ms, at_seconds) in [(5, 1), (9, 1), (7, 1), (3, 2)] {
             monitor.add(Event::Command, ms, at_seconds);
         }
-        let history = monitor.history(Event::Command).expect("was noted");
+        let history = monitor.history(Event::Command).expect("was recorded");
         let kept: Vec<_> = history
             .samples
             .iter()
@@ -199,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_threshold_nothing_is_noted() {
+    fn only_events_that_reach_a_nonzero_threshold_are_recorded() {
         let mut monitor = LatencyMonitor::default();
         monitor.note(Event::Command, 5_000_000, 0);
         monitor.note(Event::Command, 4_999, 5);
@@ -209,18 +208,18 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_from_before_the_first_look_is_not_news() {
+    fn an_fsync_from_before_the_first_check_is_ignored() {
         let mut monitor = LatencyMonitor::default();
         monitor.note_longest_fsync(90_000, 5);
         monitor.note_longest_fsync(90_000, 5);
         assert_eq!(monitor.iter().len(), 0);
         monitor.note_longest_fsync(91_000, 5);
-        let history = monitor.history(Event::Fsync).expect("was noted");
+        let history = monitor.history(Event::Fsync).expect("was recorded");
         assert_eq!(history.max_ms, 91);
     }
 
     #[test]
-    fn every_name_is_found_again() {
+    fn event_names_round_trip() {
         for event in Event::ALL {
             let name = event.name().to_ascii_uppercase();
             assert_eq!(Event::from_name(name.as_bytes()), Some(event));

@@ -182,7 +182,7 @@ impl Core {
     /// The keyspace is what a snapshot holds.
     fn take_loaded(&mut self, replacement: Replacement, place: &Place, generation: Generation) {
         self.keyspace.install(replacement);
-        self.follow_users();
+        self.sync_users();
         self.replication.start_from(place);
         self.keyspace.set_now_ms(place.log_time_ms);
         self.snapshots.loaded(generation, place.log_id);

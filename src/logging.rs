@@ -1,5 +1,4 @@
-//! The process's own log: where it goes, in which form, and how much of it. Set up once by `main`,
-//! before anything else can have something to say.
+//! The server log: its destination, format and level. `main` sets it up once, before anything logs.
 
 mod file;
 mod lines;
@@ -14,15 +13,15 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use file::LogFile;
-use lines::Lines;
+use lines::LogQueue;
 
 #[doc(hidden)]
 pub use holdfast_config::LevelControl;
 
-/// Where the process's lines go, once that is set up.
-static LINES: OnceLock<Lines> = OnceLock::new();
+/// The queue to the writer thread, once logging is set up.
+static QUEUE: OnceLock<LogQueue> = OnceLock::new();
 
-/// Openraft's own lines are for its developers: they show when debugging only.
+/// Openraft's messages below the error level are meant for its developers, so only the debug levels show them.
 fn filter(level: LogLevel) -> Targets {
     let (own, openraft) = match level {
         LogLevel::Debug | LogLevel::Verbose => (LevelFilter::DEBUG, LevelFilter::DEBUG),
@@ -34,16 +33,16 @@ fn filter(level: LogLevel) -> Targets {
         .with_target("openraft", openraft)
 }
 
-/// Sets the log up as configured.
+/// Sets up the server log as configured.
 ///
 /// # Errors
-/// The log file cannot be opened, or the thread that writes to it not be started.
+/// The log file cannot be opened, or the writer thread cannot be started.
 pub fn set_up(config: &Config) -> io::Result<LevelControl> {
     let lines = match &config.logging.file {
-        None => Lines::start(io::stderr())?,
-        Some(path) => Lines::start(LogFile::open(path)?)?,
+        None => LogQueue::start(io::stderr())?,
+        Some(path) => LogQueue::start(LogFile::open(path)?)?,
     };
-    let writer = LINES.get_or_init(|| lines).clone();
+    let writer = QUEUE.get_or_init(|| lines).clone();
     let to_terminal = config.logging.file.is_none() && io::IsTerminal::is_terminal(&io::stderr());
     let (level, handle) = reload::Layer::new(filter(config.logging.level));
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
@@ -56,9 +55,9 @@ pub fn set_up(config: &Config) -> io::Result<LevelControl> {
     Ok(LevelControl::new(change))
 }
 
-/// Waits until all that was logged is written: to be called before the process ends.
+/// Waits until all queued lines are written. Call it before the process exits.
 pub fn flush() {
-    if let Some(lines) = LINES.get() {
+    if let Some(lines) = QUEUE.get() {
         lines.flush();
     }
 }

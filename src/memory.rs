@@ -80,7 +80,7 @@ pub(crate) fn look_after(core: &Core) {
 /// Evicts what commands had no time for.
 pub(crate) async fn attend(shared: Shared) {
     let backlog_begins = Rc::clone(&shared.borrow().eviction.backlog_begins);
-    let has_freed = shared.borrow().reaper.has_freed();
+    let has_freed = shared.borrow().reaper.freed_signal();
     loop {
         backlog_begins.notified().await;
         while go_on_evicting(&mut shared.borrow_mut()) {

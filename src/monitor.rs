@@ -1,5 +1,5 @@
-//! MONITOR: shows every command to those who asked, as a line like
-//! `1700000000.123456 [0 127.0.0.1:50000] "SET" "a" "b"`.
+//! MONITOR: sends each command to the monitoring clients as a line like `1700000000.123456 [0 127.0.0.1:50000] "SET"
+//! "a" "b"`.
 
 use bytes::Bytes;
 use holdfast_config::quote;
@@ -12,12 +12,12 @@ use crate::replication::Phase;
 use crate::sensitive;
 use crate::session::{Session, SessionId};
 
-/// Shows a command to all monitors, unless it is one that they must not see.
+/// Sends a command to all monitors, unless its flags hide it.
 pub(crate) fn feed(core: &mut Core, session: &Session, command: &Registered, arguments: &[&[u8]]) {
     if command.has(Flags::SKIP_MONITOR) || command.has(Flags::ADMIN) {
         return;
     }
-    // A node says this for its client, and has shown it to its own monitors when the client said it.
+    // A follower sends these on behalf of its client, and has already shown them to its own monitors.
     let was_shown = session.passed.is_some()
         && matches!(
             command.full_name,
@@ -31,7 +31,7 @@ pub(crate) fn feed(core: &mut Core, session: &Session, command: &Registered, arg
     show_to(monitors, core, session, arguments);
 }
 
-/// Shows a command line to all monitors.
+/// Sends a command to all monitors, whatever its flags.
 pub(crate) fn show(core: &mut Core, session: &Session, arguments: &[&[u8]]) {
     show_to(core.monitors.clone(), core, session, arguments);
 }
@@ -44,7 +44,7 @@ fn show_to(monitors: Vec<SessionId>, core: &mut Core, session: &Session, argumen
 }
 
 impl Core {
-    /// Has a session fed every command from now on.
+    /// Makes a session a monitor.
     pub(crate) fn add_monitor(&mut self, session: &mut Session) {
         if !session.is_monitor {
             session.is_monitor = true;
@@ -55,7 +55,7 @@ impl Core {
 
 fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     let now_ms = match core.replication.phase() {
-        Phase::Following => crate::clock::wall_ms(), // the log's time is that of the last write
+        Phase::Following => crate::clock::wall_ms(), // a follower's keyspace clock only advances with writes
         _ => core.keyspace.now_ms(),
     };
     let address = if session.is_script {

@@ -1,25 +1,25 @@
-//! How much goes over clients' connections, and how fast things happen: the figures of INFO that are per second.
+//! Client network traffic, and the `instantaneous_*` rates of INFO.
 
 use std::time::{Duration, Instant};
 
-/// How many samples an average is over, and how far they are apart at least: as in Redis.
+/// The number of samples in the moving average, and their minimum spacing. Both are as in Redis.
 const SAMPLES_COUNT: usize = 16;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What went over clients' connections.
+/// Network traffic of client connections.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Traffic {
     /// Bytes from clients.
     pub received_bytes: u64,
     /// Bytes to clients.
     pub sent_bytes: u64,
-    /// Reads that brought something.
+    /// Socket reads that returned data.
     pub reads_count: u64,
-    /// Writes that took something.
+    /// Socket writes that sent data.
     pub writes_count: u64,
 }
 
-/// How fast a count grows, over the last [`SAMPLES_COUNT`] samples.
+/// A counter's growth per second, averaged over the last [`SAMPLES_COUNT`] samples.
 #[derive(Clone, Copy, Debug, Default)]
 struct Rate {
     samples: [u64; SAMPLES_COUNT],
@@ -28,12 +28,14 @@ struct Rate {
 }
 
 impl Rate {
-    fn sample(&mut self, count: u64, passed: Duration) {
-        let micros = u64::try_from(passed.as_micros()).unwrap_or(u64::MAX).max(1);
-        let grown = count.saturating_sub(self.last_count);
+    fn sample(&mut self, count: u64, elapsed: Duration) {
+        let micros = u64::try_from(elapsed.as_micros())
+            .unwrap_or(u64::MAX)
+            .max(1);
+        let increase = count.saturating_sub(self.last_count);
         self.last_count = count;
         if let Some(sample) = self.samples.get_mut(self.next) {
-            *sample = grown.saturating_mul(1_000_000) / micros;
+            *sample = increase.saturating_mul(1_000_000) / micros;
         }
         self.next = (self.next + 1) % SAMPLES_COUNT;
     }
@@ -43,7 +45,7 @@ impl Rate {
     }
 }
 
-/// The rates of INFO.
+/// The per-second rates that INFO reports.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rates {
     sampled_at: Option<Instant>,
@@ -53,29 +55,29 @@ pub struct Rates {
 }
 
 impl Rates {
-    /// Takes the next sample if it is due. Called some times a second.
+    /// Takes a sample if one is due. Called several times a second.
     pub(crate) fn sample(&mut self, now: Instant, commands_count: u64, traffic: &Traffic) {
-        let passed = now.duration_since(*self.sampled_at.get_or_insert(now));
-        if passed < SAMPLE_INTERVAL {
+        let elapsed = now.duration_since(*self.sampled_at.get_or_insert(now));
+        if elapsed < SAMPLE_INTERVAL {
             return;
         }
         self.sampled_at = Some(now);
-        self.commands.sample(commands_count, passed);
-        self.received.sample(traffic.received_bytes, passed);
-        self.sent.sample(traffic.sent_bytes, passed);
+        self.commands.sample(commands_count, elapsed);
+        self.received.sample(traffic.received_bytes, elapsed);
+        self.sent.sample(traffic.sent_bytes, elapsed);
     }
 
-    /// Commands a second.
+    /// Commands per second.
     pub fn commands(&self) -> u64 {
         self.commands.per_second()
     }
 
-    /// KiB a second from clients.
+    /// KiB per second received from clients.
     pub fn received_kib(&self) -> f64 {
         self.received.per_second() as f64 / 1024.0
     }
 
-    /// KiB a second to clients.
+    /// KiB per second sent to clients.
     pub fn sent_kib(&self) -> f64 {
         self.sent.per_second() as f64 / 1024.0
     }
@@ -86,27 +88,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_of_silence_does_not_end_a_rate() {
+    fn a_rate_decays_gradually_when_idle() {
         let (mut rates, mut now) = (Rates::default(), Instant::now());
         let mut traffic = Traffic::default();
         let mut commands_count = 0;
         rates.sample(now, commands_count, &traffic);
-        let mut go_on = |rates: &mut Rates, samples_count: u64, commands_each: u64| {
+        let mut advance = |rates: &mut Rates, samples_count: u64, commands_each: u64| {
             for _ in 0..samples_count {
                 now += SAMPLE_INTERVAL;
                 commands_count += commands_each;
                 traffic.sent_bytes += commands_each * 1024;
-                // Looks between two samples change nothing.
+                // A call between two samples has no effect.
                 rates.sample(now, commands_count, &traffic);
                 rates.sample(now + SAMPLE_INTERVAL / 2, commands_count + 7, &traffic);
             }
         };
-        go_on(&mut rates, 17, 100);
+        advance(&mut rates, 17, 100);
         assert_eq!(rates.commands(), 1000);
         assert!((rates.sent_kib() - 1000.0).abs() < 1.0);
-        go_on(&mut rates, 8, 0);
+        advance(&mut rates, 8, 0);
         assert_eq!(rates.commands(), 500);
-        go_on(&mut rates, 8, 0);
+        advance(&mut rates, 8, 0);
         assert_eq!((rates.commands(), rates.received_kib() as u64), (0, 0));
     }
 }

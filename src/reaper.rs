@@ -1,6 +1,7 @@
-//! Frees large values on a thread of its own, so that no command waits for it.
+//! Lazy free: drops large values on a background thread so that commands do not wait for deallocation.
 //!
-//! The core hands over what the keyspace discards; INFO says how much is waiting and how much is done.
+//! The command thread sends the values that the keyspace discards. INFO reports them as `lazyfree_pending_objects` and
+//! `lazyfreed_objects`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,79 +11,79 @@ use holdfast_engine::keyspace::Discarded;
 use tokio::sync::Notify;
 use tracing::warn;
 
-/// The way to the thread.
+/// A handle to the lazy-free thread.
 #[derive(Debug)]
 pub struct Reaper {
     sender: Sender<Vec<Discarded>>,
     sent_count: u64,
     freed_count: Arc<AtomicU64>,
-    has_freed: Arc<Notify>,
-    /// Those freed before the counters were last reset.
-    forgotten_count: u64,
+    freed_signal: Arc<Notify>,
+    /// The number of objects freed before the last reset.
+    freed_before_reset_count: u64,
 }
 
 impl Reaper {
-    /// Starts the thread; it ends with this handle.
+    /// Starts the thread. It exits when the handle is dropped.
     pub fn start() -> Self {
         let (sender, receiver) = mpsc::channel::<Vec<Discarded>>();
         let freed_count = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&freed_count);
-        let has_freed = Arc::new(Notify::new());
-        let signal = Arc::clone(&has_freed);
+        let freed_signal = Arc::new(Notify::new());
+        let signal = Arc::clone(&freed_signal);
         let spawned = std::thread::Builder::new()
             .name("reaper".to_owned())
             .spawn(move || {
                 for values in receiver {
                     let count = objects_count(&values);
                     drop(values);
-                    // Who sees this count sees the memory as free, too.
+                    // `Release`: a thread that sees this count also sees the memory as freed.
                     counter.fetch_add(count, Ordering::Release);
                     signal.notify_one();
                 }
             });
         if let Err(error) = spawned {
-            warn!(%error, "large values are freed by the core, as their thread could not be started");
+            warn!(%error, "cannot start the lazy-free thread; large values will be freed on the command thread");
         }
         Self {
             sender,
             sent_count: 0,
             freed_count,
-            has_freed,
-            forgotten_count: 0,
+            freed_signal,
+            freed_before_reset_count: 0,
         }
     }
 
-    /// Frees values.
+    /// Queues values to be freed.
     pub fn free(&mut self, values: Vec<Discarded>) {
         let count = objects_count(&values);
         self.sent_count += count;
-        // Without its thread the values are freed here: slower, and just as right.
+        // If the thread is not running, the failed send drops the values here.
         if self.sender.send(values).is_err() {
             self.freed_count.fetch_add(count, Ordering::Relaxed);
         }
     }
 
-    /// How many values wait to be freed.
+    /// The number of objects waiting to be freed.
     pub fn pending_count(&self) -> u64 {
-        self.sent_count.saturating_sub(self.all_freed_count())
+        self.sent_count.saturating_sub(self.total_freed_count())
     }
 
-    /// Wakes one task whenever some of them have been.
-    pub(crate) fn has_freed(&self) -> Arc<Notify> {
-        Arc::clone(&self.has_freed)
+    /// Notifies one waiting task each time a group of values has been freed.
+    pub(crate) fn freed_signal(&self) -> Arc<Notify> {
+        Arc::clone(&self.freed_signal)
     }
 
-    /// How many were freed since the last reset.
+    /// The number of objects freed since the last reset.
     pub fn freed_count(&self) -> u64 {
-        self.all_freed_count() - self.forgotten_count
+        self.total_freed_count() - self.freed_before_reset_count
     }
 
-    /// Begins to count anew.
+    /// Resets the count of freed objects.
     pub fn reset(&mut self) {
-        self.forgotten_count = self.all_freed_count();
+        self.freed_before_reset_count = self.total_freed_count();
     }
 
-    fn all_freed_count(&self) -> u64 {
+    fn total_freed_count(&self) -> u64 {
         self.freed_count.load(Ordering::Acquire)
     }
 }

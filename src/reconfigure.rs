@@ -24,7 +24,7 @@ impl Core {
         slowlog.entries.truncate(config.slowlog_length_max);
         config.logging.level_control.set(config.logging.level);
         let length_max = config.acl.log_length_max;
-        self.users.denials.entries.truncate(length_max);
+        self.users.log.entries.truncate(length_max);
         self.refresh_users(None);
         self.count_sessions();
     }

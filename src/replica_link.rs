@@ -240,7 +240,7 @@ impl Core {
                         session.closing = Closing::Now;
                         session.wake();
                     } else {
-                        let bytes_before = allocator::own_bytes();
+                        let bytes_before = allocator::thread_bytes();
                         replica.backlog.push((need, Bytes::copy_from_slice(stream)));
                         replica.backlog_room.extend_since(bytes_before);
                     }
@@ -345,7 +345,7 @@ impl Core {
 
 /// Queues bytes for a replica, which leave once batch `need` is committed. Returns whether it begins to wait for that batch.
 fn push(session: &mut Session, bytes: &[u8], need: u64, committed: u64) -> bool {
-    let bytes_before = allocator::own_bytes();
+    let bytes_before = allocator::thread_bytes();
     session.out.reply.raw(bytes);
     session.out.message_room.extend_since(bytes_before);
     session.out.finish_as(frame::Piece::Push, need, committed)

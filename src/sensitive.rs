@@ -1,10 +1,9 @@
-//! Which arguments of a command are secrets: the slow log and MONITOR show `(redacted)`
-//! in their place.
+//! Identifies the command arguments that are secrets. The slow log and MONITOR show `(redacted)` instead.
 
-/// What stands in the place of a secret.
+/// The replacement for a secret.
 pub const REDACTED: &[u8] = b"(redacted)";
 
-/// Options whose values are secrets, as `CONFIG SET` names them.
+/// The options whose values are secret in `CONFIG SET`.
 const SECRET_OPTIONS: [&[u8]; 6] = [
     b"cluster-secret",
     b"masterauth",
@@ -14,7 +13,7 @@ const SECRET_OPTIONS: [&[u8]; 6] = [
     b"tls-key-file-pass",
 ];
 
-/// Whether the argument at `at` of a command line is a secret.
+/// Whether the argument at index `at` is a secret.
 pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
     let word = |at: usize| arguments.get(at).copied().unwrap_or_default();
     let is = |at: usize, wanted: &[u8]| word(at).eq_ignore_ascii_case(wanted);
@@ -29,7 +28,7 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
         return at >= 2 && (hides_all || is(1, b"getuser") && at == 2);
     }
     if is(0, b"config") && is(1, b"set") {
-        // Names and values take turns from the third word on.
+        // Names and values alternate, starting with the third argument.
         let is_value = at >= 3 && at % 2 == 1;
         return is_value
             && SECRET_OPTIONS
@@ -45,7 +44,7 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
     false
 }
 
-/// Whether `at` is among the `count` arguments behind `word`, which stands at `from` or later.
+/// Whether `at` is one of the `count` arguments after a keyword `word` at index `from` or later.
 fn follows(arguments: &[&[u8]], at: usize, word: &[u8], from: usize, count: usize) -> bool {
     (1..=count).any(|distance| {
         at >= from + distance
@@ -60,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_known_and_nothing_else_is() {
+    fn only_secrets_are_redacted() {
         for (line, want) in [
             ("auth user password", "auth ? ?"),
             (

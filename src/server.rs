@@ -28,7 +28,7 @@ use thiserror::Error;
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::{error, info, warn};
 
-use crate::acl::seeds::{SeedError, Seeds};
+use crate::acl::seeds::{ConfiguredUsers, UserConfigError};
 use crate::commands::raft::answer_changes;
 use crate::core::{Core, Outlets, Shared, Shutdown};
 use crate::forward::passed;
@@ -84,7 +84,7 @@ pub enum ServerError {
     Nowhere,
     /// The users that the configuration defines are not plain.
     #[error(transparent)]
-    Users(#[from] SeedError),
+    Users(#[from] UserConfigError),
     /// An export was asked for, and no node has ever run here.
     #[error("{} holds no data of this server: name the data directory with --dir", .0.display())]
     NothingToExport(PathBuf),
@@ -279,8 +279,8 @@ fn run_from(
     let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.log_bytes_at_start = segments as u64 * segment_bytes;
     core.snapshots.facts.last_error = passed_over;
-    core.users.is_unknown = Mark::USERS.is_set(&config.dir);
-    core.users.seeds = Seeds::read(config, &core.registry)?;
+    core.users.is_loading = Mark::USERS.is_set(&config.dir);
+    core.users.configured = ConfiguredUsers::read(config, &core.registry)?;
     core.take_effect();
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();

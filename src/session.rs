@@ -289,7 +289,7 @@ impl Session {
             database: DatabaseIndex::default(),
             name: Box::default(),
             library: Default::default(),
-            is_authenticated: user.is_open(),
+            is_authenticated: user.is_passwordless(),
             user,
             no_evict: false,
             no_touch: false,
@@ -392,7 +392,7 @@ impl Session {
 
     /// Whether it may run commands: it has authenticated, or need not any more.
     pub(crate) fn is_known(&self) -> bool {
-        self.is_authenticated || self.user.is_open()
+        self.is_authenticated || self.user.is_passwordless()
     }
 
     /// Whether its connection is being closed, by either side.

@@ -1,4 +1,4 @@
-//! Counters for INFO, and the slow log.
+//! Server statistics: the counters of INFO, and the slow log.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -13,40 +13,40 @@ use crate::registry::Registered;
 use crate::sensitive;
 use crate::session::{OwnedCommand, Session};
 
-/// Kinds of error that are counted one by one; more are counted together, so that scripts or
-/// clients cannot make the list grow.
-const ERROR_KINDS_MAX: usize = 128;
+/// How many error codes get a counter of their own. Further codes count only in the total, so that scripts cannot grow
+/// the table without bound.
+const ERROR_CODES_MAX: usize = 128;
 const SLOWLOG_ARGUMENTS_MAX: usize = 32;
 const SLOWLOG_ARGUMENT_BYTES_MAX: usize = 128;
 
-/// What has happened since the process started.
+/// Counters since the process started or since `CONFIG RESETSTAT`.
 #[derive(Debug)]
 pub struct Stats {
     /// When the process started.
     pub since: Instant,
     /// Connections accepted.
     pub connections: u64,
-    /// Connections refused because there were too many.
+    /// Connections refused by `maxclients`.
     pub connections_rejected: u64,
-    /// Connections closed because all together took too much memory.
+    /// Connections closed by `maxmemory-clients`.
     pub evicted_clients: u64,
-    /// Commands that ran.
+    /// Commands executed.
     pub commands: u64,
-    /// How fast commands and bytes come and go.
+    /// Commands and bytes per second.
     pub rates: Rates,
-    /// Replies that were errors, by code word.
+    /// Error replies by error code.
     pub errors: HashMap<Box<str>, u64>,
-    /// All replies that were errors.
+    /// Error replies in total.
     pub errors_count: u64,
-    /// What went over clients' connections.
+    /// Network traffic of client connections.
     pub traffic: Traffic,
-    /// Time spent on removing what has expired.
+    /// Time spent on active expiry.
     pub expiry_took: Duration,
-    /// The longest time for which one task kept the core, in microseconds.
+    /// The longest time that one task has occupied the command thread, in microseconds.
     pub longest_turn_micros: u64,
     /// Memory in use before the first command, in bytes.
     pub used_at_start_bytes: usize,
-    /// Commands that took long.
+    /// The slow log.
     pub slowlog: Slowlog,
 }
 
@@ -56,22 +56,22 @@ pub struct Slowlog {
     /// Newest first.
     pub entries: VecDeque<SlowlogEntry>,
     next_id: u64,
-    /// From how many microseconds on; negative: never.
+    /// The threshold in microseconds. A negative value disables the slow log.
     pub slower_than_micros: i64,
-    /// How many are kept.
+    /// The maximum number of entries.
     pub length_max: usize,
 }
 
 /// One slow command.
 #[derive(Clone, Debug)]
 pub struct SlowlogEntry {
-    /// Counts up.
+    /// A unique, increasing id.
     pub id: u64,
-    /// When it ran, in seconds since 1970.
+    /// When the command ran, in Unix seconds.
     pub at_seconds: i64,
-    /// How long it took.
+    /// The execution time.
     pub micros: u64,
-    /// Its words, shortened.
+    /// The arguments, truncated and with secrets redacted.
     pub command: OwnedCommand,
     /// The client's address.
     pub address: String,
@@ -80,7 +80,7 @@ pub struct SlowlogEntry {
 }
 
 impl Stats {
-    /// Nothing has happened.
+    /// Creates zeroed counters and an empty slow log.
     pub fn new(config: &Config) -> Self {
         Self {
             since: Instant::now(),
@@ -103,18 +103,18 @@ impl Stats {
         }
     }
 
-    /// Counts an error reply by its code word.
+    /// Counts an error reply under its error code.
     pub fn count_error(&mut self, text: &str) {
         self.errors_count += 1;
         let code = text.split(' ').next().unwrap_or("ERR");
         if let Some(count) = self.errors.get_mut(code) {
             *count += 1;
-        } else if self.errors.len() < ERROR_KINDS_MAX {
+        } else if self.errors.len() < ERROR_CODES_MAX {
             self.errors.insert(code.into(), 1);
         }
     }
 
-    /// Counts an error that a session is answered; so does the node that the client is connected to.
+    /// Counts an error reply to a session, and reports it to the follower if the session is forwarded.
     pub fn count_error_for(&mut self, session: &Session, text: &str) {
         self.count_error(text);
         if let Some(passed) = &session.passed {
@@ -122,7 +122,7 @@ impl Stats {
         }
     }
 
-    /// Counts a command's error, unless it was counted before; its text, if so.
+    /// Counts a command's error and returns its text. Returns `None` for a script error that is already counted.
     pub fn count_error_of(&mut self, error: &CommandError) -> Option<String> {
         let was_counted = matches!(error, CommandError::Script { counted: true, .. });
         let text = (!was_counted).then(|| error.to_string())?;
@@ -130,8 +130,8 @@ impl Stats {
         Some(text)
     }
 
-    /// Notes a command that ran.
-    pub(crate) fn note_command(
+    /// Counts an executed command and adds it to the slow log if it was slow.
+    pub(crate) fn record_command(
         &mut self,
         command: &Registered,
         micros: u64,
@@ -144,19 +144,19 @@ impl Stats {
         }
     }
 
-    /// Notes for how long a task has kept the core.
-    pub(crate) fn note_turn(&mut self, took: Duration) {
+    /// Records how long a task has occupied the command thread.
+    pub(crate) fn record_task_time(&mut self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.longest_turn_micros = self.longest_turn_micros.max(micros);
     }
 
-    /// Samples the rates; called a few times a second.
+    /// Samples the rates. Called several times a second.
     pub fn sample_rates(&mut self) {
         self.rates
             .sample(Instant::now(), self.commands, &self.traffic);
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Resets the counters for `CONFIG RESETSTAT`.
     pub fn reset(&mut self) {
         self.connections = 0;
         self.connections_rejected = 0;
@@ -171,7 +171,7 @@ impl Stats {
 }
 
 impl Slowlog {
-    /// Whether a command that took so long is slow.
+    /// Whether a command of this duration belongs in the slow log.
     pub fn takes(&self, micros: u64) -> bool {
         u64::try_from(self.slower_than_micros).is_ok_and(|threshold| micros >= threshold)
     }
@@ -181,7 +181,7 @@ impl Slowlog {
             id: self.next_id,
             at_seconds: crate::clock::wall_ms() / 1000,
             micros,
-            command: shortened(arguments),
+            command: slowlog_arguments(arguments),
             address: session.address(),
             name: session.name.clone(),
         };
@@ -191,7 +191,7 @@ impl Slowlog {
     }
 }
 
-fn shortened(arguments: &[&[u8]]) -> OwnedCommand {
+fn slowlog_arguments(arguments: &[&[u8]]) -> OwnedCommand {
     let count = arguments.len();
     let kept = if count > SLOWLOG_ARGUMENTS_MAX {
         SLOWLOG_ARGUMENTS_MAX - 1
@@ -206,7 +206,7 @@ fn shortened(arguments: &[&[u8]]) -> OwnedCommand {
             if sensitive::is_secret(arguments, at) {
                 sensitive::REDACTED.into()
             } else {
-                shortened_argument(argument)
+                truncate_argument(argument)
             }
         })
         .collect();
@@ -220,7 +220,7 @@ fn shortened(arguments: &[&[u8]]) -> OwnedCommand {
     command
 }
 
-fn shortened_argument(argument: &[u8]) -> Box<[u8]> {
+fn truncate_argument(argument: &[u8]) -> Box<[u8]> {
     match argument.get(..SLOWLOG_ARGUMENT_BYTES_MAX) {
         Some(start) if argument.len() > SLOWLOG_ARGUMENT_BYTES_MAX => {
             let more = argument.len() - SLOWLOG_ARGUMENT_BYTES_MAX;

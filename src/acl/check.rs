@@ -1,23 +1,22 @@
-//! A command line against the rules of a selector: its name, its keys with what is done to them, its
-//! channels.
+//! Checks a command's name, keys and channels against one selector, and words the resulting denials.
 
 use super::selector::{Access, Selector};
 use crate::commands::command::keys;
 use crate::registry::Registered;
 
-/// What is not allowed of a command line, in the order in which it is said: the greatest counts.
+/// The reason for a denial. If several selectors deny a command, the greatest reason is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Denied {
-    /// The command.
+    /// The command is not allowed.
     Command,
-    /// The key at this place.
+    /// The key at this argument index is not allowed.
     Key(usize),
-    /// The channel at this place.
+    /// The channel at this argument index is not allowed.
     Channel(usize),
 }
 
 impl Denied {
-    /// What a client is told that sent the command.
+    /// The error reply to a denied command.
     pub(crate) fn text(self, command: &Registered) -> String {
         let what = match self {
             Self::Command => {
@@ -32,7 +31,7 @@ impl Denied {
         format!("NOPERM this user has no permissions to access one of the {what} used as arguments")
     }
 
-    /// What a client is told whose queued command has lost its permission.
+    /// The reason given by EXEC for a command whose permission was revoked after it was queued.
     pub(crate) const fn text_at_exec(self) -> &'static str {
         match self {
             Self::Command => "no permission to execute the command or subcommand",
@@ -41,7 +40,7 @@ impl Denied {
         }
     }
 
-    /// What a script is told.
+    /// The error that `redis.call` raises.
     pub(crate) const fn text_in_script(self) -> &'static str {
         match self {
             Self::Command => {
@@ -56,8 +55,8 @@ impl Denied {
         }
     }
 
-    /// What `ACL DRYRUN` answers.
-    pub(crate) fn text_of_trial(self, command: &Registered, arguments: &[&[u8]]) -> Vec<u8> {
+    /// The reply of `ACL DRYRUN`.
+    pub(crate) fn dry_run_text(self, command: &Registered, arguments: &[&[u8]]) -> Vec<u8> {
         let object = self.object(command, arguments);
         let (doing, kind): (&[u8], &[u8]) = match self {
             Self::Command => (b"run", b"command"),
@@ -75,7 +74,7 @@ impl Denied {
         parts.concat()
     }
 
-    /// What is refused.
+    /// The denied command name, key or channel.
     pub(crate) fn object<'a>(self, command: &Registered, arguments: &[&'a [u8]]) -> &'a [u8] {
         match self {
             Self::Command => command.full_name.as_bytes(),
@@ -83,7 +82,7 @@ impl Denied {
         }
     }
 
-    /// The reason that `ACL LOG` gives.
+    /// The `reason` field of `ACL LOG`.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Command => "command",
@@ -93,7 +92,7 @@ impl Denied {
     }
 }
 
-/// Whether a selector allows all of a command line.
+/// Checks that the selector allows the command and all of its keys and channels.
 pub(super) fn check(
     selector: &Selector,
     command: &Registered,

@@ -1,5 +1,5 @@
-//! What ACL LOG tells: commands that were denied and failed attempts to authenticate, newest first.
-//! Each node keeps its own; what repeats within a minute is one entry with a count.
+//! The ACL LOG: denied commands and failed authentications, newest first. Each node keeps its own. A denial that
+//! repeats within a minute increments the count of the existing entry.
 
 use std::collections::VecDeque;
 
@@ -9,21 +9,21 @@ use crate::core::Core;
 use crate::registry::Registered;
 use crate::session::Session;
 
-/// What repeats after so long is an entry of its own.
+/// A repeat after this long gets a new entry.
 const GROUPING_MS: i64 = 60_000;
-/// It is looked for among so many entries, the newest, as in Redis.
-const GROUPED_AMONG: usize = 10;
+/// How many of the newest entries are searched for a repeat, as in Redis.
+const GROUPING_ENTRIES_MAX: usize = 10;
 
-/// Where something was denied.
+/// Where a denied command was issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum DenialContext {
     Toplevel,
     Multi,
     Script,
 }
 
-impl Place {
-    /// Its name in ACL LOG.
+impl DenialContext {
+    /// The `context` field of ACL LOG.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Toplevel => "toplevel",
@@ -33,51 +33,51 @@ impl Place {
     }
 }
 
-/// What was denied, to whom.
+/// The fields that identify a denial. Equal denials are grouped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Denial {
     /// `command`, `key`, `channel` or `auth`.
     pub(crate) reason: &'static str,
-    pub(crate) place: Place,
+    pub(crate) context: DenialContext,
     pub(crate) object: Box<[u8]>,
     pub(crate) user: Box<[u8]>,
 }
 
-/// One entry.
+/// One entry of the ACL LOG.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    /// Its number since the server began, from 0 on.
+pub(crate) struct AclLogEntry {
+    /// Counts up from 0 since the server started.
     pub(crate) id: u64,
     pub(crate) count: u64,
     pub(crate) denial: Denial,
-    /// When it happened first, in milliseconds since 1970.
+    /// The first occurrence, in Unix milliseconds.
     pub(crate) created_ms: i64,
-    /// When it happened last.
+    /// The latest occurrence, in Unix milliseconds.
     pub(crate) at_ms: i64,
-    /// The connection, as CLIENT LIST shows it.
+    /// The client's line of CLIENT LIST.
     pub(crate) client: String,
 }
 
-/// How often each reason was met, for INFO.
+/// The number of denials per reason, for INFO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct DenialCounts {
     pub(crate) auth: u64,
     pub(crate) command: u64,
     pub(crate) key: u64,
     pub(crate) channel: u64,
 }
 
-/// The entries.
+/// The entries of the ACL LOG, and the totals.
 #[derive(Debug, Default)]
-pub(crate) struct Denials {
-    pub(crate) entries: VecDeque<Entry>,
+pub(crate) struct AclLog {
+    pub(crate) entries: VecDeque<AclLogEntry>,
     next_id: u64,
-    pub(crate) counts: Counts,
+    pub(crate) counts: DenialCounts,
 }
 
-impl Denials {
-    /// Notes what was denied; `length_max` entries are kept.
-    pub(crate) fn note(&mut self, denial: Denial, client: String, now_ms: i64, length_max: usize) {
+impl AclLog {
+    /// Adds a denial and keeps the newest `length_max` entries.
+    pub(crate) fn add(&mut self, denial: Denial, client: String, now_ms: i64, length_max: usize) {
         let counts = &mut self.counts;
         let counter = match denial.reason {
             "auth" => &mut counts.auth,
@@ -86,17 +86,17 @@ impl Denials {
             _ => &mut counts.channel,
         };
         *counter += 1;
-        let mut newest = self.entries.iter().take(GROUPED_AMONG);
-        let same = newest.position(|known| {
-            known.denial == denial && now_ms.saturating_sub(known.at_ms) < GROUPING_MS
+        let mut newest = self.entries.iter().take(GROUPING_ENTRIES_MAX);
+        let repeated = newest.position(|existing| {
+            existing.denial == denial && now_ms.saturating_sub(existing.at_ms) < GROUPING_MS
         });
-        let known = same.and_then(|at| self.entries.remove(at));
-        let (id, created_ms, count) = match known {
-            Some(known) => (known.id, known.created_ms, known.count),
+        let existing = repeated.and_then(|at| self.entries.remove(at));
+        let (id, created_ms, count) = match existing {
+            Some(existing) => (existing.id, existing.created_ms, existing.count),
             None => (self.next_id, now_ms, 0),
         };
         self.next_id = self.next_id.max(id + 1);
-        self.entries.push_front(Entry {
+        self.entries.push_front(AclLogEntry {
             id,
             count: count + 1,
             denial,
@@ -109,26 +109,26 @@ impl Denials {
 }
 
 impl Core {
-    /// Notes that a session may not run a command.
-    pub(crate) fn note_denied(
+    /// Logs a command that was denied at the top level or while being queued by MULTI.
+    pub(crate) fn log_denial(
         &mut self,
         session: &Session,
         command: &Registered,
         arguments: &[&[u8]],
         denied: Denied,
     ) {
-        let place = if session.transaction.is_some() {
-            Place::Multi
+        let context = if session.transaction.is_some() {
+            DenialContext::Multi
         } else {
-            Place::Toplevel
+            DenialContext::Toplevel
         };
-        self.note_denied_in(place, session, command, arguments, denied);
+        self.log_denial_in(context, session, command, arguments, denied);
     }
 
-    /// The same, in this place.
-    pub(crate) fn note_denied_in(
+    /// Logs a command that was denied in the given context.
+    pub(crate) fn log_denial_in(
         &mut self,
-        place: Place,
+        context: DenialContext,
         session: &Session,
         command: &Registered,
         arguments: &[&[u8]],
@@ -136,29 +136,29 @@ impl Core {
     ) {
         let denial = Denial {
             reason: denied.reason(),
-            place,
+            context,
             object: denied.object(command, arguments).into(),
             user: session.user.name.clone(),
         };
-        self.note_denial(session, denial);
+        self.add_denial(session, denial);
     }
 
-    /// Notes that a session could not show who it is.
-    pub(crate) fn note_failed_login(&mut self, session: &Session, user: &[u8], command: &[u8]) {
+    /// Logs a failed authentication.
+    pub(crate) fn log_auth_failure(&mut self, session: &Session, user: &[u8], command: &[u8]) {
         let denial = Denial {
             reason: "auth",
-            place: Place::Toplevel,
+            context: DenialContext::Toplevel,
             object: command.into(),
             user: user.into(),
         };
-        self.note_denial(session, denial);
+        self.add_denial(session, denial);
     }
 
-    fn note_denial(&mut self, session: &Session, denial: Denial) {
+    fn add_denial(&mut self, session: &Session, denial: Denial) {
         let client = describe(session).trim_end().to_owned();
         let now_ms = crate::clock::wall_ms();
         let length_max = self.config.acl.log_length_max;
-        self.users.denials.note(denial, client, now_ms, length_max);
+        self.users.log.add(denial, client, now_ms, length_max);
     }
 }
 
@@ -167,14 +167,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_repeats_within_a_minute_is_counted_and_the_oldest_goes_first() {
+    fn repeats_within_a_minute_are_grouped_and_the_oldest_entry_is_dropped() {
         let denial = |object: &[u8]| Denial {
             reason: "key",
-            place: Place::Toplevel,
+            context: DenialContext::Toplevel,
             object: object.into(),
             user: b"u".as_slice().into(),
         };
-        let mut denials = Denials::default();
+        let mut log = AclLog::default();
         for (object, now_ms) in [
             (b"a", 0),
             (b"b", 1),
@@ -182,15 +182,15 @@ mod tests {
             (b"b", 60_001),
             (b"c", 60_002),
         ] {
-            denials.note(denial(object), String::new(), now_ms, 3);
+            log.add(denial(object), String::new(), now_ms, 3);
         }
-        let shown: Vec<_> = denials
+        let shown: Vec<_> = log
             .entries
             .iter()
             .map(|entry| (entry.count, &*entry.denial.object, entry.id))
             .collect();
         assert_eq!(shown, [(1, &b"c"[..], 3), (1, b"b", 2), (2, b"a", 0)]);
-        assert_eq!(denials.entries[2].created_ms, 0);
-        assert_eq!(denials.counts.key, 5);
+        assert_eq!(log.entries[2].created_ms, 0);
+        assert_eq!(log.counts.key, 5);
     }
 }

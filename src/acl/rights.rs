@@ -1,5 +1,5 @@
-//! All that is said of one user: whether it is on, its passwords, its selectors. Parsed from rules, and
-//! told as rules again: as `ACL LIST` shows them, and as the log and snapshots keep them.
+//! A user's permissions: the enabled flag, passwords and selectors. They are parsed from ACL rules and formatted as
+//! rules again for `ACL LIST`, the Raft log and snapshots.
 
 use holdfast_config::ChannelDefault;
 
@@ -8,52 +8,52 @@ use super::rule::{PasswordHash, RuleError};
 use super::selector::Selector;
 use crate::registry::{Registered, Registry};
 
-/// What a user is, and may do.
+/// The parsed rules of one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Rights {
-    pub(super) is_on: bool,
-    /// Any password will do.
-    pub(super) any_password: bool,
-    /// What was said of payloads of RESTORE: kept and shown, for here they are always checked.
-    sanitizing: Option<&'static str>,
+pub(crate) struct Permissions {
+    pub(super) is_enabled: bool,
+    /// Any password is accepted.
+    pub(super) is_nopass: bool,
+    /// The `sanitize-payload` flag. It is only stored and shown: RESTORE always validates its payload.
+    sanitize_flag: Option<&'static str>,
     pub(super) passwords: Vec<PasswordHash>,
-    /// The selector that every user has.
+    /// The selector for the rules outside parentheses.
     root: Selector,
     selectors: Vec<Selector>,
 }
 
-const SKIPS: &str = "skip-sanitize-payload";
-const SANITIZES: &str = "sanitize-payload";
+const SKIP_SANITIZE_PAYLOAD: &str = "skip-sanitize-payload";
+const SANITIZE_PAYLOAD: &str = "sanitize-payload";
 
-impl Rights {
-    /// A user about whom nothing was said.
+impl Permissions {
+    /// A new user: disabled, without passwords, commands or keys.
     pub(crate) fn none(registry: &Registry, channels: ChannelDefault) -> Self {
         Self {
-            is_on: false,
-            any_password: false,
-            sanitizing: None,
+            is_enabled: false,
+            is_nopass: false,
+            sanitize_flag: None,
             passwords: Vec::new(),
             root: new_selector(registry, channels),
             selectors: Vec::new(),
         }
     }
 
-    /// Reads rules that say all of a user.
+    /// Parses the complete rule string of a user.
     ///
     /// # Errors
-    /// One of them is refused.
+    /// A rule is invalid.
     pub(crate) fn parse(registry: &Registry, text: &[u8]) -> Result<Self, RuleError> {
-        let mut rights = Self::none(registry, ChannelDefault::None);
-        for word in words_of(text) {
-            rights.apply(registry, ChannelDefault::None, &word)?;
+        let mut permissions = Self::none(registry, ChannelDefault::None);
+        for word in split_rules(text) {
+            permissions.apply(registry, ChannelDefault::None, &word)?;
         }
-        Ok(rights)
+        Ok(permissions)
     }
 
     /// Applies one rule.
     ///
     /// # Errors
-    /// It is none, or names what does not exist.
+    /// The rule is malformed, or names an unknown command, category or password.
     pub(crate) fn apply(
         &mut self,
         registry: &Registry,
@@ -61,27 +61,27 @@ impl Rights {
         rule: &[u8],
     ) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_slice() {
-            b"on" => self.is_on = true,
-            b"off" => self.is_on = false,
+            b"on" => self.is_enabled = true,
+            b"off" => self.is_enabled = false,
             b"nopass" => {
-                self.any_password = true;
+                self.is_nopass = true;
                 self.passwords.clear();
             }
             b"resetpass" => {
-                self.any_password = false;
+                self.is_nopass = false;
                 self.passwords.clear();
             }
-            b"skip-sanitize-payload" => self.sanitizing = Some(SKIPS),
-            b"sanitize-payload" => self.sanitizing = Some(SANITIZES),
+            b"skip-sanitize-payload" => self.sanitize_flag = Some(SKIP_SANITIZE_PAYLOAD),
+            b"sanitize-payload" => self.sanitize_flag = Some(SANITIZE_PAYLOAD),
             b"clearselectors" => self.selectors.clear(),
             b"reset" => {
                 *self = Self::none(registry, channels);
-                self.sanitizing = Some(SANITIZES);
+                self.sanitize_flag = Some(SANITIZE_PAYLOAD);
             }
             [b'>', ..] => self.add_password(PasswordHash::of(&rule[1..])),
-            [b'#', ..] => self.add_password(PasswordHash::read(&rule[1..])?),
+            [b'#', ..] => self.add_password(PasswordHash::from_hex(&rule[1..])?),
             [b'<', ..] => self.remove_password(PasswordHash::of(&rule[1..]))?,
-            [b'!', ..] => self.remove_password(PasswordHash::read(&rule[1..])?)?,
+            [b'!', ..] => self.remove_password(PasswordHash::from_hex(&rule[1..])?)?,
             [b'(', .., b')'] => {
                 let inner = rule.get(1..rule.len() - 1).unwrap_or_default();
                 let mut selector = new_selector(registry, channels);
@@ -99,7 +99,7 @@ impl Rights {
     }
 
     fn add_password(&mut self, password: PasswordHash) {
-        self.any_password = false;
+        self.is_nopass = false;
         if !self.passwords.contains(&password) {
             self.passwords.push(password);
         }
@@ -114,14 +114,14 @@ impl Rights {
         Ok(())
     }
 
-    /// Takes all passwords but this one; without one, any will do.
+    /// Replaces all passwords with this one. `None` sets `nopass`.
     pub(crate) fn set_only_password(&mut self, password: Option<&[u8]>) {
         self.passwords.clear();
-        self.any_password = password.is_none();
+        self.is_nopass = password.is_none();
         self.passwords.extend(password.map(PasswordHash::of));
     }
 
-    // ---- asking --------------------------------------------------------------------------------
+    // ---- checks --------------------------------------------------------------------------------
 
     /// Whether the user may do everything.
     pub(super) fn is_unrestricted(&self) -> bool {
@@ -132,10 +132,10 @@ impl Rights {
         std::iter::once(&self.root).chain(&self.selectors)
     }
 
-    /// Whether one of the selectors allows the command line.
+    /// Checks that at least one selector allows the command with these arguments.
     ///
     /// # Errors
-    /// What none of them allows: of those that came closest to it.
+    /// The denial of the selector that came closest to allowing it.
     pub(crate) fn check(&self, command: &Registered, arguments: &[&[u8]]) -> Result<(), Denied> {
         let mut denied = Denied::Command;
         for selector in self.all_selectors() {
@@ -147,55 +147,59 @@ impl Rights {
         Err(denied)
     }
 
-    /// Whether the command, with these arguments, may be run by a selector that reads all keys.
+    /// Whether the command is allowed by a selector that may read every key.
     pub(crate) fn reads_all_keys(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
         self.all_selectors().any(|selector| {
             selector.reads_all_keys() && super::check::check(selector, command, arguments).is_ok()
         })
     }
 
-    /// Whether a session may go on listening to a channel.
+    /// Whether a session may stay subscribed to a channel.
     pub(crate) fn allows_channel(&self, channel: &[u8]) -> bool {
         self.all_selectors()
             .any(|selector| selector.allows_channel(channel))
     }
 
-    /// Whether a session may go on listening to a pattern of channels.
+    /// Whether a session may stay subscribed to a channel pattern.
     pub(crate) fn allows_channel_pattern(&self, pattern: &[u8]) -> bool {
         self.all_selectors()
             .any(|selector| selector.allows_channel_pattern(pattern))
     }
 
-    /// Whether this lets the user in.
+    /// Whether the user is enabled and the password is valid.
     pub(crate) fn accepts(&self, password: &[u8]) -> bool {
-        if !self.is_on {
+        if !self.is_enabled {
             return false;
         }
         let hash = PasswordHash::of(password);
-        self.any_password || self.passwords.iter().any(|known| known.is(hash))
+        self.is_nopass
+            || self
+                .passwords
+                .iter()
+                .any(|known| known.constant_time_eq(hash))
     }
 
-    /// Whether any password will do, were it on.
+    /// Whether `nopass` is set, even if the user is disabled.
     pub(crate) const fn needs_no_password(&self) -> bool {
-        self.any_password
+        self.is_nopass
     }
 
-    // ---- telling -------------------------------------------------------------------------------
+    // ---- formatting ----------------------------------------------------------------------------
 
-    /// The words of `ACL GETUSER … flags`.
+    /// The `flags` field of `ACL GETUSER`.
     pub(crate) fn flags(&self) -> Vec<&'static str> {
-        let mut flags = vec![if self.is_on { "on" } else { "off" }];
-        flags.extend(self.any_password.then_some("nopass"));
-        flags.extend(self.sanitizing);
+        let mut flags = vec![if self.is_enabled { "on" } else { "off" }];
+        flags.extend(self.is_nopass.then_some("nopass"));
+        flags.extend(self.sanitize_flag);
         flags
     }
 
-    /// The hashes of its passwords.
+    /// The password hashes in hexadecimal.
     pub(crate) fn password_texts(&self) -> Vec<String> {
-        self.passwords.iter().map(|known| known.text()).collect()
+        self.passwords.iter().map(|known| known.to_hex()).collect()
     }
 
-    /// Rules on commands, keys and channels: of the selector that every user has, then of the others.
+    /// The command, key and channel rules of each selector, the root selector first.
     pub(crate) fn selector_texts(&self) -> Vec<[Vec<u8>; 3]> {
         let texts = |selector: &Selector| {
             [
@@ -207,7 +211,7 @@ impl Rights {
         self.all_selectors().map(texts).collect()
     }
 
-    /// All rules: applied to a user about whom nothing was said they give this one.
+    /// The rule string that recreates these permissions when applied to a new user.
     pub(crate) fn text(&self) -> Vec<u8> {
         let mut words: Vec<Vec<u8>> = self.flags().into_iter().map(Into::into).collect();
         let passwords = self.password_texts();
@@ -228,21 +232,21 @@ fn new_selector(registry: &Registry, channels: ChannelDefault) -> Selector {
     selector
 }
 
-/// The rules in a text: words with blanks between them, those of a selector together.
-pub(crate) fn words_of(text: &[u8]) -> Vec<Vec<u8>> {
+/// Splits a rule string at spaces, keeping each parenthesized selector as one rule.
+pub(crate) fn split_rules(text: &[u8]) -> Vec<Vec<u8>> {
     let words: Vec<&[u8]> = text
         .split(|&byte| byte == b' ')
         .filter(|word| !word.is_empty())
         .collect();
-    // An unmatched parenthesis leaves a word that no rule begins with: it is refused below.
+    // An unmatched parenthesis yields an invalid rule, which the caller rejects.
     merge_selectors(&words)
         .unwrap_or_else(|at| vec![words.get(at).copied().unwrap_or(b"(").to_vec()])
 }
 
-/// Puts the words of each selector, `(` to `)`, together.
+/// Joins the words of each selector, from `(` to `)`, into one rule.
 ///
 /// # Errors
-/// The place of the word at which a selector begins that does not end.
+/// The index of the word that opens a selector that is never closed.
 pub(crate) fn merge_selectors(words: &[&[u8]]) -> Result<Vec<Vec<u8>>, usize> {
     let mut merged = Vec::with_capacity(words.len());
     let mut open: Option<(usize, Vec<u8>)> = None;

@@ -1,9 +1,9 @@
-//! Why a rule is refused, and the small parts that rules are made of.
+//! Building blocks of ACL rules: parse errors, password hashes and name validation.
 
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-/// Why a rule is refused. `Display` is Redis's text.
+/// Why a rule is invalid. `Display` gives Redis's text.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub(crate) enum RuleError {
     #[error("Syntax error")]
@@ -11,7 +11,7 @@ pub(crate) enum RuleError {
     #[error("Unknown command or category name in ACL")]
     Unknown,
     #[error("Allowing first-arg of a subcommand is not supported")]
-    FirstWordOfSubcommand,
+    FirstArgumentOfSubcommand,
     #[error(
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. \
          Try 'resetkeys' to start with an empty list of patterns"
@@ -29,21 +29,21 @@ pub(crate) enum RuleError {
     )]
     Hash,
     #[error("Duplicate user found. A user can only be defined once in config files")]
-    TwiceInFile,
+    DuplicateUser,
 }
 
-/// The SHA-256 of a password: all that is kept of it.
+/// The SHA-256 of a password. The password itself is never stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PasswordHash([u8; 32]);
 
 impl PasswordHash {
-    /// That of this password.
+    /// Hashes a password.
     pub(crate) fn of(password: &[u8]) -> Self {
         Self(Sha256::digest(password).into())
     }
 
-    /// Reads it from its digits.
-    pub(super) fn read(text: &[u8]) -> Result<Self, RuleError> {
+    /// Parses 64 lowercase hexadecimal digits.
+    pub(super) fn from_hex(text: &[u8]) -> Result<Self, RuleError> {
         let value = |digit: u8| match digit {
             b'0'..=b'9' => Ok(digit - b'0'),
             b'a'..=b'f' => Ok(digit - b'a' + 10),
@@ -57,24 +57,24 @@ impl PasswordHash {
         Ok(Self(bytes))
     }
 
-    /// Its digits.
-    pub(crate) fn text(self) -> String {
+    /// Formats the hash as lowercase hexadecimal digits.
+    pub(crate) fn to_hex(self) -> String {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Compares without telling by its duration where the difference is.
-    pub(super) fn is(self, other: Self) -> bool {
+    /// Compares in constant time, so that timing does not reveal where the hashes differ.
+    pub(super) fn constant_time_eq(self, other: Self) -> bool {
         let pairs = self.0.iter().zip(other.0);
         pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
     }
 }
 
-/// The SHA-256 of a text in hexadecimal digits.
+/// The SHA-256 of a text in hexadecimal.
 pub(super) fn digest_of(text: &[u8]) -> String {
-    PasswordHash::of(text).text()
+    PasswordHash::of(text).to_hex()
 }
 
-/// Whether a name or a pattern can stand in a line of words.
+/// Whether a name or pattern is free of whitespace and NUL, so that it survives in a rule string.
 pub(crate) fn is_one_word(text: &[u8]) -> bool {
     !text
         .iter()
@@ -86,15 +86,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_is_its_digits() {
+    fn a_hash_round_trips_through_hexadecimal() {
         let hash = PasswordHash::of(b"p");
         let text = "148de9c5a7a44d19e56cd9ae1a554bf67847afb0c58f6e12fa29ac7ddfca9940";
-        assert_eq!(hash.text(), text);
-        assert_eq!(PasswordHash::read(text.as_bytes()), Ok(hash));
+        assert_eq!(hash.to_hex(), text);
+        assert_eq!(PasswordHash::from_hex(text.as_bytes()), Ok(hash));
         for wrong in ["", "12", &text.to_uppercase(), &format!("{text}0")] {
-            let read = PasswordHash::read(wrong.as_bytes());
+            let read = PasswordHash::from_hex(wrong.as_bytes());
             assert_eq!(read, Err(RuleError::Hash), "{wrong}");
         }
-        assert!(hash.is(hash) && !hash.is(PasswordHash::of(b"q")));
+        assert!(hash.constant_time_eq(hash) && !hash.constant_time_eq(PasswordHash::of(b"q")));
     }
 }

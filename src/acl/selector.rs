@@ -1,5 +1,5 @@
-//! A selector: one set of rules on commands, keys and channels. A command may run if one of its user's
-//! selectors allows all of it.
+//! A selector: one set of command, key and channel rules. A command may run if one selector of its user allows the
+//! command and all of its keys and channels.
 
 use holdfast_engine::command::{Categories, Flags};
 use holdfast_engine::pattern;
@@ -7,42 +7,42 @@ use holdfast_engine::pattern;
 use super::rule::{RuleError, is_one_word};
 use crate::registry::{Registered, Registry};
 
-/// What one set of rules allows.
+/// The commands, keys and channels that one set of rules allows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Selector {
-    /// All commands, those included that do not exist yet.
+    /// All commands, including those that later versions add.
     pub(super) all_commands: bool,
     /// All keys, for reading and writing.
     pub(super) all_keys: bool,
     /// All channels.
     pub(super) all_channels: bool,
-    /// The rules on commands begin with `+@all`, not with `-@all`.
+    /// The command rules start with `+@all` instead of `-@all`.
     begins_with_all: bool,
-    /// The rules that follow, without those that later ones have made void.
+    /// The command rules after that, without those that later rules override.
     command_rules: Vec<CommandRule>,
-    /// By a command's id: whether it is allowed with any arguments.
+    /// A bitset by command id: the command is allowed with any arguments.
     allowed: Vec<u64>,
-    /// Commands that are allowed with this first argument.
-    first_words: Vec<(usize, Box<[u8]>)>,
+    /// Command ids that are allowed only with a given first argument (`+select|0`).
+    first_arguments: Vec<(usize, Box<[u8]>)>,
     keys: Vec<KeyPattern>,
     channels: Vec<Box<[u8]>>,
 }
 
-/// `+name` or `-name`, of a command, a subcommand or a category.
+/// `+name` or `-name` for a command, subcommand or category.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CommandRule {
     sign: char,
     name: String,
 }
 
-/// What may be done to the keys that match.
+/// A key pattern with the access that it grants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct KeyPattern {
     pattern: Box<[u8]>,
     access: Access,
 }
 
-/// Reading and writing.
+/// Read and write access to a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Access {
     pub(super) reads: bool,
@@ -64,7 +64,7 @@ impl Selector {
     /// Applies one rule.
     ///
     /// # Errors
-    /// It is none, or names what does not exist. Nothing has changed then.
+    /// The rule is malformed, or names an unknown command or category. The selector is unchanged.
     pub(super) fn apply(&mut self, registry: &Registry, rule: &[u8]) -> Result<(), RuleError> {
         let lower = rule.to_ascii_lowercase();
         match lower.as_slice() {
@@ -84,8 +84,8 @@ impl Selector {
                 self.all_channels = false;
                 self.channels.clear();
             }
-            b"allcommands" | b"+@all" => self.begin_commands(registry, true),
-            b"nocommands" | b"-@all" => self.begin_commands(registry, false),
+            b"allcommands" | b"+@all" => self.reset_commands(registry, true),
+            b"nocommands" | b"-@all" => self.reset_commands(registry, false),
             [b'~', ..] => self.add_keys(&rule[1..], Access::BOTH)?,
             [b'%', ..] => self.add_keys_with_access(&rule[1..])?,
             [b'&', ..] => self.add_channels(&rule[1..])?,
@@ -102,11 +102,11 @@ impl Selector {
 
     // ---- commands ------------------------------------------------------------------------------
 
-    fn begin_commands(&mut self, registry: &Registry, all: bool) {
+    fn reset_commands(&mut self, registry: &Registry, all: bool) {
         self.all_commands = all;
         self.begins_with_all = all;
         self.command_rules.clear();
-        self.first_words.clear();
+        self.first_arguments.clear();
         let word = if all { u64::MAX } else { 0 };
         self.allowed = vec![word; registry.ids_count().div_ceil(64)];
     }
@@ -119,18 +119,18 @@ impl Selector {
     ) -> Result<(), RuleError> {
         let category = category(name).ok_or(RuleError::Unknown)?;
         for command in registry.iter() {
-            self.set_if_in(command, category, sign);
+            self.set_if_in_category(command, category, sign);
         }
-        self.note_rule(sign, format!("@{}", String::from_utf8_lossy(name)));
+        self.remember_rule(sign, format!("@{}", String::from_utf8_lossy(name)));
         Ok(())
     }
 
-    fn set_if_in(&mut self, command: &Registered, category: Categories, sign: char) {
+    fn set_if_in_category(&mut self, command: &Registered, category: Categories, sign: char) {
         if command.categories().has(category) {
-            self.set_whole(command, sign);
+            self.set_with_subcommands(command, sign);
         }
         for subcommand in &command.subcommands {
-            self.set_if_in(subcommand, category, sign);
+            self.set_if_in_category(subcommand, category, sign);
         }
     }
 
@@ -141,11 +141,11 @@ impl Selector {
         name: &[u8],
     ) -> Result<(), RuleError> {
         if let Some(command) = registry.named(name) {
-            self.set_whole(command, sign);
-            self.note_rule(sign, command.full_name.to_owned());
+            self.set_with_subcommands(command, sign);
+            self.remember_rule(sign, command.full_name.to_owned());
             return Ok(());
         }
-        // `+select|0`: a command that has no subcommands, with one first argument.
+        // A rule like `+select|0` allows one first argument of a command without subcommands.
         let at = name.iter().rposition(|&byte| byte == b'|');
         let (command, word) = name.split_at(at.ok_or(RuleError::Unknown)?);
         let word = word.get(1..).unwrap_or_default();
@@ -154,22 +154,22 @@ impl Selector {
             return Err(RuleError::Unknown);
         }
         if command.name_words > 1 {
-            return Err(RuleError::FirstWordOfSubcommand);
+            return Err(RuleError::FirstArgumentOfSubcommand);
         }
         if word.is_empty() || !is_one_word(word) {
             return Err(RuleError::Syntax);
         }
         let entry = (command.id, Box::from(word));
-        if !self.first_words.contains(&entry) {
-            self.first_words.push(entry);
+        if !self.first_arguments.contains(&entry) {
+            self.first_arguments.push(entry);
         }
         let shown = String::from_utf8_lossy(word);
-        self.note_rule(sign, format!("{}|{shown}", command.full_name));
+        self.remember_rule(sign, format!("{}|{shown}", command.full_name));
         Ok(())
     }
 
-    /// Allows or refuses a command with all its subcommands and arguments.
-    fn set_whole(&mut self, command: &Registered, sign: char) {
+    /// Allows or denies a command and its subcommands, with any arguments.
+    fn set_with_subcommands(&mut self, command: &Registered, sign: char) {
         let place = command.id / 64;
         if self.allowed.len() <= place {
             self.allowed.resize(place + 1, 0);
@@ -181,25 +181,25 @@ impl Selector {
             self.allowed[place] &= !bit;
             self.all_commands = false;
         }
-        self.first_words.retain(|(id, _)| *id != command.id);
+        self.first_arguments.retain(|(id, _)| *id != command.id);
         for subcommand in &command.subcommands {
-            self.set_whole(subcommand, sign);
+            self.set_with_subcommands(subcommand, sign);
         }
     }
 
-    fn note_rule(&mut self, sign: char, name: String) {
+    fn remember_rule(&mut self, sign: char, name: String) {
         let is_part = |rule: &CommandRule| {
             let rest = rule.name.strip_prefix(&name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
         };
         self.command_rules.retain(|rule| !is_part(rule));
-        let says_nothing = self.command_rules.is_empty() && self.begins_with_all == (sign == '+');
-        if !says_nothing {
+        let is_redundant = self.command_rules.is_empty() && self.begins_with_all == (sign == '+');
+        if !is_redundant {
             self.command_rules.push(CommandRule { sign, name });
         }
     }
 
-    /// Whether the command may run as far as commands are concerned.
+    /// Whether the command rules allow the command. Keys and channels are checked separately.
     pub(super) fn allows_command(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
         if self.all_commands || command.has(Flags::NO_AUTH) {
             return true;
@@ -211,7 +211,7 @@ impl Selector {
         let Some(first) = arguments.get(1) else {
             return false;
         };
-        self.first_words
+        self.first_arguments
             .iter()
             .any(|(id, word)| *id == command.id && first.eq_ignore_ascii_case(word))
     }
@@ -275,7 +275,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Whether this may be done to the key.
+    /// Whether the selector grants the wanted access to the key.
     pub(super) fn allows_key(&self, key: &[u8], wanted: Access) -> bool {
         let covers = |known: &KeyPattern| {
             known.access.covers(wanted) && pattern::matches(&known.pattern, key)
@@ -283,7 +283,7 @@ impl Selector {
         self.all_keys || self.keys.iter().any(covers)
     }
 
-    /// Whether all keys may be read, whatever their names.
+    /// Whether every key may be read.
     pub(super) fn reads_all_keys(&self) -> bool {
         self.all_keys
             || self
@@ -298,14 +298,14 @@ impl Selector {
         self.all_channels || known.any(|known| pattern::matches(known, channel))
     }
 
-    /// Whether a pattern of channels may be listened to: only one that the rules name.
+    /// Whether PSUBSCRIBE may use the pattern. It must equal an allowed pattern literally.
     pub(super) fn allows_channel_pattern(&self, wanted: &[u8]) -> bool {
         self.all_channels || self.channels.iter().any(|known| **known == *wanted)
     }
 
-    // ---- telling -------------------------------------------------------------------------------
+    // ---- formatting ----------------------------------------------------------------------------
 
-    /// The rules on commands.
+    /// The command rules as text.
     pub(super) fn commands_text(&self) -> String {
         let all = if self.begins_with_all {
             "+@all"
@@ -321,7 +321,7 @@ impl Selector {
         text
     }
 
-    /// The rules on keys.
+    /// The key rules as text.
     pub(super) fn keys_text(&self) -> Vec<u8> {
         if self.all_keys {
             return b"~*".to_vec();
@@ -330,7 +330,7 @@ impl Selector {
         patterns.join(&b' ')
     }
 
-    /// The rules on channels.
+    /// The channel rules as text.
     pub(super) fn channels_text(&self) -> Vec<u8> {
         if self.all_channels {
             return b"&*".to_vec();
@@ -340,7 +340,7 @@ impl Selector {
         patterns.join(&b' ')
     }
 
-    /// All rules: applied to a selector that allows nothing they give this one.
+    /// The rule string that recreates this selector when applied to an empty one.
     pub(super) fn text(&self) -> Vec<u8> {
         let channels = match self.channels_text() {
             all if self.all_channels => all,
@@ -368,7 +368,7 @@ impl KeyPattern {
     }
 }
 
-/// The category with this name.
+/// Finds a command category by name, ignoring case.
 pub(crate) fn category(name: &[u8]) -> Option<Categories> {
     let mut known = Categories::NAMES.iter();
     known

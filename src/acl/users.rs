@@ -1,5 +1,5 @@
-//! All users, as sessions share them: one cell a user, whose contents change for all its sessions at
-//! once. What they hold follows the keyspace's texts, whoever changed those.
+//! The user table. All sessions of a user share one [`User`], so a rule change applies to them at once. The table is
+//! rebuilt from the rule strings in the keyspace whenever those change.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,10 +12,10 @@ use tracing::error;
 
 use super::DEFAULT_USER;
 use super::check::Denied;
-use super::denials::Denials;
-use super::rights::Rights;
+use super::denials::AclLog;
+use super::rights::Permissions;
 use super::rule::PasswordHash;
-use super::seeds::Seeds;
+use super::seeds::ConfiguredUsers;
 use crate::cluster;
 use crate::core::Core;
 use crate::mark::Mark;
@@ -23,110 +23,110 @@ use crate::registry::{Registered, Registry};
 use crate::replication::Phase;
 use crate::session::{Closing, Session};
 
-/// One user.
+/// An ACL user, shared by its sessions.
 #[derive(Debug)]
 pub struct User {
-    /// Its name.
+    /// The user name.
     pub name: Box<[u8]>,
-    /// It may do everything: then nothing else is looked at.
+    /// Lets the permission check return early for a user who may do everything.
     is_unrestricted: Cell<bool>,
     is_removed: Cell<bool>,
-    current: RefCell<(Arc<[u8]>, Rc<Rights>)>,
+    current: RefCell<(Arc<[u8]>, Rc<Permissions>)>,
 }
 
 impl User {
-    fn new(name: &[u8], text: Arc<[u8]>, rights: Rights) -> Self {
+    fn new(name: &[u8], text: Arc<[u8]>, permissions: Permissions) -> Self {
         Self {
             name: name.into(),
-            is_unrestricted: Cell::new(rights.is_unrestricted()),
+            is_unrestricted: Cell::new(permissions.is_unrestricted()),
             is_removed: Cell::new(false),
-            current: RefCell::new((text, Rc::new(rights))),
+            current: RefCell::new((text, Rc::new(permissions))),
         }
     }
 
-    /// One that may do everything, for what the server itself runs.
+    /// A user with all permissions, for commands that the server itself runs.
     pub(crate) fn unrestricted(registry: &Registry) -> Self {
         let text = b"on nopass ~* &* +@all";
-        let rights = Rights::parse(registry, text).expect("rules of ours");
-        Self::new(b"", text.as_slice().into(), rights)
+        let permissions = Permissions::parse(registry, text).expect("the built-in rules are valid");
+        Self::new(b"", text.as_slice().into(), permissions)
     }
 
-    /// What it is, and may do, now.
-    pub(crate) fn rights(&self) -> Rc<Rights> {
+    /// The user's current permissions.
+    pub(crate) fn permissions(&self) -> Rc<Permissions> {
         Rc::clone(&self.current.borrow().1)
     }
 
-    /// Whether it may do everything.
+    /// Whether the user may run all commands on all keys and channels.
     #[inline]
     pub(crate) fn is_unrestricted(&self) -> bool {
         self.is_unrestricted.get()
     }
 
-    /// Whether it may run a command line.
+    /// Checks that the user may run the command with these arguments.
     ///
     /// # Errors
-    /// What it may not.
+    /// The command, a key or a channel is not allowed.
     #[inline]
     pub(crate) fn check(&self, command: &Registered, arguments: &[&[u8]]) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());
         }
-        self.rights().check(command, arguments)
+        self.permissions().check(command, arguments)
     }
 
-    /// Whether a connection is this user without a password.
-    pub(crate) fn is_open(&self) -> bool {
-        let rights = self.rights();
-        rights.is_on && rights.any_password
+    /// Whether the user is enabled and needs no password.
+    pub(crate) fn is_passwordless(&self) -> bool {
+        let permissions = self.permissions();
+        permissions.is_enabled && permissions.is_nopass
     }
 
-    fn set(&self, text: Arc<[u8]>, rights: Rights) {
-        self.is_unrestricted.set(rights.is_unrestricted());
-        self.current.replace((text, Rc::new(rights)));
+    fn set(&self, text: Arc<[u8]>, permissions: Permissions) {
+        self.is_unrestricted.set(permissions.is_unrestricted());
+        self.current.replace((text, Rc::new(permissions)));
     }
 
-    fn is_said_by(&self, text: &[u8]) -> bool {
+    fn has_rules(&self, text: &[u8]) -> bool {
         *self.current.borrow().0 == *text
     }
 }
 
-/// All users.
+/// The user table.
 #[derive(Debug)]
 pub struct Users {
     by_name: BTreeMap<Box<[u8]>, Rc<User>>,
     default: Rc<User>,
-    /// The texts that they follow.
+    /// The version of the stored rules that the table was built from.
     version: Option<u64>,
-    /// The log has not been replayed yet, and it will define users: until then nobody is let in.
-    pub(crate) is_unknown: bool,
-    is_marked: bool,
-    /// What configuration files say.
-    pub(crate) seeds: Seeds,
-    /// What was denied.
-    pub(crate) denials: Denials,
+    /// The Raft log defines users but has not been replayed yet. Nobody can authenticate until it has.
+    pub(crate) is_loading: bool,
+    has_marker_file: bool,
+    /// The users defined in configuration files.
+    pub(crate) configured: ConfiguredUsers,
+    /// The ACL LOG.
+    pub(crate) log: AclLog,
 }
 
-/// Rules by name: what users are to be.
-type Texts = BTreeMap<Box<[u8]>, Arc<[u8]>>;
+/// Rule strings by user name.
+type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
 
 impl Users {
-    /// The default user, who may do everything.
+    /// Creates a table with only the default user.
     pub(crate) fn new(registry: &Registry, config: &Config) -> Self {
         let text = default_rules(config);
-        let rights = parse_or_nothing(registry, DEFAULT_USER, &text);
-        let default = Rc::new(User::new(DEFAULT_USER, text, rights));
+        let permissions = parse_or_deny_all(registry, DEFAULT_USER, &text);
+        let default = Rc::new(User::new(DEFAULT_USER, text, permissions));
         Self {
             by_name: BTreeMap::from([(DEFAULT_USER.into(), Rc::clone(&default))]),
             default,
             version: None,
-            is_unknown: false,
-            is_marked: false,
-            seeds: Seeds::default(),
-            denials: Denials::default(),
+            is_loading: false,
+            has_marker_file: false,
+            configured: ConfiguredUsers::default(),
+            log: AclLog::default(),
         }
     }
 
-    /// Who a connection is that has not said so.
+    /// The user of a connection that has not authenticated.
     pub(crate) const fn default_user(&self) -> &Rc<User> {
         &self.default
     }
@@ -136,44 +136,43 @@ impl Users {
         self.by_name.get(name)
     }
 
-    /// All users, by name.
+    /// All users, ordered by name.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &Rc<User>> {
         self.by_name.values()
     }
 
-    /// Whether a password lets somebody in as this user.
+    /// Returns the user if it is enabled and accepts the password.
     pub(crate) fn authenticate(&self, name: &[u8], password: &[u8]) -> Option<&Rc<User>> {
         self.named(name)
-            .filter(|user| user.rights().accepts(password))
+            .filter(|user| user.permissions().accepts(password))
     }
 
-    /// Brings the users up to date with what the keyspace and the configuration say. Returns those
-    /// that have changed or are gone.
-    fn follow(&mut self, store: &UserStore, registry: &Registry, config: &Config) -> Vec<Rc<User>> {
+    /// Updates the table from the stored rules and the configuration. Returns the changed and deleted users.
+    fn sync(&mut self, store: &UserStore, registry: &Registry, config: &Config) -> Vec<Rc<User>> {
         self.version = Some(store.version());
-        let texts = self.texts(store, config);
+        let rules_by_user = self.effective_rules(store, config);
         let mut changed = Vec::new();
         self.by_name.retain(|name, user| {
-            let stays = texts.contains_key(name);
-            if !stays {
+            let is_kept = rules_by_user.contains_key(name);
+            if !is_kept {
                 user.is_removed.set(true);
                 changed.push(Rc::clone(user));
             }
-            stays
+            is_kept
         });
-        for (name, text) in texts {
+        for (name, text) in rules_by_user {
             let known = self.by_name.get(&name);
-            if known.is_some_and(|user| user.is_said_by(&text)) {
+            if known.is_some_and(|user| user.has_rules(&text)) {
                 continue;
             }
-            let rights = parse_or_nothing(registry, &name, &text);
+            let permissions = parse_or_deny_all(registry, &name, &text);
             match known {
                 Some(user) => {
-                    user.set(text, rights);
+                    user.set(text, permissions);
                     changed.push(Rc::clone(user));
                 }
                 None => {
-                    let user = User::new(&name, text, rights);
+                    let user = User::new(&name, text, permissions);
                     self.by_name.insert(name, Rc::new(user));
                 }
             }
@@ -181,30 +180,30 @@ impl Users {
         changed
     }
 
-    /// What users are to be: the log's word, over which stands what files say that the log has not
-    /// heard of; and the default user, if neither speaks of it.
-    fn texts(&self, store: &UserStore, config: &Config) -> Texts {
-        if self.is_unknown {
-            return Texts::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
+    /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds the default user if
+    /// neither defines it.
+    fn effective_rules(&self, store: &UserStore, config: &Config) -> RulesByUser {
+        if self.is_loading {
+            return RulesByUser::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
         }
-        let mut texts: Texts = store
+        let mut rules_by_user: RulesByUser = store
             .iter()
             .map(|(name, text)| (name.into(), Arc::clone(text)))
             .collect();
-        self.seeds.apply(store, &mut texts);
-        texts
+        self.configured.apply(store, &mut rules_by_user);
+        rules_by_user
             .entry(DEFAULT_USER.into())
             .or_insert_with(|| default_rules(config));
-        texts
+        rules_by_user
     }
 }
 
-/// The default user as long as no ACL rules say something else of it: `requirepass` is its password.
+/// The default user's rules until ACL rules replace them. `requirepass` is its password.
 fn default_rules(config: &Config) -> Arc<[u8]> {
     let passwords: Vec<String> = config
         .passwords
         .iter()
-        .map(|password| format!("#{}", PasswordHash::of(password).text()))
+        .map(|password| format!("#{}", PasswordHash::of(password).to_hex()))
         .collect();
     let passwords = if passwords.is_empty() {
         "nopass".to_owned()
@@ -214,37 +213,37 @@ fn default_rules(config: &Config) -> Arc<[u8]> {
     format!("on {passwords} ~* &* +@all").into_bytes().into()
 }
 
-/// Rules that this version does not understand allow nothing, and let nobody in.
-fn parse_or_nothing(registry: &Registry, name: &[u8], text: &[u8]) -> Rights {
-    Rights::parse(registry, text).unwrap_or_else(|reason| {
+/// Parses a user's rules. If this version cannot, the user is disabled and has no permissions.
+fn parse_or_deny_all(registry: &Registry, name: &[u8], text: &[u8]) -> Permissions {
+    Permissions::parse(registry, text).unwrap_or_else(|reason| {
         let user = String::from_utf8_lossy(name).into_owned();
-        error!(%user, %reason, "ALARM: the rules of a user are not understood; it is off");
-        Rights::none(registry, ChannelDefault::None)
+        error!(%user, %reason, "ALARM: cannot parse a user's ACL rules; the user is disabled");
+        Permissions::none(registry, ChannelDefault::None)
     })
 }
 
 impl Core {
-    /// Brings the users up to date if the keyspace's texts have changed.
-    pub(crate) fn follow_users(&mut self) {
-        if self.users.is_unknown && self.replication.phase() != Phase::Loading {
-            self.users.is_unknown = false;
+    /// Updates the user table if the stored rules have changed or loading has finished.
+    pub(crate) fn sync_users(&mut self) {
+        if self.users.is_loading && self.replication.phase() != Phase::Loading {
+            self.users.is_loading = false;
             self.refresh_users(None);
         } else if self.users.version != Some(self.keyspace.users.version()) {
             self.refresh_users(None);
         }
     }
 
-    /// Brings the users up to date, and closes the sessions of those that are gone, or that listen to
-    /// what they may not hear any more. `running` is the session that runs a command.
+    /// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel that is no
+    /// longer allowed. `running` is the session that is executing a command; it gets its reply first.
     pub(crate) fn refresh_users(&mut self, running: Option<&mut Session>) {
-        self.mark_users();
+        self.write_users_marker();
         let changed = self
             .users
-            .follow(&self.keyspace.users, &self.registry, &self.config);
+            .sync(&self.keyspace.users, &self.registry, &self.config);
         if changed.is_empty() {
             return;
         }
-        if cluster::is_open_to_peers(&self.config) && !self.users.default_user().is_open() {
+        if cluster::is_open_to_peers(&self.config) && !self.users.default_user().is_passwordless() {
             error!("ALARM: {}", cluster::OPEN_TO_PEERS);
         }
         for session in self.sessions.iter_mut() {
@@ -262,14 +261,14 @@ impl Core {
 }
 
 impl Core {
-    /// Lets the next start know that there are users.
-    fn mark_users(&mut self) {
-        if self.users.is_marked || self.keyspace.users.iter().len() == 0 {
+    /// Creates the marker file that tells the next start to refuse logins until the Raft log is replayed.
+    fn write_users_marker(&mut self) {
+        if self.users.has_marker_file || self.keyspace.users.iter().len() == 0 {
             return;
         }
-        self.users.is_marked = true;
+        self.users.has_marker_file = true;
         if let Err(error) = Mark::USERS.set(&self.config.dir) {
-            error!(%error, "ALARM: until its log is replayed, the next start will not know that there are users");
+            error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
         }
     }
 }
@@ -279,15 +278,18 @@ fn must_close(session: &Session, changed: &[Rc<User>]) -> bool {
     if !changed.iter().any(|changed| Rc::ptr_eq(changed, user)) {
         return false;
     }
-    let rights = user.rights();
-    let heard = &session.subscriptions;
-    let mut channels = heard.channels.iter().chain(&heard.shard_channels);
+    let permissions = user.permissions();
+    let subscriptions = &session.subscriptions;
+    let mut channels = subscriptions
+        .channels
+        .iter()
+        .chain(&subscriptions.shard_channels);
     user.is_removed.get()
-        || channels.any(|channel| !rights.allows_channel(channel))
-        || heard
+        || channels.any(|channel| !permissions.allows_channel(channel))
+        || subscriptions
             .patterns
             .iter()
-            .any(|pattern| !rights.allows_channel_pattern(pattern))
+            .any(|pattern| !permissions.allows_channel_pattern(pattern))
 }
 
 #[cfg(test)]
@@ -295,30 +297,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_is_let_in_before_it_is_known_who_there_is() {
+    fn nobody_can_authenticate_while_users_are_loading() {
         let (registry, config) = (Registry::new(), Config::default());
         let mut users = Users::new(&registry, &config);
-        assert!(users.default_user().is_open() && users.default_user().is_unrestricted());
-        users.is_unknown = true;
+        assert!(users.default_user().is_passwordless() && users.default_user().is_unrestricted());
+        users.is_loading = true;
         let mut store = UserStore::default();
         store.set(b"a", b"on nopass +@all");
-        users.follow(&store, &registry, &config);
-        assert!(!users.default_user().is_open() && !users.default_user().is_unrestricted());
+        users.sync(&store, &registry, &config);
+        assert!(!users.default_user().is_passwordless() && !users.default_user().is_unrestricted());
         assert!(users.authenticate(b"a", b"").is_none());
-        users.is_unknown = false;
-        users.follow(&store, &registry, &config);
-        assert!(users.default_user().is_open());
+        users.is_loading = false;
+        users.sync(&store, &registry, &config);
+        assert!(users.default_user().is_passwordless());
         assert!(users.authenticate(b"a", b"").is_some());
     }
 
     #[test]
-    fn rules_that_are_not_understood_allow_nothing() {
+    fn unparsable_rules_allow_nothing() {
         let (registry, config) = (Registry::new(), Config::default());
         let mut users = Users::new(&registry, &config);
         let mut store = UserStore::default();
         store.set(b"a", b"on nopass +@all +from-the-future");
         store.set(b"b", b"on nopass +@all");
-        users.follow(&store, &registry, &config);
+        users.sync(&store, &registry, &config);
         assert!(users.authenticate(b"a", b"").is_none());
         assert!(
             users
@@ -327,7 +329,7 @@ mod tests {
         );
         assert!(users.authenticate(b"b", b"").is_some());
         store.set(b"b", b"off");
-        let changed = users.follow(&store, &registry, &config);
+        let changed = users.sync(&store, &registry, &config);
         assert_eq!(changed.len(), 1);
         assert!(users.authenticate(b"b", b"").is_none());
     }

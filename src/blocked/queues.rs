@@ -1,6 +1,6 @@
-//! Which sessions wait for which keys, first come first. `blocked` keeps it up to date.
+//! The FIFO queues of sessions blocked on each key, maintained by `blocked`.
 //!
-//! What always holds: joining a queue, leaving it and finding the next in it never walk through those who wait.
+//! Adding a session, removing one and finding the next never scan a queue.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -9,51 +9,51 @@ use holdfast_engine::keyspace::DatabaseIndex;
 
 use crate::session::SessionId;
 
-pub(super) type Place = (DatabaseIndex, Box<[u8]>);
+pub(super) type DatabaseKey = (DatabaseIndex, Box<[u8]>);
 
-/// See the module.
+/// The wait queue of each key that a session is blocked on.
 #[derive(Debug, Default)]
 pub struct BlockedKeys {
-    queues: HashMap<Place, Queue>,
+    queues: HashMap<DatabaseKey, Queue>,
     tickets: HashMap<SessionId, Ticket>,
     last_ticket: Ticket,
 }
 
-/// A session's turn among all that wait. The default comes before every one that is given out.
+/// A session's position in arrival order. The default value precedes every issued ticket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket(u64);
 
 /// What can end a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Awaits {
-    /// Something at the key.
+pub(super) enum WakesOn {
+    /// The key gets a value.
     Value,
-    /// That, or the key's removal: a consumer is told that its group is gone.
+    /// The key gets a value or is deleted. XREADGROUP reports that its group is gone.
     ValueOrRemoval,
 }
 
-/// Whether something is stored at a key.
+/// Whether a key exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyState {
-    There,
-    Gone,
+    Exists,
+    Missing,
 }
 
-/// Those who wait for one key.
+/// The sessions blocked on one key.
 #[derive(Debug, Default)]
 struct Queue {
     all: BTreeMap<Ticket, SessionId>,
-    /// Those of them whom its removal concerns.
+    /// The sessions that also react to the key's deletion.
     on_removal: BTreeMap<Ticket, SessionId>,
 }
 
 impl BlockedKeys {
-    /// How many sessions wait.
+    /// The number of blocked sessions.
     pub fn sessions_count(&self) -> usize {
         self.tickets.len()
     }
 
-    /// How many keys are waited for.
+    /// The number of keys with blocked sessions.
     pub fn keys_count(&self) -> usize {
         self.queues.len()
     }
@@ -64,20 +64,20 @@ impl BlockedKeys {
         id: SessionId,
         database: DatabaseIndex,
         keys: &[Box<[u8]>],
-        awaits: Awaits,
+        wakes_on: WakesOn,
     ) {
         self.last_ticket.0 += 1;
         self.tickets.insert(id, self.last_ticket);
         for key in keys {
             let queue = self.queues.entry((database, key.clone())).or_default();
             queue.all.insert(self.last_ticket, id);
-            if awaits == Awaits::ValueOrRemoval {
+            if wakes_on == WakesOn::ValueOrRemoval {
                 queue.on_removal.insert(self.last_ticket, id);
             }
         }
     }
 
-    /// Takes a session out of the queues that it was put in.
+    /// Removes a session from the queues of its keys.
     pub(super) fn remove(&mut self, id: SessionId, database: DatabaseIndex, keys: &[Box<[u8]>]) {
         let Some(ticket) = self.tickets.remove(&id) else {
             return;
@@ -94,19 +94,19 @@ impl BlockedKeys {
         }
     }
 
-    /// The first session behind `last` whose wait a key in this state may end.
+    /// The first session after `last` that a key in this state may unblock.
     pub(super) fn next_after(
         &self,
         last: Ticket,
-        place: &Place,
+        place: &DatabaseKey,
         state: KeyState,
     ) -> Option<(Ticket, SessionId)> {
         let queue = self.queues.get(place)?;
-        let concerned = match state {
-            KeyState::There => &queue.all,
-            KeyState::Gone => &queue.on_removal,
+        let candidates = match state {
+            KeyState::Exists => &queue.all,
+            KeyState::Missing => &queue.on_removal,
         };
-        let mut behind = concerned.range((Bound::Excluded(last), Bound::Unbounded));
-        behind.next().map(|(&ticket, &id)| (ticket, id))
+        let mut later = candidates.range((Bound::Excluded(last), Bound::Unbounded));
+        later.next().map(|(&ticket, &id)| (ticket, id))
     }
 }

@@ -1,6 +1,8 @@
-//! ACL: users and what they may do. What changes users goes through the log, like any write.
+//! The ACL command. Changes to users go through the Raft log like any other write.
 //!
-//! - `describe` GETUSER, LIST, LOG · `trial` CAT, DRYRUN, GENPASS
+//! - here: SETUSER, DELUSER, LOAD, SAVE, HELP
+//! - `describe`: GETUSER, LIST, USERS, WHOAMI, LOG
+//! - `trial`: CAT, DRYRUN, GENPASS
 
 mod describe;
 mod trial;
@@ -13,13 +15,13 @@ use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::acl::rights::{Rights, merge_selectors};
+use crate::acl::rights::{Permissions, merge_selectors};
 use crate::acl::rule::is_one_word;
 use crate::acl::{self, DEFAULT_USER, seeds};
 use crate::core::Core;
 use crate::session::Session;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[ACL];
 
 const ACL: Command<ServerHandler> =
@@ -43,7 +45,7 @@ const ACL: Command<ServerHandler> =
         .doc(
             "6.0.0",
             "Depends on subcommand.",
-            "Users, and what they may do.",
+            "Manages users and their permissions.",
             &[],
         );
 
@@ -51,18 +53,18 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
     Command::new(name, Group::Server, run)
 }
 
-/// Users are changed by the node that leads: these wait for the end of the loading, unlike in Redis.
-const CHANGES: Flags = Flags::NO_SCRIPT.with(Flags::STALE).with(Flags::ADMIN);
-/// What only looks at users.
-const LOOKS: Flags = ANYTIME.with(Flags::ADMIN);
+/// Only the leader changes users, so these subcommands are refused while loading, unlike in Redis.
+const WRITE_FLAGS: Flags = Flags::NO_SCRIPT.with(Flags::STALE).with(Flags::ADMIN);
+/// The flags of subcommands that only read users.
+const READ_FLAGS: Flags = ANYTIME.with(Flags::ADMIN);
 
 const SETUSER: Command<ServerHandler> = command("setuser", set_user)
     .arity(AtLeast(3))
-    .flags(CHANGES)
+    .flags(WRITE_FLAGS)
     .doc(
         "6.0.0",
         "O(N) in the rules",
-        "Makes a user, or applies rules to one.",
+        "Creates or modifies a user.",
         &[
             Argument::string("username"),
             Argument::string("rule").optional().multiple(),
@@ -71,35 +73,39 @@ const SETUSER: Command<ServerHandler> = command("setuser", set_user)
 
 const DELUSER: Command<ServerHandler> = command("deluser", delete_users)
     .arity(AtLeast(3))
-    .flags(CHANGES)
+    .flags(WRITE_FLAGS)
     .doc(
         "6.0.0",
         "O(N) in the connections",
-        "Removes users, and closes their connections.",
+        "Deletes users and closes their connections.",
         &[Argument::string("username").multiple()],
     );
 
-const LOAD: Command<ServerHandler> = command("load", load).arity(Exactly(2)).flags(CHANGES).doc(
-    "6.0.0",
-    "O(N) in the users",
-    "Puts the users of the ACL file in the place of all.",
-    &[],
-);
+const LOAD: Command<ServerHandler> = command("load", load)
+    .arity(Exactly(2))
+    .flags(WRITE_FLAGS)
+    .doc(
+        "6.0.0",
+        "O(N) in the users",
+        "Replaces all users with those in the ACL file.",
+        &[],
+    );
 
-const SAVE: Command<ServerHandler> = command("save", save).arity(Exactly(2)).flags(CHANGES).doc(
-    "6.0.0",
-    "O(N) in the users",
-    "Writes all users into the ACL file.",
-    &[],
-);
+const SAVE: Command<ServerHandler> = command("save", save)
+    .arity(Exactly(2))
+    .flags(WRITE_FLAGS)
+    .doc(
+        "6.0.0",
+        "O(N) in the users",
+        "Writes all users to the ACL file.",
+        &[],
+    );
 
-const FACTS: Flags = Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL);
-const HELP: Command<ServerHandler> = command("help", help).arity(Exactly(2)).flags(FACTS).doc(
-    "6.0.0",
-    "O(1)",
-    "Lists the subcommands.",
-    &[],
-);
+const HELP_FLAGS: Flags = Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL);
+const HELP: Command<ServerHandler> = command("help", help)
+    .arity(Exactly(2))
+    .flags(HELP_FLAGS)
+    .doc("6.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn shown(bytes: &[u8]) -> Box<str> {
     String::from_utf8_lossy(bytes).into()
@@ -121,19 +127,19 @@ fn set_user(
     })?;
     let registry = Rc::clone(&core.registry);
     let channels = core.config.acl.channel_default;
-    let mut rights = match core.users.named(name) {
-        Some(user) => Rights::clone(&user.rights()),
-        None => Rights::none(&registry, channels),
+    let mut permissions = match core.users.named(name) {
+        Some(user) => Permissions::clone(&user.permissions()),
+        None => Permissions::none(&registry, channels),
     };
     for rule in rules {
-        rights
+        permissions
             .apply(&registry, channels, &rule)
             .map_err(|reason| CommandError::UserRule {
                 rule: shown(&rule),
                 reason: reason.to_string().into(),
             })?;
     }
-    acl::record_user(core, name, &rights.text())?;
+    acl::record_user(core, name, &permissions.text())?;
     core.refresh_users(Some(session));
     session.out.reply.ok();
     Ok(())
@@ -184,11 +190,11 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .clone()
         .ok_or(CommandError::NoAclFile)?;
     let text = seeds::write_file(core, &path).map_err(|error| {
-        warn!(path = %path.display(), %error, "the ACL file is as it was");
+        warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         CommandError::AclNotSaved
     })?;
-    // The next start shall not take the file for news, and undo what is changed until then.
-    acl::record_seeded(core, &seeds::digest_of_file(&text))?;
+    // Otherwise the next start would treat the file as edited and undo the changes made since this save.
+    acl::record_config_digest(core, &seeds::digest_of_file(&text))?;
     session.out.reply.ok();
     Ok(())
 }
@@ -201,27 +207,27 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
             "CAT [<category>]",
             "    Lists the categories, or the commands of one.",
             "DELUSER <username> [<username> ...]",
-            "    Removes users, and closes their connections.",
+            "    Deletes users and closes their connections.",
             "DRYRUN <username> <command> [<arg> ...]",
-            "    Says whether a user could run a command, without running it.",
+            "    Checks whether a user may run a command, without running it.",
             "GENPASS [<bits>]",
-            "    Makes a password of 256 random bits, or as many as given.",
+            "    Generates a random password of <bits> bits (default: 256).",
             "GETUSER <username>",
-            "    Answers all that is said of a user.",
+            "    Returns a user's flags, password hashes and permissions.",
             "LIST",
             "    Lists the users as lines of the ACL file.",
             "LOAD",
-            "    Puts the users of the ACL file in the place of all.",
+            "    Replaces all users with those in the ACL file.",
             "LOG [<count> | RESET]",
-            "    Lists what this node has denied, or forgets it.",
+            "    Lists or clears this node's recent denials.",
             "SAVE",
-            "    Writes all users into the ACL file. The log keeps them in any case.",
+            "    Writes all users to the ACL file. The Raft log stores them even without this.",
             "SETUSER <username> [<rule> ...]",
-            "    Makes a user, or applies rules to one. This is durable like any write.",
+            "    Creates or modifies a user. The change is durable like any write.",
             "USERS",
             "    Lists the names of the users.",
             "WHOAMI",
-            "    Answers the name of this connection's user.",
+            "    Returns the name of this connection's user.",
         ],
     );
     Ok(())

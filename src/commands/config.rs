@@ -14,7 +14,7 @@ use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::acl::rights::Rights;
+use crate::acl::rights::Permissions;
 use crate::acl::{self, DEFAULT_USER};
 use crate::core::Core;
 use crate::session::Session;
@@ -158,9 +158,9 @@ fn set_default_password(core: &mut Core) -> Result<(), CommandError> {
     if core.keyspace.users.rules(DEFAULT_USER).is_none() {
         return Ok(());
     }
-    let mut rights = Rights::clone(&core.users.default_user().rights());
-    rights.set_only_password(core.config.passwords.first().map(AsRef::as_ref));
-    acl::record_user(core, DEFAULT_USER, &rights.text())
+    let mut permissions = Permissions::clone(&core.users.default_user().permissions());
+    permissions.set_only_password(core.config.passwords.first().map(AsRef::as_ref));
+    acl::record_user(core, DEFAULT_USER, &permissions.text())
 }
 
 /// Reads certificates and what goes with them if an option of TLS is named, be it with the value that it has: files may have
@@ -283,7 +283,7 @@ fn reset_statistics(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     core.stats.reset();
-    core.users.denials.counts = Default::default();
+    core.users.log.counts = Default::default();
     core.snapshots.facts.longest_step = std::time::Duration::ZERO;
     core.reaper.reset();
     core.keyspace.stats = Default::default();

@@ -171,7 +171,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         session.out.note_reset();
     }
     session.user = Rc::clone(core.users.default_user());
-    session.is_authenticated = session.user.is_open();
+    session.is_authenticated = session.user.is_passwordless();
     session.out.reply.set_protocol(Protocol::Resp2);
     session.out.reply.simple("RESET");
     Ok(())
@@ -180,7 +180,9 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let command = args.name();
     let (user, password) = match args.take_rest() {
-        [_] if !core.users.is_unknown && core.users.default_user().rights().needs_no_password() => {
+        [_] if !core.users.is_loading
+            && core.users.default_user().permissions().needs_no_password() =>
+        {
             return Err(CommandError::AuthWithoutPassword);
         }
         [password] => (DEFAULT_USER, *password),
@@ -206,12 +208,12 @@ fn authenticate(
     credentials: Credentials<'_>,
     command: &[u8],
 ) -> Result<(), CommandError> {
-    if core.users.is_unknown {
+    if core.users.is_loading {
         return Err(CommandError::Loading);
     }
     let Credentials { user, password } = credentials;
     let Some(found) = core.users.authenticate(user, password) else {
-        core.note_failed_login(session, user, command);
+        core.log_auth_failure(session, user, command);
         return Err(CommandError::WrongPassword);
     };
     let user = Rc::clone(found);

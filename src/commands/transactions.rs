@@ -8,7 +8,7 @@ use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::ServerHandler;
-use crate::acl::denials::Place;
+use crate::acl::denials::DenialContext;
 use crate::core::Core;
 use crate::dispatch;
 use crate::registry::{Found, Registered};
@@ -204,7 +204,7 @@ fn check(
     arguments: &[&[u8]],
 ) -> Result<(), String> {
     if let Err(denied) = session.user.check(command, arguments) {
-        core.note_denied_in(Place::Multi, session, command, arguments, denied);
+        core.log_denial_in(DenialContext::Multi, session, command, arguments, denied);
         return Err(format!(
             "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
              This command is no longer allowed for the following reason: {}",

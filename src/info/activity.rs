@@ -297,7 +297,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     ] {
         text.line(name, 0);
     }
-    let denied = core.users.denials.counts;
+    let denied = core.users.log.counts;
     text.line("acl_access_denied_auth", denied.auth);
     text.line("acl_access_denied_cmd", denied.command);
     text.line("acl_access_denied_key", denied.key);

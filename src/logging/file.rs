@@ -1,5 +1,5 @@
-//! The file that the process's log goes to. Another one of its name takes its place within a second, so that the log can be
-//! rotated by a rename, as Redis's can.
+//! The server log's file. It is reopened within a second of being renamed or deleted, so it can be rotated by renaming,
+//! as in Redis.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -7,34 +7,34 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How often the name is looked at.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to check whether the path still refers to the open file.
+const ROTATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// An append-only file that is reopened after rotation.
 #[derive(Debug)]
 pub(super) struct LogFile {
     path: PathBuf,
     file: File,
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
 }
 
 impl LogFile {
-    /// Opens it, or makes it.
+    /// Opens the file for appending, creating it if needed.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The file cannot be opened or created.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         Ok(Self {
             path: path.to_owned(),
             file: append_to(path)?,
-            looked: Some(Instant::now()),
+            checked_at: Some(Instant::now()),
         })
     }
 
-    fn is_renamed(&self) -> bool {
-        let place = |metadata: std::fs::Metadata| (metadata.dev(), metadata.ino());
-        let named = std::fs::metadata(&self.path).ok().map(place);
-        named.is_none() || named != self.file.metadata().ok().map(place)
+    fn is_rotated(&self) -> bool {
+        let inode = |metadata: std::fs::Metadata| (metadata.dev(), metadata.ino());
+        let named = std::fs::metadata(&self.path).ok().map(inode);
+        named.is_none() || named != self.file.metadata().ok().map(inode)
     }
 }
 
@@ -44,9 +44,12 @@ fn append_to(path: &Path) -> io::Result<File> {
 
 impl Write for LogFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.looked.is_none_or(|at| at.elapsed() >= LOOK_INTERVAL) {
-            self.looked = Some(Instant::now());
-            if self.is_renamed()
+        if self
+            .checked_at
+            .is_none_or(|at| at.elapsed() >= ROTATION_CHECK_INTERVAL)
+        {
+            self.checked_at = Some(Instant::now());
+            if self.is_rotated()
                 && let Ok(file) = append_to(&self.path)
             {
                 self.file = file;
@@ -65,13 +68,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_was_renamed_begins_anew() {
+    fn a_renamed_log_is_reopened() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("log");
         let mut log = LogFile::open(&path).expect("made");
         log.write_all(b"one\n").expect("written");
         std::fs::rename(&path, dir.path().join("log.1")).expect("renamed");
-        log.looked = None; // as after a second
+        log.checked_at = None; // as if a second had passed
         log.write_all(b"two\n").expect("written");
         let read = |name| std::fs::read_to_string(dir.path().join(name)).expect("read");
         assert_eq!(

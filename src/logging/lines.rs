@@ -1,8 +1,7 @@
-//! Writes the lines of the process's log on a thread of its own, so that no command waits for the disk or the terminal
-//! that they go to.
+//! Writes the server log on a background thread, so that commands do not wait for the disk or the terminal.
 //!
-//! What always holds: lines come out in their order; unless the output hangs, an error's thread waits until its line is
-//! written, for the process may end with it.
+//! Lines are written in order. A thread that logs an error waits briefly until the line is written, because the process
+//! may be about to exit.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -13,99 +12,102 @@ use std::time::Duration;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// So many lines may wait; those beyond are counted and left out.
-const WAITING_MAX: usize = 8192;
-/// An error's thread waits for so long at most: what hangs is not to take the node with it.
-const WRITTEN_WAIT_MAX: Duration = Duration::from_millis(100);
+/// The capacity of the queue. Further lines are dropped and counted.
+const QUEUED_LINES_MAX: usize = 8192;
+/// The longest wait for a flush, so that a stalled output cannot stall the node.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 enum Message {
     Line(Vec<u8>),
-    /// To be answered once all lines before it are written.
+    /// Acknowledged once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
-/// The way to the thread.
+/// The sending side of the writer thread's queue.
 #[derive(Clone, Debug)]
-pub(super) struct Lines {
+pub(super) struct LogQueue {
     sender: SyncSender<Message>,
-    lost_count: Arc<AtomicU64>,
+    dropped_count: Arc<AtomicU64>,
 }
 
-impl Lines {
+impl LogQueue {
     /// Starts the thread, which writes to `output`.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The thread cannot be started.
     pub(super) fn start(output: impl Write + Send + 'static) -> io::Result<Self> {
-        let (sender, receiver) = sync_channel(WAITING_MAX);
-        let lost_count = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&lost_count);
+        let (sender, receiver) = sync_channel(QUEUED_LINES_MAX);
+        let dropped_count = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&dropped_count);
         std::thread::Builder::new()
             .name("log-lines".to_owned())
             .spawn(move || write_all(output, &receiver, &counter))?;
-        Ok(Self { sender, lost_count })
+        Ok(Self {
+            sender,
+            dropped_count,
+        })
     }
 
-    /// Waits until all that was logged is written, unless the output hangs.
+    /// Waits until all queued lines are written, or the wait times out.
     pub(super) fn flush(&self) {
         let (written, answer) = sync_channel(1);
         if self.sender.try_send(Message::Flush(written)).is_ok() {
-            // Later than that it is written all the same, if the process lives.
-            let _ = answer.recv_timeout(WRITTEN_WAIT_MAX);
+            // After a timeout the lines are still written if the process lives long enough.
+            let _ = answer.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }
 
-fn write_all(mut output: impl Write, receiver: &Receiver<Message>, lost_count: &AtomicU64) {
+fn write_all(mut output: impl Write, receiver: &Receiver<Message>, dropped_count: &AtomicU64) {
     for message in receiver {
         match message {
-            // Nobody can be told of a log that cannot be written.
+            // There is nowhere to report a failed write to the log.
             Message::Line(line) => drop(output.write_all(&line)),
             Message::Flush(written) => drop(written.send(())),
         }
-        let lost_count = lost_count.swap(0, Ordering::Relaxed);
-        if lost_count > 0 {
+        let dropped_count = dropped_count.swap(0, Ordering::Relaxed);
+        if dropped_count > 0 {
             drop(writeln!(
                 output,
-                "{lost_count} lines of this log were left out: it was written too slowly"
+                "{dropped_count} log lines were dropped because the output is too slow"
             ));
         }
     }
 }
 
-/// Takes one line.
+/// Queues one log line.
 #[derive(Debug)]
 pub(super) struct LineWriter<'a> {
-    lines: &'a Lines,
+    queue: &'a LogQueue,
     is_error: bool,
 }
 
-impl<'a> MakeWriter<'a> for Lines {
+impl<'a> MakeWriter<'a> for LogQueue {
     type Writer = LineWriter<'a>;
 
     fn make_writer(&'a self) -> Self::Writer {
         LineWriter {
-            lines: self,
+            queue: self,
             is_error: false,
         }
     }
 
-    fn make_writer_for(&'a self, about: &Metadata<'_>) -> Self::Writer {
+    fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> Self::Writer {
         LineWriter {
-            lines: self,
-            is_error: *about.level() == Level::ERROR,
+            queue: self,
+            is_error: *metadata.level() == Level::ERROR,
         }
     }
 }
 
 impl Write for LineWriter<'_> {
-    /// Takes a whole line, as `tracing_subscriber` hands it over.
+    /// `tracing_subscriber` passes a whole line in each call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        match self.lines.sender.try_send(Message::Line(line.to_vec())) {
-            Ok(()) if self.is_error => self.lines.flush(),
+        match self.queue.sender.try_send(Message::Line(line.to_vec())) {
+            Ok(()) if self.is_error => self.queue.flush(),
             Ok(()) => {}
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {
-                self.lines.lost_count.fetch_add(1, Ordering::Relaxed);
+                self.queue.dropped_count.fetch_add(1, Ordering::Relaxed);
             }
         }
         Ok(line.len())
@@ -123,7 +125,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes what is written once the test lets it.
+    /// An output that blocks until the test opens its gate.
     struct Output {
         gate: Receiver<()>,
         written: Arc<Mutex<String>>,
@@ -131,7 +133,7 @@ mod tests {
 
     impl Write for Output {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            // Open for good once the other end is gone.
+            // The gate stays open once its sender is dropped.
             let _ = self.gate.recv();
             let text = String::from_utf8_lossy(bytes);
             self.written.lock().expect("no panic").push_str(&text);
@@ -143,43 +145,43 @@ mod tests {
         }
     }
 
-    fn start() -> (Lines, Sender<()>, Arc<Mutex<String>>) {
+    fn start() -> (LogQueue, Sender<()>, Arc<Mutex<String>>) {
         let (gate, receiver) = std::sync::mpsc::channel();
         let written = Arc::new(Mutex::new(String::new()));
         let output = Output {
             gate: receiver,
             written: Arc::clone(&written),
         };
-        (Lines::start(output).expect("a thread"), gate, written)
+        (LogQueue::start(output).expect("a thread"), gate, written)
     }
 
     #[test]
     fn lines_are_written_in_order_and_waited_for_by_a_flush() {
-        let (lines, gate, written) = start();
+        let (queue, gate, written) = start();
         drop(gate);
         for number in 0..3 {
-            writeln!(lines.make_writer(), "{number}").expect("taken");
+            writeln!(queue.make_writer(), "{number}").expect("taken");
         }
-        lines.flush();
+        queue.flush();
         assert_eq!(*written.lock().expect("no panic"), "0\n1\n2\n");
     }
 
     #[test]
-    fn an_output_that_hangs_holds_nobody_up_and_what_it_missed_is_said() {
-        let (lines, gate, written) = start();
-        for _ in 0..WAITING_MAX + 100 {
-            lines.make_writer().write_all(b"line\n").expect("taken");
+    fn a_stalled_output_blocks_nobody_and_dropped_lines_are_reported() {
+        let (queue, gate, written) = start();
+        for _ in 0..QUEUED_LINES_MAX + 100 {
+            queue.make_writer().write_all(b"line\n").expect("taken");
         }
         drop(gate);
-        while written.lock().expect("no panic").lines().count() <= WAITING_MAX {
+        while written.lock().expect("no panic").lines().count() <= QUEUED_LINES_MAX {
             std::thread::yield_now();
         }
-        lines.flush();
+        queue.flush();
         assert!(
             written
                 .lock()
                 .expect("no panic")
-                .contains(" lines of this log were left out")
+                .contains(" log lines were dropped")
         );
     }
 }

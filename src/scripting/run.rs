@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use super::Kind;
 use super::machine::{Ask, Exchange, Job, Machine, Outcome};
 use super::suspended::Suspended;
-use crate::acl::denials::Place;
+use crate::acl::denials::DenialContext;
 use crate::core::Core;
 use crate::import::primary::PRIMARY_DOWN;
 use crate::memory;
@@ -335,7 +335,13 @@ impl Running {
             return Err("ERR This Redis command is not allowed from script");
         }
         if let Err(denied) = self.session.user.check(command, arguments) {
-            core.note_denied_in(Place::Script, &self.session, command, arguments, denied);
+            core.log_denial_in(
+                DenialContext::Script,
+                &self.session,
+                command,
+                arguments,
+                denied,
+            );
             return Err(denied.text_in_script());
         }
         let writes = command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE);

@@ -277,7 +277,7 @@ fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
     let is_remote = stream
         .peer()
         .is_some_and(|peer| !peer.ip().to_canonical().is_loopback());
-    if is_remote && core.config.protected_mode && core.users.default_user().is_open() {
+    if is_remote && core.config.protected_mode && core.users.default_user().is_passwordless() {
         return Some(
             b"-DENIED Holdfast runs in protected mode: it has no password and serves local clients only. \
               Set `requirepass`, or `protected-mode no` if every host that can connect may read and write all data.\r\n",

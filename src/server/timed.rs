@@ -21,7 +21,7 @@ where
         poll_fn(|context| {
             let began = Instant::now();
             let polled = task.as_mut().poll(context);
-            shared.borrow_mut().stats.note_turn(began.elapsed());
+            shared.borrow_mut().stats.record_task_time(began.elapsed());
             polled
         })
         .await;

@@ -1,16 +1,16 @@
-//! Users by their rules: how they are told, and what they allow. Called by `cargo test`.
+//! Tests of parsing, formatting and checking ACL rules.
 
 use super::*;
 use crate::registry::Found;
 
-/// A user to whom these rules were given, one after the other.
-fn user(rules: &str) -> Result<Rights, RuleError> {
+/// Applies the rules in order to a new user.
+fn user(rules: &str) -> Result<Permissions, RuleError> {
     let registry = Registry::new();
-    let mut rights = Rights::none(&registry, ChannelDefault::None);
-    for rule in words_of(rules.as_bytes()) {
-        rights.apply(&registry, ChannelDefault::None, &rule)?;
+    let mut permissions = Permissions::none(&registry, ChannelDefault::None);
+    for rule in split_rules(rules.as_bytes()) {
+        permissions.apply(&registry, ChannelDefault::None, &rule)?;
     }
-    Ok(rights)
+    Ok(permissions)
 }
 
 fn text(rules: &str) -> String {
@@ -28,7 +28,7 @@ fn check(rules: &str, line: &str) -> Result<(), Denied> {
 }
 
 #[test]
-fn rules_are_told_as_they_were_given_without_what_is_void() {
+fn rules_are_formatted_as_given_without_overridden_ones() {
     for (given, want) in [
         ("", "off resetchannels -@all"),
         (
@@ -56,14 +56,14 @@ fn rules_are_told_as_they_were_given_without_what_is_void() {
         ),
         ("(+get ~x) clearselectors", "off resetchannels -@all"),
     ] {
-        let told = text(given);
-        assert_eq!(told, want, "{given}");
-        assert_eq!(text(&told), told, "read once more");
+        let formatted = text(given);
+        assert_eq!(formatted, want, "{given}");
+        assert_eq!(text(&formatted), formatted, "read once more");
     }
 }
 
 #[test]
-fn wrong_rules_say_what_is_wrong() {
+fn invalid_rules_give_the_matching_error() {
     for (rules, want) in [
         ("foo", RuleError::Syntax),
         ("%~a", RuleError::Syntax),
@@ -76,7 +76,7 @@ fn wrong_rules_say_what_is_wrong() {
         ("+@nosuch", RuleError::Unknown),
         ("-get|x", RuleError::Unknown),
         ("+config|nosuch", RuleError::Unknown),
-        ("+config|get|x", RuleError::FirstWordOfSubcommand),
+        ("+config|get|x", RuleError::FirstArgumentOfSubcommand),
         ("~* ~a", RuleError::KeysAfterAll),
         ("allchannels &a", RuleError::ChannelsAfterAll),
         ("<a", RuleError::NoSuchPassword),
@@ -87,7 +87,7 @@ fn wrong_rules_say_what_is_wrong() {
 }
 
 #[test]
-fn commands_are_allowed_by_name_category_and_first_word() {
+fn commands_are_allowed_by_name_category_and_first_argument() {
     for (rules, line, want) in [
         ("", "ping", Err(Denied::Command)),
         ("", "auth x", Ok(())),
@@ -114,7 +114,7 @@ fn commands_are_allowed_by_name_category_and_first_word() {
 }
 
 #[test]
-fn keys_are_allowed_by_what_is_done_to_them() {
+fn keys_are_checked_for_read_and_write_access() {
     for (keys, line, want) in [
         ("~a*", "get a1", Ok(())),
         ("~a*", "get b", Err(Denied::Key(1))),
@@ -171,7 +171,7 @@ fn one_selector_must_allow_all_of_a_command() {
 }
 
 #[test]
-fn passwords_are_any_of_the_users_unless_it_is_off() {
+fn an_enabled_user_accepts_any_of_its_passwords() {
     let accepts = |rules: &str, password: &[u8]| user(rules).expect("valid").accepts(password);
     assert!(accepts("on >a >b", b"a") && accepts("on >a >b", b"b"));
     assert!(!accepts("on >a >b <a", b"a") && !accepts(">a", b"a") && !accepts("on", b""));

@@ -1,39 +1,43 @@
-//! What ACL tells of users and of what was denied: GETUSER, LIST, USERS, WHOAMI, LOG.
+//! The ACL subcommands that report on users and denials: GETUSER, LIST, USERS, WHOAMI and LOG.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
-use super::{LOOKS, command};
-use crate::acl::denials::Entry;
+use super::{READ_FLAGS, command};
+use crate::acl::denials::AclLogEntry;
 use crate::commands::{ANYTIME, ServerHandler};
 use crate::core::Core;
 use crate::session::Session;
 
-/// Entries that ACL LOG answers when it is not told how many.
-const SHOWN_BY_DEFAULT: usize = 10;
+/// How many entries ACL LOG returns without a count.
+const LOG_COUNT_DEFAULT: usize = 10;
 
 pub(super) const GETUSER: Command<ServerHandler> = command("getuser", get_user)
     .arity(Exactly(3))
-    .flags(LOOKS)
+    .flags(READ_FLAGS)
     .doc(
         "6.0.0",
         "O(N) in the rules of the user",
-        "Answers all that is said of a user.",
+        "Returns a user's flags, password hashes and permissions.",
         &[Argument::string("username")],
     );
 
-pub(super) const LIST: Command<ServerHandler> =
-    command("list", list).arity(Exactly(2)).flags(LOOKS).doc(
+pub(super) const LIST: Command<ServerHandler> = command("list", list)
+    .arity(Exactly(2))
+    .flags(READ_FLAGS)
+    .doc(
         "6.0.0",
         "O(N) in the users",
         "Lists the users as lines of the ACL file.",
         &[],
     );
 
-pub(super) const USERS: Command<ServerHandler> =
-    command("users", users).arity(Exactly(2)).flags(LOOKS).doc(
+pub(super) const USERS: Command<ServerHandler> = command("users", users)
+    .arity(Exactly(2))
+    .flags(READ_FLAGS)
+    .doc(
         "6.0.0",
         "O(N) in the users",
         "Lists the names of the users.",
@@ -46,15 +50,15 @@ pub(super) const WHOAMI: Command<ServerHandler> = command("whoami", who_am_i)
     .doc(
         "6.0.0",
         "O(1)",
-        "Answers the name of this connection's user.",
+        "Returns the name of this connection's user.",
         &[],
     );
 
 pub(super) const LOG: Command<ServerHandler> =
-    command("log", log).arity(AtLeast(2)).flags(LOOKS).doc(
+    command("log", log).arity(AtLeast(2)).flags(READ_FLAGS).doc(
         "6.0.0",
         "O(N) in the entries",
-        "Lists what this node has denied, or forgets it.",
+        "Lists or clears this node's recent denials.",
         &[Argument::one_of(
             "operation",
             &[Argument::integer("count"), Argument::word("reset", "RESET")],
@@ -72,24 +76,24 @@ fn get_user(
         reply.null();
         return Ok(());
     };
-    let rights = user.rights();
+    let permissions = user.permissions();
     reply.map(6);
     reply.bulk(b"flags");
-    let flags = rights.flags();
+    let flags = permissions.flags();
     reply.set(flags.len());
     for flag in flags {
         reply.bulk(flag.as_bytes());
     }
     reply.bulk(b"passwords");
-    let passwords = rights.password_texts();
+    let passwords = permissions.password_texts();
     reply.array(passwords.len());
     for password in passwords {
         reply.bulk(password.as_bytes());
     }
-    let selectors = rights.selector_texts();
+    let selectors = permissions.selector_texts();
     let (root, others) = selectors
         .split_first()
-        .expect("every user has a selector that stays");
+        .expect("every user has a root selector");
     write_selector(reply, root);
     reply.bulk(b"selectors");
     reply.array(others.len());
@@ -112,7 +116,7 @@ fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let reply = &mut session.out.reply;
     reply.array(users.len());
     for user in users {
-        let text = user.rights().text();
+        let text = user.permissions().text();
         reply.bulk(&[b"user ", &*user.name, b" ", &text].concat());
     }
     Ok(())
@@ -143,16 +147,16 @@ fn log(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         return Err(args.wrong_arguments("ACL"));
     }
     if args.accept("RESET") {
-        core.users.denials.entries.clear();
+        core.users.log.entries.clear();
         session.out.reply.ok();
         return Ok(());
     }
     let count = match args.peek() {
-        None => SHOWN_BY_DEFAULT,
-        // A negative number is none.
+        None => LOG_COUNT_DEFAULT,
+        // A negative count returns no entries.
         Some(_) => usize::try_from(args.next_i64()?).unwrap_or(0),
     };
-    let entries = &core.users.denials.entries;
+    let entries = &core.users.log.entries;
     let now_ms = crate::clock::wall_ms();
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
@@ -161,14 +165,14 @@ fn log(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     Ok(())
 }
 
-fn write_entry(entry: &Entry, now_ms: i64, reply: &mut Reply) {
+fn write_entry(entry: &AclLogEntry, now_ms: i64, reply: &mut Reply) {
     let denial = &entry.denial;
     reply.map(10);
     reply.bulk(b"count");
     reply.integer(number(entry.count));
     let texts: [(&str, &[u8]); 4] = [
         ("reason", denial.reason.as_bytes()),
-        ("context", denial.place.name().as_bytes()),
+        ("context", denial.context.name().as_bytes()),
         ("object", &denial.object),
         ("username", &denial.user),
     ];

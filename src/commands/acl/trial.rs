@@ -1,4 +1,4 @@
-//! What rules would allow, and what helps to write them: CAT, DRYRUN, GENPASS.
+//! The ACL subcommands that help to write rules: CAT, DRYRUN and GENPASS.
 
 use std::rc::Rc;
 
@@ -6,7 +6,7 @@ use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Categories, Command};
 use holdfast_engine::{Args, CommandError};
 
-use super::{LOOKS, command, shown};
+use super::{READ_FLAGS, command, shown};
 use crate::acl::category;
 use crate::commands::{ANYTIME, ServerHandler};
 use crate::core::Core;
@@ -14,7 +14,7 @@ use crate::registry::{Found, Registered};
 use crate::session::Session;
 
 const BITS_MAX: i64 = 4096;
-const BITS_BY_DEFAULT: i64 = 256;
+const BITS_DEFAULT: i64 = 256;
 
 pub(super) const CAT: Command<ServerHandler> =
     command("cat", cat).arity(AtLeast(2)).flags(ANYTIME).doc(
@@ -26,11 +26,11 @@ pub(super) const CAT: Command<ServerHandler> =
 
 pub(super) const DRYRUN: Command<ServerHandler> = command("dryrun", dry_run)
     .arity(AtLeast(4))
-    .flags(LOOKS)
+    .flags(READ_FLAGS)
     .doc(
         "7.0.0",
         "O(1).",
-        "Says whether a user could run a command, without running it.",
+        "Checks whether a user may run a command, without running it.",
         &[
             Argument::string("username"),
             Argument::string("command"),
@@ -38,13 +38,13 @@ pub(super) const DRYRUN: Command<ServerHandler> = command("dryrun", dry_run)
         ],
     );
 
-pub(super) const GENPASS: Command<ServerHandler> = command("genpass", make_password)
+pub(super) const GENPASS: Command<ServerHandler> = command("genpass", generate_password)
     .arity(AtLeast(2))
     .flags(ANYTIME)
     .doc(
         "6.0.0",
         "O(1)",
-        "Makes a password of random bits.",
+        "Generates a random password.",
         &[Argument::integer("bits").optional()],
     );
 
@@ -62,7 +62,7 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             let category = category(name).ok_or_else(unknown)?;
             let mut names = Vec::new();
             for command in core.registry.iter() {
-                add_if_in(command, category, &mut names);
+                add_if_in_category(command, category, &mut names);
             }
             reply.array(names.len());
             for name in names {
@@ -76,12 +76,12 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     Ok(())
 }
 
-fn add_if_in(command: &Registered, category: Categories, names: &mut Vec<&'static str>) {
+fn add_if_in_category(command: &Registered, category: Categories, names: &mut Vec<&'static str>) {
     if command.categories().has(category) {
         names.push(command.full_name);
     }
     for subcommand in &command.subcommands {
-        add_if_in(subcommand, category, names);
+        add_if_in_category(subcommand, category, names);
     }
 }
 
@@ -104,21 +104,18 @@ fn dry_run(
     }
     match user.check(command, words) {
         Ok(()) => session.out.reply.ok(),
-        Err(denied) => session
-            .out
-            .reply
-            .bulk(&denied.text_of_trial(command, words)),
+        Err(denied) => session.out.reply.bulk(&denied.dry_run_text(command, words)),
     }
     Ok(())
 }
 
-fn make_password(
+fn generate_password(
     _core: &mut Core,
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let bits = match args.remaining() {
-        0 => BITS_BY_DEFAULT,
+        0 => BITS_DEFAULT,
         1 => args.next_i64()?,
         _ => {
             return Err(args.wrong_arguments("ACL"));
@@ -129,7 +126,7 @@ fn make_password(
     }
     let digits = usize::try_from(bits.unsigned_abs().div_ceil(4)).unwrap_or_default();
     let mut bytes = vec![0; digits.div_ceil(2)];
-    fill_randomly(&mut bytes).map_err(|_| CommandError::NoRandomness)?;
+    fill_random(&mut bytes).map_err(|_| CommandError::NoRandomness)?;
     let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     session
         .out
@@ -138,8 +135,8 @@ fn make_password(
     Ok(())
 }
 
-/// Fills a buffer from the operating system's source.
-fn fill_randomly(bytes: &mut [u8]) -> std::io::Result<()> {
+/// Fills a buffer from the operating system's random number generator.
+fn fill_random(bytes: &mut [u8]) -> std::io::Result<()> {
     let mut filled = 0;
     while let Some(rest) = bytes.get_mut(filled..).filter(|rest| !rest.is_empty()) {
         filled += rustix::rand::getrandom(rest, rustix::rand::GetRandomFlags::empty())?;
