@@ -4,7 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use holdfast_wal::WalError;
+use openraft::errors::Fatal;
 use thiserror::Error;
+
+use crate::types::TypeConfig;
 
 /// Why the Raft node could not start, or why it died.
 ///
@@ -97,4 +100,22 @@ pub enum ProposeError {
     /// The node has been shut down or has failed.
     #[error("raft has stopped")]
     Stopped,
+}
+
+/// openraft's last word in our terms.
+pub(crate) fn fatal(error: Fatal<TypeConfig>) -> RaftError {
+    match error {
+        Fatal::StorageError(error) => log_failed("storing or reading the log", error),
+        Fatal::Panicked | Fatal::Stopped => RaftError::Fatal(error.to_string()),
+    }
+}
+
+pub(crate) fn log_failed(
+    action: &'static str,
+    error: impl std::error::Error + Send + Sync + 'static,
+) -> RaftError {
+    RaftError::Log {
+        action,
+        source: Arc::new(error),
+    }
 }

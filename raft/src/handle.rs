@@ -10,10 +10,11 @@ use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Space, Wal, WalError, WalOptions
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc;
 
+use crate::error::log_failed;
 use crate::heard::Heard;
 use crate::lease::Lease;
-use crate::machine::{self, Delivered};
-use crate::node::{Control, OpenRaft};
+use crate::machine::{self, Delivered, OpenRaft};
+use crate::node::Control;
 use crate::outbox::{Outbox, Request};
 use crate::peer::front::Front;
 use crate::peer::rooms::Rooms;
@@ -21,7 +22,7 @@ use crate::proposal::{Proposal, Proposals};
 use crate::queue::Events;
 use crate::store::LogStore;
 use crate::{
-    Entry, Options, ProposeError, RaftError, SnapshotPosition, Status, codec, node, start, status,
+    Entry, Options, ProposeError, RaftError, SnapshotPosition, Status, codec, start, status,
 };
 
 /// A running Raft node. Clones are handles of the same node; all methods may be called from any thread. When the last
@@ -204,8 +205,7 @@ impl Raft {
             .shared
             .store
             .read(indexes.start, indexes.end, READ_BYTES_MAX);
-        let entries =
-            entries.map_err(|error| node::log_failed("reading committed entries", error))?;
+        let entries = entries.map_err(|error| log_failed("reading committed entries", error))?;
         if entries.is_empty() && !indexes.is_empty() {
             return Err(RaftError::NotInLog {
                 index: indexes.start,

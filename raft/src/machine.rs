@@ -18,6 +18,9 @@ use crate::queue::EventQueue;
 use crate::types::{EntryPayload, LogEntry, LogId, Payload, StoredMembers, TypeConfig};
 use crate::{Entry, EntryKind, Event, InstallTicket, RaftError, SnapshotPosition};
 
+/// openraft's handle with our state machine.
+pub(crate) type OpenRaft = openraft::Raft<TypeConfig, StateMachine>;
+
 type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 type Snapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::Node;
 use crate::leadership::Leadership;
-use crate::node::OpenRaft;
+use crate::machine::OpenRaft;
 use crate::peer::{Here, Purpose, formation};
 
 /// How long a hand-over may take before it is said to have failed.

@@ -10,8 +10,8 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::Node;
 use crate::heard::Heard;
+use crate::machine::OpenRaft;
 use crate::membership::{Turn, commit, member};
-use crate::node::OpenRaft;
 use crate::outbox::Outbox;
 use crate::peer::hello::Caller;
 use crate::peer::{Here, Purpose};

@@ -21,9 +21,10 @@ use openraft::{Config, Instant as _, SnapshotPolicy};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::error::{fatal, log_failed};
 use crate::heard::Heard;
 use crate::leadership::{self, Leadership};
-use crate::machine::{Delivered, StateMachine};
+use crate::machine::{Delivered, OpenRaft, StateMachine};
 use crate::membership::{self, Change, Done, SILENCE_MAX, Turn};
 use crate::moves::Moves;
 use crate::outbox::Outbox;
@@ -38,9 +39,6 @@ use crate::stall::Stall;
 use crate::store::LogStore;
 use crate::types::{LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
-
-/// openraft's handle with our state machine.
-pub(crate) type OpenRaft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Messages to the raft thread that are neither proposals nor metrics. Few, so the queue needs no bound: one for each
 /// snapshot, one for each command of an operator, one for each client that is passed on, and one at the end.
@@ -246,6 +244,7 @@ fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandl
     } else {
         promise(options)
     };
+    let moves = moves(raft, parts)?;
     let service = Service {
         gate: Gate::new(here.clone(), raft.clone(), parts.store.clone(), silence),
         here,
@@ -256,7 +255,7 @@ fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandl
         clients: options.clients.clone(),
         heard: parts.heard.clone(),
         leadership: Arc::clone(&parts.leadership),
-        moves: moves(raft, parts)?,
+        on_admitted: Arc::new(move |caller| moves.hear(caller)),
     };
     match accept.incoming() {
         Ok(incoming) => Some(tokio::spawn(service.listen(incoming))),
@@ -481,22 +480,4 @@ fn observe(metrics: &RaftServerMetrics<TypeConfig>, leadership: &Leadership, her
         .current_leader
         .map(|id| (id, node(id).unwrap_or_default()));
     leadership.leader_known(metrics.vote.leader_id.term, leader);
-}
-
-/// openraft's last word in our terms.
-pub(crate) fn fatal(error: Fatal<TypeConfig>) -> RaftError {
-    match error {
-        Fatal::StorageError(error) => log_failed("storing or reading the log", error),
-        Fatal::Panicked | Fatal::Stopped => RaftError::Fatal(error.to_string()),
-    }
-}
-
-pub(crate) fn log_failed(
-    action: &'static str,
-    error: impl std::error::Error + Send + Sync + 'static,
-) -> RaftError {
-    RaftError::Log {
-        action,
-        source: Arc::new(error),
-    }
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::Notify;
 
-use crate::node::OpenRaft;
+use crate::machine::OpenRaft;
 use crate::proposal::{Proposal, Proposals};
 use crate::store::LogStore;
 use crate::types::{Payload, TypeConfig};

@@ -5,6 +5,8 @@
 //! time under load. Here so short a sleep is one turn of the scheduler instead: what is runnable runs first,
 //! which is the batching that the pause is meant for.
 
+#[cfg(feature = "simulation")]
+pub(crate) mod seeded;
 mod watch;
 
 use std::future::Future;
@@ -45,7 +47,7 @@ pub(crate) enum Sleep {
 /// In a simulation no time goes by in a turn, so that only no time at all may be one.
 fn is_turn(duration: Duration) -> bool {
     #[cfg(feature = "simulation")]
-    if crate::simulation::is_running() {
+    if seeded::is_running() {
         return duration.is_zero();
     }
     duration < TURN_MAX
@@ -88,7 +90,7 @@ impl AsyncRuntime for RaftRuntime {
     #[cfg(not(feature = "simulation"))]
     type ThreadLocalRng = <Tokio as AsyncRuntime>::ThreadLocalRng;
     #[cfg(feature = "simulation")]
-    type ThreadLocalRng = crate::simulation::Chance;
+    type ThreadLocalRng = seeded::Chance;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
     type Watch = watch::OrderedWatch;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
@@ -136,7 +138,7 @@ impl AsyncRuntime for RaftRuntime {
 
     fn thread_rng() -> Self::ThreadLocalRng {
         #[cfg(feature = "simulation")]
-        return crate::simulation::Chance;
+        return seeded::Chance;
         #[cfg(not(feature = "simulation"))]
         Tokio::thread_rng()
     }
@@ -160,7 +162,7 @@ pub(crate) async fn beside<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     #[cfg(feature = "simulation")]
-    if crate::simulation::is_running() {
+    if seeded::is_running() {
         // When another thread is done is nothing that could be repeated.
         return work();
     }

@@ -4,64 +4,12 @@
 //! Everything else is as in a server: the same tasks, the same log, the same greetings. What always holds: with one seed, and
 //! the same calls in the same order, all nodes of a thread do the same.
 
-use std::cell::Cell;
-use std::convert::Infallible;
-
 use holdfast_wal::storage::SimulatedDisk;
 use holdfast_wal::{Stepper, Wal};
-use rand::TryRng;
 
+pub use crate::runtime::seeded::{Chance, is_running, seed};
 use crate::store::GROUP;
 use crate::{Events, Options, Raft, RaftError, codec, start};
-
-thread_local! {
-    /// The state of the generator, while a simulation runs on this thread.
-    static STATE: Cell<Option<u64>> = const { Cell::new(None) };
-}
-
-/// A simulation begins on this thread, with this seed; or ends.
-pub fn seed(seed: Option<u64>) {
-    STATE.set(seed);
-}
-
-/// Whether a simulation runs on this thread.
-#[must_use]
-pub fn is_running() -> bool {
-    STATE.get().is_some()
-}
-
-/// Where openraft's chance comes from: the thread's seed in a simulation, the operating system elsewhere.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Chance;
-
-impl TryRng for Chance {
-    type Error = Infallible;
-
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
-        self.try_next_u64().map(|number| (number >> 32) as u32)
-    }
-
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
-        let Some(state) = STATE.get() else {
-            return Ok(rand::random());
-        };
-        // A step of splitmix64, published by Steele, Lea and Flood.
-        let state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        STATE.set(Some(state));
-        let mut mixed = state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        Ok(mixed ^ (mixed >> 31))
-    }
-
-    fn try_fill_bytes(&mut self, into: &mut [u8]) -> Result<(), Infallible> {
-        for chunk in into.chunks_mut(8) {
-            let bytes = self.try_next_u64()?.to_le_bytes();
-            chunk.copy_from_slice(bytes.get(..chunk.len()).unwrap_or_default());
-        }
-        Ok(())
-    }
-}
 
 /// What a log says that its node has promised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

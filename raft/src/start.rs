@@ -12,12 +12,13 @@ use std::thread::JoinHandle;
 use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
 use tokio::sync::mpsc;
 
+use crate::error::log_failed;
 use crate::handle::Shared;
 use crate::heard::Heard;
 use crate::leadership::Leadership;
 use crate::lease::Lease;
-use crate::machine::{Delivered, StateMachine};
-use crate::node::{self, Control, OpenRaft, Parts};
+use crate::machine::{Delivered, OpenRaft, StateMachine};
+use crate::node::{self, Control, Parts};
 use crate::outbox::Outbox;
 use crate::peer::front::Front;
 use crate::peer::refusals::Refusals;
@@ -144,7 +145,7 @@ pub(crate) fn prepare(
     prepare_loss(&mut options)?;
     options.wal.failure = tell_core(options.wal.failure, &leadership);
     let (wal, recovery) =
-        open(options.wal.clone()).map_err(|error| node::log_failed("opening the log", error))?;
+        open(options.wal.clone()).map_err(|error| log_failed("opening the log", error))?;
     tracing::info!(
         records = recovery.records_count,
         segments = recovery.segments_count,
@@ -210,7 +211,7 @@ fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
                 return Err(RaftError::Options(reason.to_owned()));
             }
             set_aside(&options.wal.directory)
-                .map_err(|error| node::log_failed("putting the damaged log aside", error))?;
+                .map_err(|error| log_failed("putting the damaged log aside", error))?;
             options.wal.create = Create::IfMissing;
         }
     }
@@ -264,7 +265,7 @@ fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result
             let log_id = LogId::new(snapshot.term.into(), snapshot.index);
             store
                 .skip_to(log_id)
-                .map_err(|error| node::log_failed("going on behind the snapshot", error))
+                .map_err(|error| log_failed("going on behind the snapshot", error))
         }
         _ => Ok(()),
     }
@@ -319,7 +320,7 @@ fn tell_core(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
             let leadership = Arc::clone(leadership);
             Failure::Call(Arc::new(move |error| {
                 call(error);
-                leadership.failed(node::log_failed("writing the log", error.clone()));
+                leadership.failed(log_failed("writing the log", error.clone()));
             }))
         }
     }
@@ -347,7 +348,7 @@ fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>
     });
     if let Err(error) = wal.close() {
         tracing::error!("the log was not sealed: {error}");
-        leadership.failed(node::log_failed("sealing the log", error));
+        leadership.failed(log_failed("sealing the log", error));
     }
 }
 

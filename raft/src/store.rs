@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::codec::{self, LogStateRecord};
+use crate::error::log_failed;
 use crate::leadership::Leadership;
 use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, TypeConfig, Vote};
 use crate::{Membership, Node, RaftError};
@@ -158,7 +159,7 @@ impl LogStore {
             voters: vec![BTreeSet::from([node_id])],
             nodes: BTreeMap::from([(node_id, node)]),
         };
-        let failed = |error| crate::node::log_failed("forcing a new cluster", error);
+        let failed = |error| log_failed("forcing a new cluster", error);
         let (record, entry) = {
             let mut state = self.lock();
             let voted = state.record.vote.map_or(0, |vote| vote.leader_id.term);

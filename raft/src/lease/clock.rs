@@ -28,7 +28,7 @@ impl Clock {
     /// The time since the start, suspensions included.
     pub(super) fn now(&self) -> Duration {
         #[cfg(feature = "simulation")]
-        if crate::simulation::is_running() {
+        if crate::runtime::seeded::is_running() {
             return self.origin.elapsed();
         }
         since_boot().saturating_sub(self.booted_for)

@@ -17,8 +17,9 @@ use std::time::Duration;
 use openraft::errors::{InitializeError, RaftError as OpenRaftError};
 use tokio::time::Instant;
 
+use crate::error::fatal;
+use crate::machine::OpenRaft;
 use crate::membership::refused;
-use crate::node::{self, OpenRaft};
 use crate::peer::{ClusterId, Here, Listed, Purpose};
 use crate::types::Members;
 use crate::{ChangeError, Node, RaftError};
@@ -93,7 +94,7 @@ pub(crate) async fn form(
     }
     let mut ready_since = None;
     loop {
-        if raft.is_initialized().await.map_err(node::fatal)? {
+        if raft.is_initialized().await.map_err(fatal)? {
             return Ok(());
         }
         let is_wiped =

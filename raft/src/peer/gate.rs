@@ -9,7 +9,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tokio::time::Instant;
 
 use crate::RaftError;
-use crate::node::OpenRaft;
+use crate::machine::OpenRaft;
 use crate::peer::claims::Claims;
 use crate::peer::frame::malformed;
 use crate::peer::hello::Caller;

@@ -14,8 +14,7 @@ use tokio::sync::mpsc;
 
 use crate::heard::Heard;
 use crate::leadership::Leadership;
-use crate::moves::Moves;
-use crate::node::OpenRaft;
+use crate::machine::OpenRaft;
 use crate::peer::frame::{Frame, Link, PeerStream, malformed};
 use crate::peer::gate::Gate;
 use crate::peer::greetings::Greetings;
@@ -44,8 +43,8 @@ pub(crate) struct Service {
     pub(crate) heard: Heard,
     /// Told if this node must stop.
     pub(crate) leadership: Arc<Leadership>,
-    /// Hears where the callers are.
-    pub(crate) moves: Moves,
+    /// Called for each admitted peer, so that the leader can record a changed address.
+    pub(crate) on_admitted: Arc<dyn Fn(&Caller) + Send + Sync>,
 }
 
 impl Service {
@@ -130,7 +129,7 @@ impl Service {
         }
         answer.welcome(link, self.here.about(None)).await?;
         self.here.hear(caller.id, &caller.about);
-        self.moves.hear(&caller);
+        (self.on_admitted)(&caller);
         Ok(Some(caller))
     }
 

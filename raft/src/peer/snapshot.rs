@@ -16,8 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::SnapshotPosition;
-use crate::machine::{self, SnapshotFile};
-use crate::node::OpenRaft;
+use crate::machine::{self, OpenRaft, SnapshotFile};
 use crate::peer::frame::{Frame, Link, malformed};
 use crate::peer::gate::Gate;
 use crate::peer::hello::Caller;

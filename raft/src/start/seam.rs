@@ -2,9 +2,10 @@
 //!
 //! Always holds afterwards: the log goes on from the snapshot's last entry, or the node does not start.
 
+use crate::error::log_failed;
 use crate::store::LogStore;
 use crate::types::LogId;
-use crate::{RaftError, SnapshotPosition, node};
+use crate::{RaftError, SnapshotPosition};
 
 /// Lets the log go on behind a snapshot that reached the disk before it.
 ///
@@ -36,7 +37,7 @@ pub(super) fn catch_up(
     );
     store
         .begin_behind(LogId::new(snapshot.term.into(), snapshot.index))
-        .map_err(|error| node::log_failed("going on behind the snapshot", error))
+        .map_err(|error| log_failed("going on behind the snapshot", error))
 }
 
 /// The log must continue where the snapshot ends: entries that are in neither are lost (P4: never start partial).
@@ -84,7 +85,7 @@ pub(super) fn check(
 
 fn logged_term(store: &LogStore, index: u64) -> Result<Option<u64>, RaftError> {
     let term = store.term_at(index);
-    term.map_err(|error| node::log_failed("reading the snapshot's last entry", error))
+    term.map_err(|error| log_failed("reading the snapshot's last entry", error))
 }
 
 #[cfg(test)]
