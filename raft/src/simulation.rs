@@ -7,9 +7,11 @@
 use holdfast_wal::storage::SimulatedDisk;
 use holdfast_wal::{Stepper, Wal};
 
-pub use crate::runtime::seeded::{Chance, is_running, seed};
-use crate::store::GROUP;
-use crate::{Events, Options, Raft, RaftError, codec, start};
+use crate::node::start;
+use crate::storage::log_store::GROUP;
+use crate::types::codec;
+pub use crate::types::runtime::seeded::{Chance, is_running, seed};
+use crate::{Events, Options, Raft, RaftError};
 
 /// What a log says that its node has promised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

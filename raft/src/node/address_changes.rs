@@ -1,0 +1,191 @@
+//! Members that have moved: started again under another address, for peers or for clients. Such a node calls the others, and
+//! the leader writes its new addresses into the membership; nobody needs to be told by hand.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use crate::Node;
+use crate::node::membership::{Turn, commit, member};
+use crate::node::outbox::Outbox;
+use crate::state::leader_contact::Heard;
+use crate::storage::state_machine::OpenRaft;
+use crate::transport::handshake::Caller;
+use crate::transport::{Here, Purpose};
+
+/// How often a node looks whether the others know where it is.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// Who hears no leader for so long calls the others: it may be that they cannot find it, or that it is no member any more.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// So often it is said that the membership has a node elsewhere than the node itself; then the leader has seen that both are right.
+const TOLD_COUNT_MAX: u32 = 5;
+
+/// Where a member is, in its own words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) id: u64,
+    pub(crate) dir_id: [u8; 16],
+    pub(crate) client_address: String,
+    pub(crate) peer_address: String,
+}
+
+impl Place {
+    /// This node's own; `None` if its list of nodes does not have it.
+    fn own(here: &Here) -> Option<Self> {
+        let own = here.listed(here.id)?;
+        Some(Self {
+            id: here.id,
+            dir_id: here.dir_id,
+            client_address: own.client_address.clone(),
+            peer_address: own.peer_address.clone(),
+        })
+    }
+
+    /// What a caller says.
+    pub(crate) fn of(caller: &Caller) -> Self {
+        Self {
+            id: caller.id,
+            dir_id: caller.about.dir_id,
+            client_address: caller.about.client_address.clone(),
+            peer_address: caller.about.peer_address.clone(),
+        }
+    }
+
+    /// Whether the membership has the same directory elsewhere.
+    fn differs_from(&self, known: &Node) -> bool {
+        known.dir_id == self.dir_id
+            && !self.peer_address.is_empty()
+            && (known.client_address != self.client_address || known.address != self.peer_address)
+    }
+
+    /// The member as it is to be written. Who can still be reached where the membership says stays there: an address that an
+    /// operator gave may be one that the node itself does not know. And who cannot be reached where it says that it is knows
+    /// nothing of its other address, either.
+    async fn corrected(&self, here: &Here, known: &Node) -> Node {
+        let mut node = known.clone();
+        if known.address != self.peer_address {
+            if self.is_at(here, &known.address).await || !self.is_at(here, &self.peer_address).await
+            {
+                return node;
+            }
+            node.address.clone_from(&self.peer_address);
+        }
+        node.client_address.clone_from(&self.client_address);
+        node
+    }
+
+    async fn is_at(&self, here: &Here, address: &str) -> bool {
+        let called = here.connect(self.id, address, Some(self.dir_id), Purpose::Probe);
+        called.await.is_ok()
+    }
+}
+
+/// What a node needs to be found, and to write where others are. Clones share everything.
+#[derive(Clone)]
+pub(crate) struct Moves {
+    pub(crate) raft: OpenRaft,
+    pub(crate) here: Here,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) heard: Heard,
+    pub(crate) turn: Turn,
+}
+
+impl Moves {
+    /// A member says where it is. If this node leads and the membership has it elsewhere, that is corrected.
+    pub(crate) fn hear(&self, caller: &Caller) {
+        let place = Place::of(caller);
+        // Connections of clients come by the thousand, and tell nothing new.
+        if caller.purpose != Purpose::Client
+            && self.raft.is_leader()
+            && member(&self.raft, place.id).is_ok_and(|known| place.differs_from(&known))
+        {
+            tokio::spawn(self.clone().correct(place));
+        }
+    }
+
+    async fn correct(self, place: Place) {
+        let _turn = self.turn.lock().await;
+        let Ok(known) = member(&self.raft, place.id) else {
+            return;
+        };
+        let node = place.corrected(&self.here, &known).await;
+        if node == known {
+            return;
+        }
+        let words = format!("{} (clients: {})", node.address, node.client_address);
+        let pause = self.outbox.pause(&self.raft);
+        let moved = ChangeMembers::SetNodes(BTreeMap::from([(place.id, node)]));
+        match commit(&self.raft, moved, true).await {
+            Ok(()) => tracing::info!(node = place.id, "a member has moved to {words}"),
+            // It says so again.
+            Err(error) => tracing::debug!(node = place.id, "its move is not written: {error}"),
+        }
+        drop(pause);
+    }
+
+    /// Sees to it that the others know where this node is, and that it learns if it is no member any more.
+    pub(crate) async fn keep_in_touch(self) {
+        let Some(own) = Place::own(&self.here) else {
+            return;
+        };
+        let mut told: (Option<Node>, u32) = (None, 0);
+        let mut has_warned = false;
+        loop {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            let (nodes, is_leader) = self.members();
+            let is_lost = !is_leader && self.heard.silence() > SILENCE_MAX;
+            let known = nodes
+                .get(&own.id)
+                .filter(|known| known.dir_id == own.dir_id);
+            let Some(known) = known else {
+                // Who is being taken in has no state yet, and hears nobody while it loads a snapshot.
+                let has_state = self
+                    .raft
+                    .data_metrics()
+                    .borrow_watched()
+                    .last_applied
+                    .is_some();
+                if is_lost && has_state && !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(
+                        "this node was removed from the cluster; to have it taken in again, start it with --rejoin and use RAFT ADD"
+                    );
+                }
+                continue;
+            };
+            if told.0.as_ref() != Some(known) {
+                told = (Some(known.clone()), 0);
+            }
+            let may_have_moved = own.differs_from(known) && told.1 < TOLD_COUNT_MAX;
+            if nodes.len() < 2 || !is_lost && !may_have_moved {
+                continue;
+            }
+            told.1 += u32::from(!is_lost);
+            if is_leader {
+                self.clone().correct(own.clone()).await;
+            } else {
+                self.call(&own, &nodes).await;
+            }
+        }
+    }
+
+    fn members(&self) -> (BTreeMap<u64, Node>, bool) {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let members = metrics.membership_config.membership();
+        let nodes = members.nodes().map(|(id, node)| (*id, node.clone()));
+        (nodes.collect(), self.raft.is_leader())
+    }
+
+    /// Whoever leads learns by the greeting where this node is, and this node where the others are.
+    async fn call(&self, own: &Place, nodes: &BTreeMap<u64, Node>) {
+        for (id, node) in nodes.iter().filter(|(id, _)| **id != own.id) {
+            let called = self.here.connect_member(*id, node, Purpose::Control);
+            if let Err(error) = called.await {
+                tracing::debug!(node = id, "not reached: {error}");
+            }
+        }
+    }
+}

@@ -1,0 +1,483 @@
+//! The raft thread: openraft on a runtime of its own, from the first election to the sealed log.
+//!
+//! A slow command on the core thread cannot delay a heartbeat, because nothing here waits for the core but the delivery of
+//! committed entries.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_wal::Wal;
+use holdfast_wal::mutants::{Mutant, has};
+use openraft::alias::WatchReceiverOf;
+use openraft::async_runtime::watch::RecvError;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::metrics::RaftDataMetrics;
+use openraft::metrics::RaftServerMetrics;
+use openraft::{Config, Instant as _, SnapshotPolicy};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::node::address_changes::Moves;
+use crate::node::bootstrap;
+use crate::node::membership::{self, Change, Done, SILENCE_MAX, Turn};
+use crate::node::outbox::Outbox;
+use crate::state::leader_contact::Heard;
+use crate::state::leadership::{self, Leadership};
+use crate::state::stall::Stall;
+use crate::storage::log_store::LogStore;
+use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
+use crate::transport::Here;
+use crate::transport::admission::Gate;
+use crate::transport::client::Network;
+use crate::transport::forwarding::{self, Connected};
+use crate::transport::pending_handshakes::Greetings;
+use crate::transport::server::Service;
+use crate::types::error::{fatal, log_failed};
+use crate::types::{LogId, TypeConfig};
+use crate::{Node, Options, RaftError};
+
+/// Messages to the raft thread that are neither proposals nor metrics. Few, so the queue needs no bound: one for each
+/// snapshot, one for each command of an operator, one for each client that is passed on, and one at the end.
+pub(crate) enum Control {
+    /// The cluster is to change.
+    Change(Change, Done),
+    /// A client's commands are to be passed on to another node, which is told this of it.
+    Connect(u64, Bytes, Connected),
+    /// A snapshot that ends with `index` has been verified: entries up to `purge_through` may go.
+    Snapshot {
+        index: u64,
+        purge_through: Option<u64>,
+    },
+    /// Stop in order.
+    Shutdown,
+}
+
+/// What the raft thread is started with.
+pub(crate) struct Parts {
+    /// `None` for a node without peers.
+    pub(crate) here: Option<Here>,
+    pub(crate) wal: Wal,
+    pub(crate) store: LogStore,
+    pub(crate) delivered: Delivered,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) heard: Heard,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) turn: Turn,
+    pub(crate) control: mpsc::UnboundedReceiver<Control>,
+}
+
+/// openraft's configuration from ours.
+///
+/// # Errors
+/// The timings contradict each other.
+pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
+    let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let heartbeat_interval = milliseconds(options.heartbeat_interval);
+    let election_timeout_max = milliseconds(options.election_timeout_max);
+    let api_channel_size = u64::try_from(options.proposals_count_max)
+        .ok()
+        .and_then(|count| count.checked_add(API_CHANNEL_RESERVE))
+        .ok_or_else(|| RaftError::Options("proposals_count_max is too large".to_owned()))?;
+    let config = Config {
+        cluster_name: "holdfast".to_owned(),
+        heartbeat_interval,
+        heartbeat_min_interval: Some(heartbeat_interval / 2),
+        election_timeout_min: milliseconds(options.election_timeout_min),
+        election_timeout_max,
+        enable_pre_vote: Some(true),
+        // A leader that restarts in its old term after losing its unsynced tail would give the same (term, index) to other
+        // data, and its followers would believe it: acknowledged writes would be lost without an error.
+        enable_leader_restore: Some(has(Mutant::LeaderRestored)),
+        allow_log_reversion: None,
+        quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
+        max_payload_entries: 1024,
+        max_append_entries: Some(4096),
+        // The server decides when a snapshot is due and what may be purged; openraft is told.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        purge_batch_size: 256,
+        api_channel_size: Some(api_channel_size),
+        api_batch_linger_ms: 0,
+        // openraft's core must never wait for the core thread (RULES.md 9); a command in this queue is a range of indexes.
+        state_machine_channel_size: Some(1 << 20),
+        install_snapshot_timeout: 60_000,
+        backoff: "20ms 50ms 100ms 200ms 500ms".to_owned(),
+        ..Config::default()
+    };
+    let config = config
+        .validate()
+        .map_err(|error| RaftError::Options(error.to_string()))?;
+    assert!(
+        config.enable_leader_restore == Some(false) || has(Mutant::LeaderRestored),
+        "a restarted leader must not continue in its old term"
+    );
+    Ok(Arc::new(config))
+}
+
+/// How often a member of a cluster looks whether its log has room.
+const SPACE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// For how long a node whose disk is full leaves the election to others.
+const FULL_CAMPAIGNS_AFTER: Duration = Duration::from_secs(3);
+
+/// Room in openraft's queue beside the proposals, for its own few messages.
+const API_CHANNEL_RESERVE: u64 = 1024;
+
+/// Builds openraft on the current runtime; nothing runs yet.
+///
+/// # Errors
+/// The log cannot be read, or contradicts the snapshot.
+pub(crate) async fn build(
+    options: &Options,
+    config: Arc<Config>,
+    parts: &Parts,
+    machine: StateMachine,
+) -> Result<OpenRaft, RaftError> {
+    let store = &parts.store;
+    let network = Network {
+        here: parts.here.clone(),
+        untold: store.untold.clone(),
+        front: parts.leadership.front.clone(),
+        rooms: parts.leadership.rooms.clone(),
+        retention: store.retention.clone(),
+    };
+    store.start_building();
+    let raft = OpenRaft::build(options.node_id, config, network, store.clone(), machine).await;
+    store.end_building();
+    raft.map_err(fatal)
+}
+
+/// Runs the node until it is told to stop or dies. The core is told of a death; the log is closed by the caller.
+pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
+    raft.run();
+    let watching = tokio::spawn(watch(
+        raft.clone(),
+        Arc::clone(&parts.leadership),
+        parts.here.clone(),
+    ));
+    let telling = tokio::spawn(Arc::clone(&parts.outbox).tell_late(raft.clone()));
+    let serving = listen(&raft, options, &parts);
+    let announcing = moves(&raft, &parts).map(|moves| tokio::spawn(moves.keep_in_touch()));
+    let mut joining = None;
+    match bootstrap(&raft, options, &parts).await {
+        Ok(task) => joining = task,
+        Err(error) => parts.leadership.failed(error),
+    }
+    while let Some(control) = parts.control.recv().await {
+        match control {
+            Control::Change(change, done) => {
+                let changing = membership::change(
+                    raft.clone(),
+                    Arc::clone(&parts.leadership),
+                    parts.here.clone(),
+                    Arc::clone(&parts.turn),
+                    change,
+                );
+                let pause = parts.outbox.pause(&raft);
+                let leadership = Arc::clone(&parts.leadership);
+                tokio::spawn(async move {
+                    membership::see_through(changing, &leadership, done).await;
+                    drop(pause);
+                });
+            }
+            Control::Connect(to, introduction, done) => {
+                let (raft, here) = (raft.clone(), parts.here.clone());
+                tokio::spawn(async move {
+                    let connecting = match membership::member(&raft, to) {
+                        Ok(node) => forwarding::call(here, to, &node, &introduction).await,
+                        Err(error) => Err(io::Error::other(error)),
+                    };
+                    done(connecting);
+                });
+            }
+            Control::Snapshot {
+                index,
+                purge_through,
+            } => {
+                let kept_for_laggards = lagging_from(&raft, options, &parts);
+                let purge_through = purge_through.filter(|_| kept_for_laggards != Some(0));
+                let last_unneeded = kept_for_laggards.map(|first| first.saturating_sub(1));
+                let purge_through = purge_through
+                    .map(|through| last_unneeded.map_or(through, |last| last.min(through)));
+                note_snapshot(&raft, &parts, index, purge_through).await;
+            }
+            Control::Shutdown => break,
+        }
+    }
+    parts.leadership.end();
+    telling.abort();
+    parts.outbox.tell(&raft);
+    for task in joining.iter().chain(&serving).chain(&announcing) {
+        task.abort();
+    }
+    if let Err(error) = raft.shutdown().await {
+        tracing::error!("openraft's core did not stop in order: {error}");
+    }
+    watching.abort();
+}
+
+/// For how long after a start a node must not help another leader into being: the longest lease that it may have promised.
+fn promise(options: &Options) -> Duration {
+    options.election_timeout_max.saturating_mul(6) / 5
+}
+
+fn moves(raft: &OpenRaft, parts: &Parts) -> Option<Moves> {
+    Some(Moves {
+        raft: raft.clone(),
+        here: parts.here.clone()?,
+        outbox: Arc::clone(&parts.outbox),
+        heard: parts.heard.clone(),
+        turn: Arc::clone(&parts.turn),
+    })
+}
+
+/// Serves other nodes, if there can be any.
+fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandle<()>> {
+    let here = parts.here.clone()?;
+    let accept = here.options.accept.clone()?;
+    let silence = if parts.store.is_pristine() || has(Mutant::VotesAtOnce) {
+        Duration::ZERO
+    } else {
+        promise(options)
+    };
+    let moves = moves(raft, parts)?;
+    let service = Service {
+        gate: Gate::new(here.clone(), raft.clone(), parts.store.clone(), silence),
+        here,
+        raft: raft.clone(),
+        wal: parts.wal.clone(),
+        receiving: Arc::default(),
+        greetings: Greetings::default(),
+        clients: options.clients.clone(),
+        heard: parts.heard.clone(),
+        leadership: Arc::clone(&parts.leadership),
+        on_admitted: Arc::new(move |caller| moves.hear(caller)),
+    };
+    match accept.incoming() {
+        Ok(incoming) => Some(tokio::spawn(service.listen(incoming))),
+        Err(error) => {
+            parts.leadership.failed(RaftError::Thread(Arc::new(error)));
+            None
+        }
+    }
+}
+
+/// Gives a pristine directory its membership, and lets the node campaign. The task that is returned waits for a cluster, or
+/// for the time when this node may campaign, and then for the end.
+async fn bootstrap(
+    raft: &OpenRaft,
+    options: &Options,
+    parts: &Parts,
+) -> Result<Option<JoinHandle<()>>, RaftError> {
+    if parts.store.is_pristine() && parts.delivered.end() == 0 {
+        if let Some(here) = parts.here.clone() {
+            let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
+            let (wal, heard) = (parts.wal.clone(), parts.heard.clone());
+            let listening = options.election_timeout_max.saturating_mul(2);
+            let forming = async move {
+                match bootstrap::form(&here, &raft, listening).await {
+                    Ok(()) => campaign_while_there_is_room(&raft, &wal, &heard).await,
+                    Err(error) => leadership.failed(error),
+                }
+            };
+            return Ok(Some(tokio::spawn(forming)));
+        }
+        let node = Node {
+            dir_id: options.wal.log_id,
+            ..Node::default()
+        };
+        let members = BTreeMap::from([(options.node_id, node)]);
+        raft.initialize(members)
+            .await
+            .map_err(|error| RaftError::Fatal(error.to_string()))?;
+    }
+    if let Some(here) = &parts.here {
+        here.own_or_new_cluster()?;
+    }
+    let stored = raft
+        .with_raft_state(|state| state.membership_state.effective().membership().clone())
+        .await;
+    let members = stored.map_err(fatal)?;
+    parts.leadership.members_changed(&members);
+    let members_count = members.nodes().count();
+    if parts.here.is_none() && members_count > 1 {
+        return Err(RaftError::Options(format!(
+            "this node is one of {members_count} members of a cluster: start it with --cluster and their addresses"
+        )));
+    }
+    if leadership::is_sole_voter(&members, options.node_id) {
+        // Nobody else can have led meanwhile: no lease to wait for (RULES.md 18).
+        return raft
+            .trigger()
+            .elect(false)
+            .await
+            .map(|()| None)
+            .map_err(fatal);
+    }
+    if has(Mutant::VotesAtOnce) {
+        return Ok(None);
+    }
+    // openraft forgets at a restart whom it promised a lease. The transport drops vote requests for the same time.
+    raft.runtime_config().elect(false);
+    let promise = promise(options);
+    let (raft, wal, heard) = (raft.clone(), parts.wal.clone(), parts.heard.clone());
+    Ok(Some(tokio::spawn(async move {
+        tokio::time::sleep(promise).await;
+        campaign_while_there_is_room(&raft, &wal, &heard).await;
+    })))
+}
+
+/// Lets the node campaign. With a full disk it could serve reads only, so it does when no other has; and not once it has drawn on
+/// its reserve, as it could be elected and not lead (RULES.md 17).
+async fn campaign_while_there_is_room(raft: &OpenRaft, wal: &Wal, heard: &Heard) {
+    loop {
+        let is_last_resort = !wal.has_drawn_on_reserve() && heard.silence() >= FULL_CAMPAIGNS_AFTER;
+        raft.runtime_config()
+            .elect(!wal.is_exhausted() || is_last_resort);
+        tokio::time::sleep(SPACE_INTERVAL).await;
+    }
+}
+
+/// The first entry that a follower still lacks, as far as the log may wait for it.
+fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64> {
+    let stats = parts.wal.stats();
+    let log_bytes = (stats.segments_count as u64).saturating_mul(options.wal.segment_bytes);
+    if log_bytes > options.lagging_log_bytes_max {
+        return None;
+    }
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let ends = metrics.replication.iter().flatten();
+    ends.map(|(_, matched)| matched.map_or(0, |matched| matched.index.saturating_add(1)))
+        .min()
+}
+
+/// Tells openraft of a verified snapshot, and lets it drop entries that snapshots contain.
+async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through: Option<u64>) {
+    let (_, purged) = parts.store.ends();
+    if purged.is_some_and(|purged| purged.index > index) {
+        // While it was written, the leader sent a newer one, behind which the log begins.
+        tracing::debug!(index, "a snapshot was taken that is superseded");
+        return;
+    }
+    let log_id = match parts.delivered.end_of_snapshot(index) {
+        Some(log_id) => log_id,
+        None => match parts.store.read(index, index.saturating_add(1), 1) {
+            Ok(entries) => match entries.first() {
+                Some(entry) => entry.log_id,
+                None => return,
+            },
+            Err(error) => {
+                return parts
+                    .leadership
+                    .failed(log_failed("reading the last entry of a snapshot", error));
+            }
+        },
+    };
+    parts.delivered.set_snapshot(log_id);
+    if let Err(error) = tell_snapshot(raft, log_id, purge_through).await {
+        // openraft is gone: the watching task says why.
+        tracing::debug!("the log is not purged: {error}");
+    } else if let Some(index) = purge_through {
+        parts.store.retention.give_up_through(index);
+    }
+}
+
+async fn tell_snapshot(
+    raft: &OpenRaft,
+    log_id: LogId,
+    purge_through: Option<u64>,
+) -> Result<(), Fatal<TypeConfig>> {
+    raft.trigger().snapshot().await?;
+    // The snapshot is noted by a task of openraft's; purging before would be cut to the one before.
+    let mut metrics = raft.metrics();
+    while metrics.borrow_watched().snapshot < Some(log_id) {
+        metrics.changed().await.map_err(|_| Fatal::Stopped)?;
+    }
+    match purge_through {
+        Some(index) => raft.trigger().purge_log(index).await,
+        None => Ok(()),
+    }
+}
+
+/// Follows openraft's role and health until its core is gone.
+async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) {
+    let mut server = raft.server_metrics();
+    let mut data = raft.data_metrics();
+    let (mut has_news, mut stall) = (true, Stall::default());
+    loop {
+        if has_news {
+            observe(&server.borrow_watched(), &leadership, here.as_ref());
+        }
+        has_news = tokio::select! {
+            biased;
+            changed = server.changed() => match changed {
+                Ok(()) => true,
+                Err(_) => break,
+            },
+            // The answers that made this node the leader came before it was one here, and the next may be a heartbeat away.
+            () = leadership.changed.notified() => true,
+            // Changes several times with each entry, so it is watched only by those whose lease depends on it.
+            changed = next_answers(&mut data, &leadership), if leadership.needs_others() => match changed {
+                Ok(()) => false,
+                Err(_) => break,
+            },
+        };
+        note_answers(&data.borrow_watched(), &leadership, &mut stall);
+    }
+    let state = raft.metrics().borrow_watched().running_state.clone();
+    let error = state.err().map_or_else(
+        || RaftError::Fatal("openraft's core has gone".to_owned()),
+        fatal,
+    );
+    leadership.failed(error);
+}
+
+/// Passes on who has answered.
+fn note_answers(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
+    let heard = data.heartbeat.iter().flatten();
+    let silent = heard.filter(|(id, at)| {
+        **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= SILENCE_MAX)
+    });
+    leadership.rooms.note_silent(silent.map(|(id, _)| *id));
+    let [committed, last] = [data.cluster_committed, data.last_log].map(|at| at.map(|at| at.index));
+    let stands_still = stall.has_lasted(committed, last, tokio::time::Instant::now());
+    if let Some(acked) = data.last_quorum_acked.filter(|_| !stands_still) {
+        leadership.quorum_acked(acked.into_inner());
+    }
+}
+
+/// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.
+async fn next_answers(
+    data: &mut WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
+    leadership: &Leadership,
+) -> Result<(), RecvError> {
+    if let Some(pause) = leadership.lease_is_fresh_for() {
+        tokio::time::sleep(pause).await;
+    }
+    data.changed().await
+}
+
+/// Passes on who leads, and among whom.
+fn observe(metrics: &RaftServerMetrics<TypeConfig>, leadership: &Leadership, here: Option<&Here>) {
+    let members = &metrics.membership_config;
+    if let Some(here) = here {
+        let named_at = here.standing.named_at();
+        here.standing.learn(members, here.id, &here.dir_id);
+        let is_settled = members.membership().get_joint_config().len() == 1;
+        if is_settled && here.standing.named_at() != named_at {
+            bootstrap::warn_of_unlisted(here, members.membership());
+        }
+        here.whereabouts.learn(members);
+    }
+    leadership.observed(metrics.state, &metrics.vote);
+    let node = |id| members.membership().get_node(&id).cloned();
+    let leader = metrics
+        .current_leader
+        .map(|id| (id, node(id).unwrap_or_default()));
+    leadership.leader_known(metrics.vote.leader_id.term, leader);
+}

@@ -1,0 +1,360 @@
+//! How a Raft node comes into being: the log is recovered on the caller's thread, so that damage is the caller's error; then
+//! openraft is built and run on the raft thread.
+
+mod snapshot_boundary;
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+
+use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
+use tokio::sync::mpsc;
+
+use crate::node::handle::Shared;
+use crate::node::outbox::Outbox;
+use crate::node::raft_thread::{self, Control, Parts};
+use crate::state::leader_contact::Heard;
+use crate::state::leadership::Leadership;
+use crate::state::lease::Lease;
+use crate::state::peer_disks::Rooms;
+use crate::state::quorum_followers::Front;
+use crate::storage::log_store::LogStore;
+use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
+use crate::transport::address_book::Whereabouts;
+use crate::transport::refusal_log::Refusals;
+use crate::transport::{Here, Standing};
+use crate::types::LogId;
+use crate::types::error::log_failed;
+use crate::types::proposal::Proposals;
+use crate::types::queue::{self, EventQueue, Events};
+use crate::{Loss, Node, Options, Raft, RaftError};
+
+/// See [`Raft::start`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
+pub(crate) fn start(
+    options: Options,
+    open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+) -> Result<(Raft, Events), RaftError> {
+    let (prepared, rest) = prepare(options, open)?;
+    let (built, is_built) = sync_channel(1);
+    let thread = std::thread::Builder::new()
+        .name("raft".to_owned())
+        .spawn(move || run_thread(prepared, &built))
+        .map_err(|error| RaftError::Thread(Arc::new(error)))?;
+    let raft = is_built.recv().unwrap_or_else(|_| {
+        Err(RaftError::Fatal(
+            "the raft thread died while starting".to_owned(),
+        ))
+    })?;
+    Ok(rest.into_handle(raft, Some(thread)))
+}
+
+/// What openraft is built of.
+pub(crate) struct Prepared {
+    pub(crate) options: Options,
+    pub(crate) config: Arc<openraft::Config>,
+    pub(crate) machine: StateMachine,
+    pub(crate) parts: Parts,
+}
+
+/// What the handle is made of once openraft is built.
+pub(crate) struct Rest {
+    node_id: u64,
+    wal: Wal,
+    store: LogStore,
+    delivered: Delivered,
+    proposals: Arc<Proposals>,
+    outbox: Arc<Outbox>,
+    front: Front,
+    rooms: Rooms,
+    proposals_count_max: usize,
+    lease: Lease,
+    heard: Heard,
+    control: mpsc::UnboundedSender<Control>,
+    events: Events,
+}
+
+impl Rest {
+    /// The handle, and the events. Without a thread nobody waits for the node's end.
+    pub(crate) fn into_handle(
+        self,
+        raft: OpenRaft,
+        thread: Option<JoinHandle<()>>,
+    ) -> (Raft, Events) {
+        let shared = Shared {
+            raft,
+            node_id: self.node_id,
+            wal: self.wal,
+            store: self.store,
+            delivered: self.delivered,
+            proposals: self.proposals,
+            outbox: self.outbox,
+            front: self.front,
+            rooms: self.rooms,
+            proposals_count_max: self.proposals_count_max,
+            lease: self.lease,
+            heard: self.heard,
+            applied_end: AtomicU64::new(0),
+            control: self.control,
+            stopped: AtomicBool::new(false),
+            thread: Mutex::new(thread),
+        };
+        (Raft::new(shared), self.events)
+    }
+}
+
+impl Prepared {
+    /// Builds openraft on the current runtime. The future that is returned is the node's whole life.
+    ///
+    /// # Errors
+    /// The log cannot be read, or contradicts the snapshot.
+    pub(crate) async fn build(self) -> Result<(OpenRaft, impl Future<Output = ()>), RaftError> {
+        let Self {
+            options,
+            config,
+            machine,
+            parts,
+        } = self;
+        let raft = raft_thread::build(&options, config, &parts, machine).await?;
+        let running = {
+            let raft = raft.clone();
+            async move { raft_thread::run(raft, &options, parts).await }
+        };
+        Ok((raft, running))
+    }
+}
+
+/// Recovers the log and makes all that needs no runtime.
+pub(crate) fn prepare(
+    mut options: Options,
+    open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+) -> Result<(Prepared, Rest), RaftError> {
+    if options.node_id == 0 {
+        return Err(RaftError::Options("node ids start at 1".to_owned()));
+    }
+    let config = raft_thread::config(&options)?;
+    let (queue, events) = queue::events(options.events_bytes_max);
+    let lease = Lease::new();
+    let leadership = Leadership::new(
+        options.node_id,
+        lease.clone(),
+        options.election_timeout_max,
+        queue.clone(),
+    );
+    prepare_loss(&mut options)?;
+    options.wal.failure = tell_core(options.wal.failure, &leadership);
+    let (wal, recovery) =
+        open(options.wal.clone()).map_err(|error| log_failed("opening the log", error))?;
+    tracing::info!(
+        records = recovery.records_count,
+        segments = recovery.segments_count,
+        took = ?recovery.took,
+        "log recovered"
+    );
+
+    let store = LogStore::new(wal.clone(), Arc::clone(&leadership))?;
+    snapshot_boundary::catch_up(&store, options.snapshot.as_ref())?;
+    force(&store, &options, recovery.cut.as_ref())?;
+    let delivered = Delivered::from_snapshot(options.snapshot.as_ref())?;
+    snapshot_boundary::check(&store, options.snapshot.as_ref())?;
+    let machine = StateMachine::new(delivered.clone(), Arc::clone(&leadership), queue.clone());
+    let heard = Heard::new();
+    let proposals = Proposals::new(queue.clone());
+    let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
+    let (control, receiver) = mpsc::unbounded_channel();
+    let (front, rooms) = (leadership.front.clone(), leadership.rooms.clone());
+    let parts = Parts {
+        turn: Arc::default(),
+        here: here_of(&options, &queue),
+        wal: wal.clone(),
+        store: store.clone(),
+        delivered: delivered.clone(),
+        leadership,
+        heard: heard.clone(),
+        outbox: Arc::clone(&outbox),
+        control: receiver,
+    };
+
+    let rest = Rest {
+        node_id: options.node_id,
+        wal,
+        store,
+        delivered,
+        proposals,
+        outbox,
+        front,
+        rooms,
+        proposals_count_max: options.proposals_count_max,
+        lease,
+        heard,
+        control,
+        events,
+    };
+    let prepared = Prepared {
+        options,
+        config,
+        machine,
+        parts,
+    };
+    Ok((prepared, rest))
+}
+
+/// Puts the log aside, or lets it be cut, if the options say so.
+fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
+    match options.loss {
+        Loss::Nothing => return Ok(()),
+        Loss::Tail => options.wal.on_damage = OnDamage::Cut,
+        Loss::All => {
+            if options.snapshot.is_none() {
+                let reason = "without the log and without a snapshot nothing would be left";
+                return Err(RaftError::Options(reason.to_owned()));
+            }
+            set_aside(&options.wal.directory)
+                .map_err(|error| log_failed("putting the damaged log aside", error))?;
+            options.wal.create = Create::IfMissing;
+        }
+    }
+    Ok(())
+}
+
+/// Renames a directory to the first of its names that is free.
+fn set_aside(directory: &Path) -> std::io::Result<()> {
+    if !directory.exists() {
+        return Ok(());
+    }
+    if holdfast_wal::is_in_use(directory)? {
+        return Err(std::io::Error::other("another process has it"));
+    }
+    let name = |number: u32| {
+        let mut name = directory.as_os_str().to_owned();
+        name.push(format!(".lost-{number}"));
+        PathBuf::from(name)
+    };
+    let free = (1..).map(name).find(|name| !name.exists());
+    let aside = free.ok_or(std::io::ErrorKind::AlreadyExists)?;
+    std::fs::rename(directory, &aside)?;
+    tracing::warn!(aside = %aside.display(), "the damaged log was put aside");
+    let parent = directory.parent().filter(|it| !it.as_os_str().is_empty());
+    std::fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// Does what the options force upon the log.
+fn force(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
+    let may_lose = options.loss != Loss::Nothing;
+    if may_lose {
+        accept_loss(store, options, cut)?;
+    }
+    if options.force_alone || may_lose && !store.is_pristine() {
+        force_alone(store, options)?;
+    }
+    Ok(())
+}
+
+/// Lets a log that ends before the snapshot go on behind it.
+fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
+    let (last, _) = store.ends();
+    tracing::error!(
+        last_index = last.map(|last| last.index),
+        snapshot_index = options.snapshot.as_ref().map(|snapshot| snapshot.index),
+        ?cut,
+        "ALARM: data loss was accepted: acknowledged writes behind this are gone"
+    );
+    match &options.snapshot {
+        Some(snapshot) if last.is_none_or(|last| last.index < snapshot.index) => {
+            let log_id = LogId::new(snapshot.term.into(), snapshot.index);
+            store
+                .skip_to(log_id)
+                .map_err(|error| log_failed("going on behind the snapshot", error))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
+    if store.is_pristine() {
+        let reason = "there is nothing here to make a new cluster of: the log is empty";
+        return Err(RaftError::Options(reason.to_owned()));
+    }
+    let own = |peers: &crate::PeerOptions| {
+        peers
+            .list
+            .iter()
+            .find(|one| one.id == options.node_id)
+            .cloned()
+    };
+    let listed = options.peers.as_ref().and_then(own);
+    let node = Node {
+        address: listed
+            .as_ref()
+            .map_or_else(String::new, |own| own.peer_address.clone()),
+        client_address: listed.map_or_else(String::new, |own| own.client_address),
+        dir_id: options.wal.log_id,
+    };
+    if options.force_alone {
+        tracing::warn!(
+            "forcing a new cluster: what only other nodes had is lost, if they had anything"
+        );
+    }
+    store.force_alone(options.node_id, node)
+}
+
+/// This node among its peers, if it can have any.
+fn here_of(options: &Options, queue: &EventQueue) -> Option<Here> {
+    options.peers.clone().map(|peers| Here {
+        whereabouts: Whereabouts::default(),
+        id: options.node_id,
+        dir_id: options.wal.log_id,
+        options: peers,
+        queue: queue.clone(),
+        standing: Standing::default(),
+        refusals: Refusals::default(),
+    })
+}
+
+/// A log that fails without ending the process ends this node: its callbacks never come, so openraft alone would not notice.
+fn tell_core(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
+    match failure {
+        Failure::Abort => Failure::Abort,
+        Failure::Call(call) => {
+            let leadership = Arc::clone(leadership);
+            Failure::Call(Arc::new(move |error| {
+                call(error);
+                leadership.failed(log_failed("writing the log", error.clone()));
+            }))
+        }
+    }
+}
+
+/// The raft thread from its beginning to its end.
+fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>>) {
+    let runtime = match tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+    {
+        Ok(runtime) => runtime,
+        Err(error) => return report(built, Err(RaftError::Thread(Arc::new(error)))),
+    };
+    let leadership = Arc::clone(&prepared.parts.leadership);
+    let wal = prepared.parts.wal.clone();
+    runtime.block_on(async {
+        match prepared.build().await {
+            Ok((raft, running)) => {
+                report(built, Ok(raft));
+                running.await;
+            }
+            Err(error) => report(built, Err(error)),
+        }
+    });
+    if let Err(error) = wal.close() {
+        tracing::error!("the log was not sealed: {error}");
+        leadership.failed(log_failed("sealing the log", error));
+    }
+}
+
+/// The starting thread waits for this; if it has gone there is nobody to tell.
+fn report(built: &SyncSender<Result<OpenRaft, RaftError>>, result: Result<OpenRaft, RaftError>) {
+    if built.send(result).is_err() {
+        tracing::error!("nobody waits for the raft thread to start");
+    }
+}

@@ -1,0 +1,147 @@
+//! Where the snapshot that a node starts from meets its log. Called by `start`, before openraft sees either.
+//!
+//! Always holds afterwards: the log goes on from the snapshot's last entry, or the node does not start.
+
+use crate::storage::log_store::LogStore;
+use crate::types::LogId;
+use crate::types::error::log_failed;
+use crate::{RaftError, SnapshotPosition};
+
+/// Lets the log go on behind a snapshot that reached the disk before it.
+///
+/// Among several nodes, entries are committed by the others' disks, and executed and saved here before this node's log has synced
+/// them. After a power cut that log may end earlier, or hold what an earlier leader had put in their place. Nothing behind such an entry
+/// was ever committed (Raft's log matching), so the log is given up as for a snapshot that a leader sends.
+pub(super) fn catch_up(
+    store: &LogStore,
+    snapshot: Option<&SnapshotPosition>,
+) -> Result<(), RaftError> {
+    // A vote is synced before any entry of its term is taken: who lacks it has lost more than a power cut takes.
+    let may_be_ahead = |snapshot: &&SnapshotPosition| {
+        snapshot.membership.nodes.len() > 1
+            && !store.is_pristine()
+            && store.voted_in() >= snapshot.term
+    };
+    let Some(snapshot) = snapshot.filter(may_be_ahead) else {
+        return Ok(());
+    };
+    let (last, purged) = store.ends();
+    let is_purged = purged.is_some_and(|purged| snapshot.index <= purged.index);
+    if is_purged || logged_term(store, snapshot.index)? == Some(snapshot.term) {
+        return Ok(());
+    }
+    tracing::info!(
+        snapshot_index = snapshot.index,
+        last_index = last.map(|last| last.index),
+        "the snapshot is newer than the log, which goes on behind it"
+    );
+    store
+        .begin_behind(LogId::new(snapshot.term.into(), snapshot.index))
+        .map_err(|error| log_failed("going on behind the snapshot", error))
+}
+
+/// The log must continue where the snapshot ends: entries that are in neither are lost (P4: never start partial).
+pub(super) fn check(
+    store: &LogStore,
+    snapshot: Option<&SnapshotPosition>,
+) -> Result<(), RaftError> {
+    let refuse = |reason: String| Err(RaftError::Gap(reason));
+    let (_, purged) = store.ends();
+    let purged_end = purged.map_or(0, |purged| purged.index.saturating_add(1));
+    let Some(snapshot) = snapshot else {
+        return if purged_end == 0 {
+            Ok(())
+        } else {
+            refuse(format!(
+                "the snapshot is gone: only it had the first {purged_end} entries, the log has those behind them"
+            ))
+        };
+    };
+    if store.is_pristine() {
+        return refuse(format!(
+            "the log is gone: there is a snapshot up to entry {}, and nothing behind it",
+            snapshot.index
+        ));
+    }
+    if snapshot.index.saturating_add(1) < purged_end {
+        return refuse(format!(
+            "entries are missing: the snapshot ends at entry {}, and the log begins behind its first {purged_end}",
+            snapshot.index
+        ));
+    }
+    let logged = if snapshot.index < purged_end {
+        purged.map(|purged| purged.leader_id.term)
+    } else {
+        logged_term(store, snapshot.index)?
+    };
+    match logged {
+        Some(term) if term != snapshot.term => refuse(format!(
+            "entry {} has term {term} in the log and term {} in the snapshot",
+            snapshot.index, snapshot.term
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn logged_term(store: &LogStore, index: u64) -> Result<Option<u64>, RaftError> {
+    let term = store.term_at(index);
+    term.map_err(|error| log_failed("reading the snapshot's last entry", error))
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::storage::{IOFlushed, RaftLogStorage as _};
+
+    use super::*;
+    use crate::storage::log_store::tests::{open, run};
+    use crate::types::{EntryPayload, LeaderId, LogEntry, Vote};
+    use crate::{Membership, Node};
+
+    /// Entries 0 to 9 of term 3, on a node that follows the leader of term 4.
+    async fn fill(store: &mut LogStore) {
+        let leader_id = LeaderId {
+            term: 4,
+            voted_for: 2,
+        };
+        let vote = Vote {
+            leader_id,
+            committed: true,
+        };
+        let entries = (0..10).map(|index| LogEntry {
+            log_id: LogId::new(3.into(), index),
+            payload: EntryPayload::Blank { leader: 1 },
+        });
+        let appended = store.append(entries, IOFlushed::noop()).await;
+        appended.expect("the log works");
+        store.save_vote(&vote).await.expect("the log works");
+    }
+
+    #[test]
+    fn a_log_gives_way_only_to_a_snapshot_that_can_have_overtaken_it() {
+        for (nodes_count, term, index, end, why) in [
+            (3, 3, 5, Some(10), "they agree"),
+            (3, 4, 5, Some(6), "a truncation was not synced"),
+            (3, 2, 5, Some(6), "the same, of a later leader's entries"),
+            (3, 4, 20, Some(21), "entries were not synced"),
+            (3, 5, 5, None, "a vote would have been synced"),
+            (1, 4, 5, None, "a node alone commits by its own disk"),
+        ] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let mut store = open(&dir);
+            run(fill(&mut store));
+            let snapshot = SnapshotPosition {
+                index,
+                term,
+                membership: Membership {
+                    voters: vec![(1..=nodes_count).collect()],
+                    nodes: (1..=nodes_count).map(|id| (id, Node::default())).collect(),
+                },
+                membership_index: 0,
+                membership_term: 0,
+            };
+            catch_up(&store, Some(&snapshot)).expect("the log works");
+            let checked = check(&store, Some(&snapshot)).map(|()| store.end());
+            assert_eq!(checked.ok(), end, "{why}");
+        }
+    }
+}

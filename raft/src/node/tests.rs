@@ -1,0 +1,780 @@
+//! Clusters in one process, over real sockets on loopback whose connections can be cut.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use crate::{
+    Belonging, Change, ChangeError, ClusterId, Dial, Dialing, EntryKind, Event, Events, Listed,
+    NodeState, Options, PeerClocks, PeerOptions, PeerStream, Raft, SnapshotFiles, TcpAccept,
+};
+
+mod address_changes;
+mod forgeries;
+mod lost_disks;
+mod refusals;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Which nodes cannot reach each other.
+#[derive(Clone, Default)]
+struct Cuts(Arc<Mutex<Vec<(u64, u64)>>>);
+
+impl Cuts {
+    fn isolate(&self, node: u64, others: &[u64]) {
+        let mut cuts = self.0.lock().expect("no panic under the lock");
+        cuts.extend(
+            others
+                .iter()
+                .flat_map(|other| [(node, *other), (*other, node)]),
+        );
+    }
+
+    fn heal(&self) {
+        self.0.lock().expect("no panic under the lock").clear();
+    }
+
+    fn between(&self, from: u64, to: u64) -> bool {
+        self.0
+            .lock()
+            .expect("no panic under the lock")
+            .contains(&(from, to))
+    }
+}
+
+/// A connection that carries nothing while it is cut.
+struct Cuttable {
+    stream: TcpStream,
+    cuts: Cuts,
+    ends: (u64, u64),
+}
+
+impl Cuttable {
+    fn check(&self) -> io::Result<()> {
+        if self.cuts.between(self.ends.0, self.ends.1) {
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
+        Ok(())
+    }
+}
+
+impl AsyncRead for Cuttable {
+    fn poll_read(
+        mut self: std::pin::Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.check()?;
+        std::pin::Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Cuttable {
+    fn poll_write(
+        mut self: std::pin::Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.check()?;
+        std::pin::Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(
+        mut self: std::pin::Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        std::pin::Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(
+        mut self: std::pin::Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        std::pin::Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+struct CuttableDial {
+    from: u64,
+    nodes: BTreeMap<String, u64>,
+    cuts: Cuts,
+}
+
+impl Dial for CuttableDial {
+    fn dial(&self, address: &str) -> Dialing {
+        let ends = (
+            self.from,
+            self.nodes.get(address).copied().unwrap_or_default(),
+        );
+        let (cuts, address) = (self.cuts.clone(), address.to_owned());
+        Box::pin(async move {
+            if cuts.between(ends.0, ends.1) {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            let stream = TcpStream::connect(address).await?;
+            let stream: Box<dyn PeerStream> = Box::new(Cuttable { stream, cuts, ends });
+            Ok(stream)
+        })
+    }
+}
+
+/// One node, and what its core has learned.
+struct Node {
+    raft: Raft,
+    events: Events,
+    payloads: Vec<Bytes>,
+    leading: Option<u64>,
+    /// Tokens of proposals that were not appended.
+    rejected: Vec<u64>,
+    is_changing: bool,
+}
+
+impl Node {
+    fn has_lease(&self) -> bool {
+        self.leading
+            .is_some_and(|term| self.raft.lease().is_valid_in(term))
+    }
+
+    fn learn(&mut self) {
+        let mut drained = Vec::new();
+        self.events.drain(&mut drained);
+        for event in drained {
+            match event {
+                Event::Committed(entry) => {
+                    self.raft.applied(entry.index);
+                    if let EntryKind::Normal(payload) = entry.kind {
+                        self.payloads.push(payload);
+                    }
+                }
+                Event::LeaderStarted { term } => self.leading = Some(term),
+                Event::LeaderStopped { .. } => self.leading = None,
+                Event::Rejected { token, .. } => self.rejected.push(token),
+                // Of a node whose members change this may be word of what was appended before.
+                Event::Decided { .. } if !self.is_changing => {
+                    let voters = self.raft.membership().voters;
+                    assert_eq!(voters.len(), 1, "one node cannot decide among {voters:?}");
+                    assert_eq!(voters.iter().flatten().count(), 1);
+                }
+                Event::Failed(error) => panic!("a node died: {error}"),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// What a node keeps between two runs.
+struct Disk {
+    dir: tempfile::TempDir,
+    dir_id: [u8; 16],
+    cluster: Arc<Mutex<Option<ClusterId>>>,
+}
+
+impl Disk {
+    fn new(mark: u8) -> Self {
+        Self {
+            dir: tempfile::tempdir().expect("a directory"),
+            dir_id: [mark; 16],
+            cluster: Arc::default(),
+        }
+    }
+}
+
+struct Cluster {
+    list: Vec<Listed>,
+    cuts: Cuts,
+    secret: Vec<u8>,
+    may_form: bool,
+    disks: BTreeMap<u64, Disk>,
+    nodes: BTreeMap<u64, Node>,
+}
+
+/// None is ever made here.
+const SNAPSHOTS: SnapshotFiles = SnapshotFiles {
+    path: |dir, index| dir.join(format!("{index}.rdb")),
+    check: |_| Ok(()),
+    check_place: |_, _, _| Ok(()),
+};
+
+/// What no server would propose.
+const JUNK: &[u8] = b"junk";
+
+fn check_payload(payload: &Bytes) -> io::Result<()> {
+    if payload == JUNK {
+        return Err(io::Error::other("it is junk"));
+    }
+    Ok(())
+}
+
+/// An address that nobody else is given while this process lives, though whoever allows it to be shared can listen there.
+fn free_address() -> String {
+    static KEPT: Mutex<Vec<tokio::net::TcpSocket>> = Mutex::new(Vec::new());
+    let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("it can be shared");
+    let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+    socket.bind(any).expect("a port");
+    let address = socket.local_addr().expect("an address").to_string();
+    KEPT.lock().expect("no panic under the lock").push(socket);
+    address
+}
+
+impl Cluster {
+    /// Lists `count` nodes; none runs.
+    fn of(count: u64) -> Self {
+        let listed = |id| Listed {
+            id,
+            peer_address: free_address(),
+            client_address: format!("client-{id}:1"),
+        };
+        Self {
+            list: (1..=count).map(listed).collect(),
+            cuts: Cuts::default(),
+            secret: b"secret".to_vec(),
+            may_form: true,
+            disks: (1..=count)
+                .map(|id| (id, Disk::new(u8::try_from(id).expect("few nodes"))))
+                .collect(),
+            nodes: BTreeMap::new(),
+        }
+    }
+
+    fn start(&mut self, id: u64) {
+        let list = self.list.clone();
+        self.start_with(id, list);
+    }
+
+    fn start_with(&mut self, id: u64, list: Vec<Listed>) {
+        self.start_as(id, list, false);
+    }
+
+    fn start_as(&mut self, id: u64, list: Vec<Listed>, force_alone: bool) {
+        let disk = &self.disks[&id];
+        let own = self
+            .list
+            .iter()
+            .find(|listed| listed.id == id)
+            .expect("a listed node");
+        let listener = std::net::TcpListener::bind(&own.peer_address).expect("the port was kept");
+        let stored = Arc::clone(&disk.cluster);
+        let cluster = *stored.lock().expect("no panic under the lock");
+        let persist = move |cluster: &ClusterId| {
+            *stored.lock().expect("no panic under the lock") = Some(*cluster);
+            Ok(())
+        };
+        let mut options = Options::new(id, disk.dir.path().to_owned(), disk.dir_id);
+        options.force_alone = force_alone;
+        options.wal.segment_bytes = 1 << 20;
+        options.wal.spares_count = 0;
+        options.wal.reserve_count = 1;
+        options.peers = Some(PeerOptions {
+            list,
+            may_form: self.may_form,
+            secret: self.secret.clone(),
+            belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
+            accept: Some(Arc::new(TcpAccept(vec![listener]))),
+            dial: Arc::new(CuttableDial {
+                from: id,
+                nodes: self
+                    .list
+                    .iter()
+                    .map(|listed| (listed.peer_address.clone(), listed.id))
+                    .collect(),
+                cuts: self.cuts.clone(),
+            }),
+            seed: id,
+            dir: disk.dir.path().to_owned(),
+            check_payload,
+            snapshots: SNAPSHOTS,
+            transfer_bytes_per_second: 0,
+            clocks: PeerClocks::new(|| 0),
+        });
+        let (raft, events) = Raft::start(options).expect("the node starts");
+        let node = Node {
+            raft,
+            events,
+            payloads: Vec::new(),
+            leading: None,
+            rejected: Vec::new(),
+            is_changing: false,
+        };
+        self.nodes.insert(id, node);
+    }
+
+    fn started(count: u64) -> Self {
+        let mut cluster = Self::of(count);
+        for id in 1..=count {
+            cluster.start(id);
+        }
+        cluster
+    }
+
+    /// Three voters, and node 4.
+    fn with_learner() -> Self {
+        let mut cluster = Self::of(4);
+        let three: Vec<Listed> = cluster.list.iter().take(3).cloned().collect();
+        for id in 1..=3 {
+            cluster.start_with(id, three.clone());
+        }
+        cluster.write("before", &[1, 2, 3]);
+        cluster.start(4);
+        let peer_address = cluster.list[3].peer_address.clone();
+        cluster
+            .change(Change::Add {
+                id: 4,
+                peer_address,
+            })
+            .expect("it is added");
+        cluster.write("with a learner", &[1, 2, 3, 4]);
+        cluster
+    }
+
+    fn stop(&mut self, id: u64) {
+        if let Some(node) = self.nodes.remove(&id) {
+            node.raft.shutdown();
+        }
+    }
+
+    fn until(&mut self, what: &str, is_so: impl Fn(&BTreeMap<u64, Node>) -> bool) {
+        let began = Instant::now();
+        while !is_so(&self.nodes) {
+            assert!(began.elapsed() < PATIENCE, "in vain: {what}");
+            for node in self.nodes.values_mut() {
+                node.learn();
+            }
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
+
+    fn leader(&mut self) -> u64 {
+        self.until("a leader with a lease", |nodes| leader_of(nodes).is_some());
+        leader_of(&self.nodes).expect("just seen")
+    }
+
+    fn propose(&mut self, text: &str) {
+        let leader = self.leader();
+        let node = &self.nodes[&leader];
+        let term = node.leading.expect("it leads");
+        node.raft
+            .propose(term, 0, Bytes::from(text.to_owned()))
+            .expect("room");
+    }
+
+    /// Proposes and waits until these nodes have it.
+    fn write(&mut self, text: &str, nodes: &[u64]) {
+        self.propose(text);
+        let wanted = nodes.to_vec();
+        self.until(text, |nodes| {
+            wanted
+                .iter()
+                .all(|id| nodes[id].payloads.iter().any(|payload| payload == text))
+        });
+    }
+
+    fn change(&mut self, change: Change) -> Result<(), ChangeError> {
+        let leader = self.leader();
+        self.change_at(leader, change)
+    }
+
+    fn change_at(&mut self, id: u64, change: Change) -> Result<(), ChangeError> {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        self.nodes[&id].raft.change(change, move |outcome| {
+            sender.send(outcome).expect("the test waits");
+        });
+        let began = Instant::now();
+        loop {
+            if let Ok(outcome) = receiver.try_recv() {
+                return outcome;
+            }
+            assert!(began.elapsed() < PATIENCE, "the change has no outcome");
+            for node in self.nodes.values_mut() {
+                node.learn();
+            }
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    }
+
+    /// Gives the nodes time for several looks around.
+    fn assert_that_nothing_is_formed(&self) {
+        std::thread::sleep(Duration::from_millis(2500));
+        let mut nodes = self.nodes.values();
+        assert!(nodes.all(|node| node.raft.membership().nodes.is_empty()));
+    }
+
+    /// A node loses its disk, and takes its own place with another one.
+    fn replace_disk(&mut self, id: u64) {
+        self.stop(id);
+        self.disks.insert(id, Disk::new(77));
+        self.may_form = false;
+        self.start(id);
+        let listed = self.list.iter().find(|listed| listed.id == id);
+        let peer_address = listed.expect("listed").peer_address.clone();
+        self.change(Change::Replace { id, peer_address })
+            .expect("it is replaced");
+    }
+
+    fn assert_equal_histories(&self) {
+        let longest = self
+            .nodes
+            .values()
+            .map(|node| &node.payloads)
+            .max_by_key(|payloads| payloads.len());
+        for (id, node) in &self.nodes {
+            let same = longest.is_some_and(|longest| longest.starts_with(&node.payloads));
+            assert!(same, "node {id} has learned another history");
+        }
+    }
+}
+
+fn leader_of(nodes: &BTreeMap<u64, Node>) -> Option<u64> {
+    let leads = |node: &Node| node.has_lease();
+    nodes
+        .iter()
+        .find(|(_, node)| leads(node))
+        .map(|(id, _)| *id)
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for node in self.nodes.values() {
+            node.raft.shutdown();
+        }
+    }
+}
+
+#[test]
+fn three_nodes_form_one_cluster_and_share_a_history() {
+    let mut cluster = Cluster::started(3);
+    for number in 0..50 {
+        cluster.propose(&format!("entry {number}"));
+    }
+    cluster.write("the last", &[1, 2, 3]);
+    cluster.assert_equal_histories();
+    let clusters: Vec<_> = cluster
+        .disks
+        .values()
+        .map(|disk| *disk.cluster.lock().expect("no panic"))
+        .collect();
+    assert!(clusters[0].is_some() && clusters.iter().all(|one| *one == clusters[0]));
+    assert_eq!(
+        clusters[0].map(|cluster| cluster.seed),
+        Some(1),
+        "the lowest id forms the cluster"
+    );
+}
+
+#[test]
+fn nothing_is_formed_while_a_listed_node_is_missing() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(1);
+    cluster.start(2);
+    cluster.assert_that_nothing_is_formed();
+    cluster.start(3);
+    cluster.write("now", &[1, 2, 3]);
+}
+
+#[test]
+fn nodes_say_themselves_where_clients_find_them() {
+    let mut cluster = Cluster::of(3);
+    for id in 1..=3 {
+        let mut list = cluster.list.clone();
+        let own = list.iter_mut().find(|listed| listed.id == id);
+        own.expect("listed").client_address = format!("announced-{id}:1");
+        cluster.start_with(id, list);
+    }
+    cluster.write("formed", &[1, 2, 3]);
+    let members = cluster.nodes[&1].raft.membership();
+    for (id, node) in members.nodes {
+        assert_eq!(node.client_address, format!("announced-{id}:1"));
+    }
+}
+
+#[test]
+fn nodes_with_different_lists_form_nothing() {
+    let mut cluster = Cluster::of(3);
+    let shorter: Vec<Listed> = cluster.list.iter().take(2).cloned().collect();
+    cluster.start_with(1, shorter);
+    cluster.start(2);
+    cluster.start(3);
+    cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn the_leader_goes_and_nothing_is_lost() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    let first = cluster.leader();
+    cluster.stop(first);
+    let rest: Vec<u64> = cluster.nodes.keys().copied().collect();
+    cluster.write("after", &rest);
+    cluster.start(first);
+    cluster.write("together", &[1, 2, 3]);
+    cluster.assert_equal_histories();
+    assert_eq!(
+        cluster.nodes[&first].payloads.len(),
+        3,
+        "a restarted node is told all again"
+    );
+}
+
+#[test]
+fn an_isolated_leader_has_no_lease_and_its_proposals_are_never_committed() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    let old = cluster.leader();
+    let rest: Vec<u64> = cluster
+        .nodes
+        .keys()
+        .copied()
+        .filter(|id| *id != old)
+        .collect();
+    cluster.cuts.isolate(old, &rest);
+    let term = cluster.nodes[&old].leading.expect("it leads");
+    cluster.until("the lease ends", |nodes| !nodes[&old].has_lease());
+    // Nobody else may lead before that; now somebody does.
+    let sent = cluster.nodes[&old]
+        .raft
+        .propose(term, 9, Bytes::from_static(b"never"));
+    sent.expect("room");
+    cluster.until("another leader", |nodes| {
+        leader_of(nodes).is_some_and(|leader| leader != old)
+    });
+    cluster.write("elsewhere", &rest);
+    cluster.cuts.heal();
+    cluster.write("healed", &[1, 2, 3]);
+    cluster.assert_equal_histories();
+    assert!(
+        cluster
+            .nodes
+            .values()
+            .all(|node| !node.payloads.contains(&Bytes::from_static(b"never")))
+    );
+}
+
+#[test]
+fn two_leases_never_hold_at_once() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    for _ in 0..3 {
+        let old = cluster.leader();
+        let rest: Vec<u64> = cluster
+            .nodes
+            .keys()
+            .copied()
+            .filter(|id| *id != old)
+            .collect();
+        cluster.cuts.isolate(old, &rest);
+        let began = Instant::now();
+        loop {
+            let holders = cluster.nodes.values().filter(|node| node.has_lease());
+            assert!(holders.count() <= 1, "two nodes have a lease");
+            for node in cluster.nodes.values_mut() {
+                node.learn();
+            }
+            if leader_of(&cluster.nodes).is_some_and(|leader| leader != old) {
+                break;
+            }
+            assert!(began.elapsed() < PATIENCE, "nobody else leads");
+        }
+        cluster.cuts.heal();
+    }
+}
+
+#[test]
+fn nodes_that_are_to_rejoin_form_nothing() {
+    let mut cluster = Cluster::of(3);
+    cluster.may_form = false;
+    for id in 1..=3 {
+        cluster.start(id);
+    }
+    cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn a_lost_disk_is_replaced_and_its_node_votes_again() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    let leader = cluster.leader();
+    let lost = if leader == 3 { 2 } else { 3 };
+    cluster.replace_disk(lost);
+    cluster.write("after", &[1, 2, 3]);
+    cluster.assert_equal_histories();
+    let membership = cluster.nodes[&leader].raft.membership();
+    assert!(
+        membership
+            .voters
+            .iter()
+            .all(|voters| voters.contains(&lost))
+    );
+    assert_eq!(membership.nodes[&lost].dir_id, [77; 16]);
+}
+
+#[test]
+fn a_node_that_was_away_follows_a_leader_that_was_replaced_meanwhile() {
+    let mut cluster = Cluster::started(5);
+    cluster.write("before", &[1, 2, 3, 4, 5]);
+    let leader = cluster.leader();
+    let (lost, away) = match leader {
+        4 => (5, 3),
+        5 => (3, 4),
+        _ => (4, 5),
+    };
+    cluster.stop(away);
+    cluster.replace_disk(lost);
+    cluster
+        .change(Change::Transfer { to: lost })
+        .expect("it votes, so it can lead");
+    cluster.until("the replaced node leads", |nodes| {
+        leader_of(nodes) == Some(lost)
+    });
+    // It knows its leader by the directory that was lost.
+    cluster.start(away);
+    cluster.write("after", &[1, 2, 3, 4, 5]);
+    cluster.assert_equal_histories();
+}
+
+#[test]
+fn a_leader_whose_removal_was_left_half_made_finishes_it_and_leaves() {
+    let mut cluster = Cluster::of(4);
+    for id in 1..=4 {
+        cluster.start(id);
+    }
+    let leader = cluster.leader();
+    let others: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
+    cluster
+        .change(Change::HalfRemove { id: leader })
+        .expect("half of it");
+    cluster.write("meanwhile", &others);
+    let asked = cluster.change(Change::Remove { id: others[0] });
+    assert_eq!(asked, Err(ChangeError::NotLeader));
+    cluster.until("another leads", |nodes| {
+        leader_of(nodes).is_some_and(|id| id != leader)
+    });
+    let again = cluster.change(Change::Remove { id: leader });
+    assert_eq!(again, Err(ChangeError::NoMember(leader)));
+    cluster.write("without it", &others);
+}
+
+#[test]
+fn a_node_joins_votes_leads_and_leaves() {
+    let mut cluster = Cluster::with_learner();
+    assert_eq!(cluster.nodes[&4].raft.status().state, NodeState::Learner);
+    cluster
+        .change(Change::Promote { id: 4 })
+        .expect("it is promoted");
+    cluster
+        .change(Change::Transfer { to: 4 })
+        .expect("it leads");
+    cluster.until("node 4 leads", |nodes| leader_of(nodes) == Some(4));
+    cluster.write("from the newcomer", &[1, 2, 3, 4]);
+    cluster.change(Change::Remove { id: 1 }).expect("it leaves");
+    cluster.write("without the first", &[2, 3, 4]);
+    cluster.assert_equal_histories();
+    assert_eq!(
+        cluster.change(Change::Remove { id: 1 }),
+        Err(ChangeError::NoMember(1))
+    );
+    assert_eq!(
+        cluster.change(Change::Transfer { to: 9 }),
+        Err(ChangeError::NoVoter(9))
+    );
+}
+
+#[test]
+fn a_lone_node_takes_another_in_and_lets_it_go_while_it_is_written_to() {
+    let mut cluster = Cluster::of(2);
+    let alone = cluster.list[..1].to_vec();
+    cluster.start_with(1, alone);
+    cluster.change_at(1, Change::Init).expect("it is formed");
+    let leader = cluster.leader();
+    let node = cluster.nodes.get_mut(&leader).expect("it runs");
+    node.is_changing = true;
+    let (raft, term) = (node.raft.clone(), node.leading.expect("it leads"));
+    let must_end = Arc::new(AtomicBool::new(false));
+    let ends = Arc::clone(&must_end);
+    let writing = std::thread::spawn(move || {
+        let mut count = 0_u64;
+        while !ends.load(Ordering::Acquire) {
+            let payload = Bytes::from(format!("number {count}"));
+            let proposed = raft.propose(term, count, payload);
+            proposed.expect("there is room");
+            count += 1;
+            std::thread::sleep(Duration::from_micros(300));
+        }
+        count
+    });
+    cluster.start(2);
+    let peer_address = cluster.list[1].peer_address.clone();
+    for change in [
+        Change::Add {
+            id: 2,
+            peer_address,
+        },
+        Change::Promote { id: 2 },
+        Change::Remove { id: 2 },
+    ] {
+        cluster.change(change).expect("it is changed");
+    }
+    must_end.store(true, Ordering::Release);
+    let count = writing.join().expect("it has written");
+    cluster.write("alone again", &[1]);
+    cluster.assert_equal_histories();
+    // A leader without a lease takes nothing, and has none before a new voter has answered.
+    let node = &cluster.nodes[&1];
+    let is_taken = |number: &u64| !node.rejected.contains(number);
+    let taken = (0..count).filter(is_taken).map(|it| format!("number {it}"));
+    let expected: Vec<String> = taken.chain(["alone again".to_owned()]).collect();
+    assert_eq!(node.payloads, expected, "each once, in order");
+}
+
+#[test]
+fn a_lone_survivor_can_be_forced_to_go_on() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    for id in 1..=3 {
+        cluster.stop(id);
+    }
+    *cluster.disks[&2]
+        .cluster
+        .lock()
+        .expect("no panic under the lock") = None;
+    let list = cluster.list.clone();
+    cluster.start_as(2, list, true);
+    cluster.write("alone", &[2]);
+    assert_eq!(
+        cluster.nodes[&2].payloads,
+        [Bytes::from_static(b"before"), Bytes::from_static(b"alone")]
+    );
+    // The others belong to the old cluster: they are refused by name and never overwritten.
+    cluster.start(1);
+    cluster.start(3);
+    cluster.until("the others go on by themselves", |nodes| {
+        nodes[&1].leading.is_some() || nodes[&3].leading.is_some()
+    });
+    assert!(cluster.nodes[&2].raft.membership().nodes.keys().eq([&2]));
+}
+
+#[test]
+fn a_node_with_another_secret_is_no_part_of_it() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(1);
+    cluster.start(2);
+    cluster.secret = b"guessed".to_vec();
+    cluster.start(3);
+    std::thread::sleep(Duration::from_millis(1000));
+    assert!(
+        cluster
+            .nodes
+            .values()
+            .all(|node| node.raft.membership().nodes.is_empty())
+    );
+    cluster.stop(3);
+    cluster.secret = b"secret".to_vec();
+    cluster.start(3);
+    cluster.write("with the secret", &[1, 2, 3]);
+}

@@ -1,0 +1,165 @@
+//! Who is refused, and in which words: what an operator sees who has mixed something up.
+
+use super::*;
+use crate::transport::address_book::Whereabouts;
+use crate::transport::frame::Link;
+use crate::transport::refusal_log::Refusals;
+use crate::transport::{Here, Purpose, Standing};
+use crate::types::queue;
+use crate::types::{LogId, Members, StoredMembers};
+
+/// A caller that a running cluster does not know, or knows otherwise.
+pub(super) struct Stranger {
+    id: u64,
+    dir_id: [u8; 16],
+    secret: &'static [u8],
+    cluster: Option<ClusterId>,
+    pub(super) standing: Standing,
+}
+
+impl Stranger {
+    /// Says all that node 2 would.
+    pub(super) fn second_of(cluster: &Cluster) -> Self {
+        Self {
+            id: 2,
+            dir_id: [2; 16],
+            secret: b"secret",
+            cluster: *cluster.disks[&1].cluster.lock().expect("no panic"),
+            standing: Standing::default(),
+        }
+    }
+
+    /// What node 1 answers who takes it for the node `to` on the directory `expected`.
+    async fn call(&self, cluster: &Cluster, to: u64, expected: [u8; 16]) -> String {
+        match self
+            .connect(cluster, 1, to, expected, Purpose::Append)
+            .await
+        {
+            Ok(_) => "welcome".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    /// Greets the node `called` as the node `to` on the directory `expected`.
+    pub(super) async fn connect(
+        &self,
+        cluster: &Cluster,
+        called: u64,
+        to: u64,
+        expected: [u8; 16],
+        purpose: Purpose,
+    ) -> io::Result<Link> {
+        let own = cluster.disks[&1].dir.path().to_owned();
+        let options = PeerOptions {
+            list: cluster.list.clone(),
+            may_form: true,
+            secret: self.secret.to_vec(),
+            belonging: Arc::new(Belonging::new(self.cluster, Box::new(|_| Ok(())))),
+            accept: None,
+            dial: Arc::new(crate::TcpDial),
+            seed: 0,
+            dir: own,
+            check_payload,
+            snapshots: SNAPSHOTS,
+            transfer_bytes_per_second: 0,
+            clocks: PeerClocks::new(|| 0),
+        };
+        let (queue, _events) = queue::events(1 << 20);
+        let here = Here {
+            id: self.id,
+            dir_id: self.dir_id,
+            options,
+            queue,
+            standing: self.standing.clone(),
+            whereabouts: Whereabouts::default(),
+            refusals: Refusals::default(),
+        };
+        let address = &here.listed(called).expect("a listed node").peer_address;
+        let connecting = here.connect(to, address, Some(expected), purpose);
+        connecting.await.map(|(link, _)| link)
+    }
+}
+
+/// What a node knows that was a member when the cluster was formed, and has heard nothing since.
+fn member_of_old(id: u64, dir_id: [u8; 16]) -> Standing {
+    named_at(LogId::new(0.into(), 0), id, dir_id)
+}
+
+/// What a node knows whose newest membership stands here, and names it.
+pub(super) fn named_at(log_id: LogId, id: u64, dir_id: [u8; 16]) -> Standing {
+    let node = crate::Node {
+        dir_id,
+        ..crate::Node::default()
+    };
+    let ids = std::collections::BTreeSet::from([id]);
+    let members = Members::new(vec![ids], BTreeMap::from([(id, node)])).expect("one voter");
+    let standing = Standing::default();
+    standing.learn(&StoredMembers::new(Some(log_id), members), id, &dir_id);
+    standing
+}
+
+#[test]
+fn whoever_does_not_belong_is_refused_by_name() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    cluster.change(Change::Remove { id: 3 }).expect("removed");
+    cluster.write("after", &[1, 2]);
+    let ours = *cluster.disks[&1].cluster.lock().expect("no panic");
+    let foreign = ours.map(|ours| ClusterId {
+        id: [0xee; 16],
+        ..ours
+    });
+    let member = || Stranger::second_of(&cluster);
+    let guessing = Stranger {
+        secret: b"guessed",
+        ..member()
+    };
+    let of_another = Stranger {
+        cluster: foreign,
+        ..member()
+    };
+    let wiped = Stranger {
+        dir_id: [9; 16],
+        ..member()
+    };
+    let pristine = Stranger {
+        id: 4,
+        dir_id: [4; 16],
+        cluster: None,
+        ..member()
+    };
+    let removed = Stranger {
+        id: 3,
+        dir_id: [3; 16],
+        standing: member_of_old(3, [3; 16]),
+        ..member()
+    };
+    let cases: [(&Stranger, u64, [u8; 16], &str); 8] = [
+        (&removed, 1, [1; 16], "node 3 was removed from the cluster"),
+        (&member(), 1, [1; 16], "welcome"),
+        (&guessing, 1, [1; 16], "another cluster secret"),
+        (&of_another, 1, [1; 16], "node 2 belongs to cluster eeee"),
+        (
+            &wiped,
+            1,
+            [1; 16],
+            "node 2 is known by another data directory",
+        ),
+        (&pristine, 1, [1; 16], "node 4 is in no cluster"),
+        (
+            &member(),
+            1,
+            [7; 16],
+            "node 1 runs on another data directory",
+        ),
+        (&member(), 3, [1; 16], "this is node 1, not node 3"),
+    ];
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
+    for (stranger, to, expected, words) in cases {
+        let answer = runtime.block_on(stranger.call(&cluster, to, expected));
+        assert!(answer.contains(words), "{answer:?} instead of {words:?}");
+    }
+}

@@ -1,0 +1,538 @@
+//! openraft's log store over `holdfast-wal`.
+//!
+//! Order is the log's: entries, votes, truncations and purges go into one stream of records. An append is readable when it
+//! returns and durable when the log's callback comes; a vote is durable when [`RaftLogStorage::save_vote`] returns.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::io;
+use std::ops::{Bound, RangeBounds};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use futures_util::Stream;
+use holdfast_wal::mutants::{Mutant, has};
+use holdfast_wal::{EntryKind, GroupId, LogPosition, Synced, Wal};
+use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use openraft::{OptionalSend, entry::RaftEntry as _};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::state::leadership::Leadership;
+use crate::types::codec::{self, LogStateRecord};
+use crate::types::error::log_failed;
+use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, TypeConfig, Vote};
+use crate::{Membership, Node, RaftError};
+
+mod catch_up;
+mod early_append;
+mod flush_notifier;
+mod truncation;
+
+pub(crate) use catch_up::Retention;
+use early_append::Ahead;
+pub(crate) use flush_notifier::Untold;
+
+/// This crate's Raft group in the log. Shards get others.
+pub(crate) const GROUP: GroupId = GroupId(0);
+
+/// The most payload bytes that one read of the log's files returns.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The log store, and a reader of it; clones share everything but their place in it.
+#[derive(Clone)]
+pub(crate) struct LogStore {
+    wal: Wal,
+    leadership: Arc<Leadership>,
+    state: Arc<Mutex<State>>,
+    pub(crate) untold: Untold,
+    pub(crate) retention: Retention,
+    /// The index behind what this reader last read from the log's files.
+    read_end: Option<u64>,
+}
+
+/// How many memberships are kept in the state record. Two are needed: the newest may be uncommitted, then the one before
+/// it holds; more are listed for those that a truncation took away.
+const MEMBERSHIPS_COUNT_MAX: usize = 8;
+
+struct State {
+    record: LogStateRecord,
+    purged: Option<LogId>,
+    /// Where the log begins. That is behind the last purged entry, but for a log whose first entry was given another index.
+    first: u64,
+    /// The last entry that openraft has appended.
+    last: Option<LogId>,
+    ahead: Ahead,
+    reading: Reading,
+    /// When the commit index last moved.
+    committed_at: Option<Instant>,
+}
+
+/// What a read of several entries is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reading {
+    /// The entries.
+    Entries,
+    /// openraft is being built and looks for the newest memberships, from the log's end to its beginning. It is shown these
+    /// only: reading all entries would make a start over a long log nearly twice as long.
+    Memberships,
+}
+
+impl LogStore {
+    /// Takes over an opened log.
+    ///
+    /// # Errors
+    /// The stored vote cannot be decoded.
+    pub(crate) fn new(wal: Wal, leadership: Arc<Leadership>) -> Result<Self, RaftError> {
+        let bounds = wal.bounds(GROUP);
+        let record = match bounds.state {
+            Some(bytes) => codec::decode_state(&bytes)?,
+            None => LogStateRecord::default(),
+        };
+        let purged = bounds.purged.map(log_id_of);
+        let last = bounds.last.map(log_id_of).or(purged);
+        let state = State {
+            record,
+            purged,
+            first: after(purged),
+            last,
+            ahead: Ahead::default(),
+            reading: Reading::Entries,
+            committed_at: None,
+        };
+        Ok(Self {
+            wal,
+            leadership,
+            state: Arc::new(Mutex::new(state)),
+            untold: Untold::default(),
+            retention: Retention::default(),
+            read_end: None,
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// The last entry, and the last purged one.
+    pub(crate) fn ends(&self) -> (Option<LogId>, Option<LogId>) {
+        let state = self.lock();
+        (state.last, state.purged)
+    }
+
+    /// The index behind the last entry, whether openraft has appended it or will.
+    pub(crate) fn end(&self) -> u64 {
+        self.lock().end()
+    }
+
+    /// The newest term that this node has voted in or followed a leader of; 0 before the first.
+    pub(crate) fn voted_in(&self) -> u64 {
+        let vote = self.lock().record.vote;
+        vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
+    /// True if nothing was ever stored.
+    pub(crate) fn is_pristine(&self) -> bool {
+        let state = self.lock();
+        state.record.vote.is_none() && state.last.is_none()
+    }
+
+    /// The first entries from `start` up to `end` (exclusive): at least one if there is one, at most `bytes_max` if more.
+    pub(crate) fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        if start >= end {
+            return Ok(Vec::new());
+        }
+        let stored = self
+            .wal
+            .read(GROUP, start..end, bytes_max)
+            .map_err(io::Error::other)?;
+        stored.into_iter().map(entry_of).collect()
+    }
+
+    /// Makes `node_id` the only member, whatever the log says of others: all that is in this log counts from now on, and nothing
+    /// that only others have. Returns when that is durable.
+    ///
+    /// # Errors
+    /// The log cannot be written.
+    pub(crate) fn force_alone(&self, node_id: u64, node: Node) -> Result<(), RaftError> {
+        let membership = Membership {
+            voters: vec![BTreeSet::from([node_id])],
+            nodes: BTreeMap::from([(node_id, node)]),
+        };
+        let failed = |error| log_failed("forcing a new cluster", error);
+        let (record, entry) = {
+            let mut state = self.lock();
+            let voted = state.record.vote.map_or(0, |vote| vote.leader_id.term);
+            let term = state
+                .last
+                .map_or(0, |last| last.leader_id.term)
+                .max(voted)
+                .saturating_add(1);
+            let log_id = LogId::new(term.into(), after(state.last));
+            let leader_id = LeaderId {
+                term,
+                voted_for: node_id,
+            };
+            state.record.vote = Some(Vote {
+                leader_id,
+                committed: false,
+            });
+            let payload = EntryPayload::Membership(codec::members_of(&membership)?);
+            state.last = Some(log_id);
+            (state.list_membership(log_id), LogEntry { log_id, payload })
+        };
+        let (synced, is_synced) = std::sync::mpsc::channel();
+        let record_of_entry = record_of(&entry).map_err(failed)?;
+        let saved = self.wal.save_state(GROUP, record, Box::new(|| {}));
+        saved.map_err(|error| failed(io::Error::other(error)))?;
+        // The receiver waits below, unless the log failed.
+        let on_synced = Box::new(move || {
+            synced.send(()).ok();
+        });
+        let appended = self.wal.append(GROUP, vec![record_of_entry], on_synced);
+        appended.map_err(|error| failed(io::Error::other(error)))?;
+        is_synced
+            .recv()
+            .map_err(|_| failed(io::Error::other("the log failed before the sync")))
+    }
+
+    /// From now on openraft is being built: see [`Reading::Memberships`].
+    pub(crate) fn start_building(&self) {
+        self.lock().reading = Reading::Memberships;
+    }
+
+    /// openraft is built.
+    pub(crate) fn end_building(&self) {
+        self.lock().reading = Reading::Entries;
+    }
+
+    /// The memberships in the range, without the entries between them.
+    fn read_memberships(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        let listed = self.lock().record.memberships.clone();
+        let mut found = Vec::new();
+        for position in listed
+            .into_iter()
+            .filter(|position| (start..end).contains(&position.index))
+        {
+            let entries = self.read(position.index, position.index.saturating_add(1), 1)?;
+            let is_listed = |entry: &LogEntry| {
+                entry.log_id == position && matches!(entry.payload, EntryPayload::Membership(_))
+            };
+            found.extend(entries.into_iter().filter(is_listed));
+        }
+        Ok(found)
+    }
+
+    /// All entries that the log has in the range.
+    fn read_all(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        let mut entries = self.read(start, end, READ_BYTES_MAX)?;
+        while let Some(last) = entries.last() {
+            let more = self.read(last.log_id.index.saturating_add(1), end, READ_BYTES_MAX)?;
+            if more.is_empty() {
+                break;
+            }
+            entries.extend(more);
+        }
+        Ok(entries)
+    }
+
+    /// The range's bounds, cut to what the log holds.
+    fn bounds_of(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
+        let (first, end) = {
+            let state = self.lock();
+            (state.first, after(state.last))
+        };
+        let start = match range.start_bound() {
+            Bound::Included(start) => *start,
+            Bound::Excluded(before) => before.saturating_add(1),
+            Bound::Unbounded => first,
+        };
+        let range_end = match range.end_bound() {
+            Bound::Included(last) => last.saturating_add(1),
+            Bound::Excluded(end) => *end,
+            Bound::Unbounded => end,
+        };
+        (start.max(first), range_end.min(end))
+    }
+}
+
+impl RaftLogReader<TypeConfig> for LogStore {
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> Result<Vec<LogEntry>, io::Error> {
+        let (start, end) = self.bounds_of(&range);
+        let reading = self.lock().reading;
+        if reading == Reading::Memberships && end.saturating_sub(start) > 1 {
+            return self.read_memberships(start, end);
+        }
+        self.read_all(start, end)
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
+        Ok(self.lock().record.vote)
+    }
+
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<LogEntry>, io::Error> {
+        let (start, end) = self.bounds_of(&(start..end));
+        if start < end && self.wal.has_left_memory(GROUP, start) {
+            return self.read_for_lagging(start, end).await;
+        }
+        self.read(start, end, READ_BYTES_MAX)
+    }
+
+    // The state machine reads through this: one bounded chunk at a time, however long the range is. Between chunks that came
+    // from the files the other tasks of the raft thread have a turn.
+    async fn entries_stream<RB>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = Result<LogEntry, io::Error>> + OptionalSend
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (start, end) = self.bounds_of(&range);
+        let chunk = Vec::new().into_iter();
+        futures_util::stream::try_unfold(
+            (self.clone(), start, chunk),
+            move |(store, next, mut chunk)| async move {
+                if let Some(entry) = chunk.next() {
+                    return Ok(Some((entry, (store, next, chunk))));
+                }
+                if next >= end {
+                    return Ok(None);
+                }
+                if next > start {
+                    tokio::task::yield_now().await;
+                }
+                let mut chunk = store.read(next, end, READ_BYTES_MAX)?.into_iter();
+                let Some(entry) = chunk.next() else {
+                    return Err(io::Error::new(
+                        io::ErrorKind::UnexpectedEof,
+                        format!("entry {next} is not in the log"),
+                    ));
+                };
+                let next = chunk
+                    .as_slice()
+                    .last()
+                    .unwrap_or(&entry)
+                    .log_id
+                    .index
+                    .saturating_add(1);
+                Ok(Some((entry, (store, next, chunk))))
+            },
+        )
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
+        let (last_log_id, last_purged_log_id) = self.ends();
+        Ok(LogState {
+            last_purged_log_id,
+            last_log_id,
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        self.leadership.voted(vote);
+        self.lock().ahead.refuse_to("vote")?;
+        self.untold.tell_before_vote();
+        if has(Mutant::VoteNotPersisted) {
+            self.lock().record.vote = Some(*vote);
+            return Ok(());
+        }
+        let memberships = self.lock().record.memberships.clone();
+        let state = codec::encode_state(&LogStateRecord {
+            vote: Some(*vote),
+            memberships,
+        });
+        let (synced, is_synced) = oneshot::channel();
+        // The receiver can only be gone if this future was dropped: then nobody waits.
+        let on_synced = Box::new(move || {
+            synced.send(()).ok();
+        });
+        self.wal
+            .save_state(GROUP, state, on_synced)
+            .map_err(io::Error::other)?;
+        is_synced
+            .await
+            .map_err(|_| io::Error::other("the log failed before the vote was synced"))?;
+        self.lock().record.vote = Some(*vote);
+        Ok(())
+    }
+
+    // Only a hint for tools and the next start's log: a sole voter commits all that it has, and others learn it.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        if let Some(committed) = committed {
+            let mut hint = BytesMut::with_capacity(16);
+            hint.put_u64_le(committed.leader_id.term);
+            hint.put_u64_le(committed.index);
+            self.wal.hint_committed(GROUP, hint.freeze());
+            self.lock().committed_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
+    where
+        I: IntoIterator<Item = LogEntry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let mut records = Vec::new();
+        let mut new_record = None;
+        let mut last_proposal = None;
+        let last_index;
+        {
+            let mut state = self.lock();
+            for mut entry in entries {
+                let index = entry.log_id.index;
+                if state.last.is_none() {
+                    state.first = index;
+                } else {
+                    let due = after(state.last);
+                    assert!(index == due, "entry {index} is appended where {due} is due");
+                }
+                state.last = Some(entry.log_id);
+                if state.ahead.holds(&entry) {
+                    continue;
+                }
+                self.complete(&mut entry, state.record.vote.as_ref());
+                match &entry.payload {
+                    EntryPayload::Membership(_) => {
+                        new_record = Some(state.list_membership(entry.log_id));
+                    }
+                    EntryPayload::Normal(payload) => last_proposal = Some(payload.0.clone()),
+                    EntryPayload::Blank { .. } => {}
+                }
+                records.push(record_of(&entry)?);
+            }
+            last_index = state.last.map_or(0, |last| last.index);
+            if records.is_empty() {
+                let synced = state.ahead.owe(last_index, callback);
+                drop(state);
+                if let Some(callback) = synced {
+                    callback.io_completed(Ok(()));
+                }
+                return Ok(());
+            }
+        }
+        let is_decided = new_record.is_none() && self.leadership.decides_alone();
+        let decided = last_proposal.filter(|_| is_decided);
+        if let Some(record) = new_record {
+            // Before the entry, in the same stream: no crash can leave a membership that is not listed.
+            self.wal
+                .save_state(GROUP, record, Box::new(|| {}))
+                .map_err(io::Error::other)?;
+        }
+        let on_synced = self.on_synced(last_index, decided, Some(callback));
+        self.wal
+            .append(GROUP, records, on_synced)
+            .map_err(io::Error::other)
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
+        self.lock().ahead.refuse_to("truncate the log")?;
+        self.cut_behind(last)
+    }
+
+    async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+        self.skip_to(upto)
+    }
+}
+
+impl State {
+    /// Lists a membership that is about to be appended; returns the state record to save before it.
+    fn list_membership(&mut self, position: LogId) -> Bytes {
+        let listed = &mut self.record.memberships;
+        listed.push(position);
+        let surplus = listed.len().saturating_sub(MEMBERSHIPS_COUNT_MAX);
+        listed.drain(..surplus);
+        codec::encode_state(&self.record)
+    }
+}
+
+impl LogStore {
+    /// What the log calls once everything up to `last_index` is durable. It calls the newest append of a group commit only, which
+    /// speaks for those before it. If it fails it calls none, and `Leadership::failed` tells the core.
+    fn on_synced(
+        &self,
+        last_index: u64,
+        decided: Option<Bytes>,
+        callback: Option<IOFlushed<TypeConfig>>,
+    ) -> Synced {
+        // Not the log itself: it cannot be closed from within a callback.
+        let (state, leadership) = (Arc::clone(&self.state), Arc::clone(&self.leadership));
+        let untold = self.untold.clone();
+        Box::new(move || {
+            if let Some(payload) = decided {
+                leadership.decided(payload);
+            }
+            let mut callbacks = lock(&state).ahead.synced(last_index);
+            callbacks.extend(callback);
+            untold.synced(last_index, callbacks, || leadership.needs_others());
+        })
+    }
+
+    /// Fills in what openraft does not know when it makes an entry, and tells of a change of members, which is in force as
+    /// soon as it is in the log.
+    fn complete(&self, entry: &mut LogEntry, vote: Option<&Vote>) {
+        let term = entry.log_id.leader_id.term;
+        match &mut entry.payload {
+            EntryPayload::Blank { leader } if *leader == 0 => {
+                // A blank that its leader has not named yet is being appended by that leader, whose vote this is.
+                *leader = vote
+                    .filter(|vote| vote.leader_id.term == term)
+                    .map_or(0, |vote| vote.leader_id.voted_for);
+            }
+            EntryPayload::Membership(members) => self.leadership.members_changed(members),
+            EntryPayload::Blank { .. } | EntryPayload::Normal(_) => {}
+        }
+    }
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn after(log_id: Option<LogId>) -> u64 {
+    log_id.map_or(0, |log_id| log_id.index.saturating_add(1))
+}
+
+fn log_id_of(position: LogPosition) -> LogId {
+    LogId::new(position.term.into(), position.index)
+}
+
+fn record_of(entry: &LogEntry) -> io::Result<holdfast_wal::Entry> {
+    let (kind, payload) = codec::encode_payload(&entry.payload).map_err(io::Error::other)?;
+    Ok(holdfast_wal::Entry {
+        index: entry.log_id.index,
+        term: entry.log_id.leader_id.term,
+        kind: EntryKind(kind),
+        payload,
+    })
+}
+
+fn entry_of(record: holdfast_wal::Entry) -> io::Result<LogEntry> {
+    let payload = codec::decode_payload(record.kind.0, record.payload).map_err(io::Error::other)?;
+    Ok(LogEntry::new(
+        LogId::new(record.term.into(), record.index),
+        payload,
+    ))
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

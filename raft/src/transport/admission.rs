@@ -1,0 +1,269 @@
+//! Who may speak to this node, decided once for each connection; what of that reaches openraft; and what this node may not do yet.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use tokio::time::Instant;
+
+use crate::RaftError;
+use crate::storage::log_store::LogStore;
+use crate::storage::state_machine::OpenRaft;
+use crate::transport::frame::malformed;
+use crate::transport::handshake::Caller;
+use crate::transport::membership_status::MembershipAt;
+use crate::transport::position_check::Claims;
+use crate::transport::{Here, Purpose, message};
+use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Gate {
+    here: Here,
+    raft: OpenRaft,
+    store: LogStore,
+    /// A node forgets at a restart whom it promised a lease: until the longest such promise is over it grants no vote.
+    votes_from: Instant,
+    claims: Arc<Mutex<Claims>>,
+}
+
+impl Gate {
+    /// A gate that grants votes after `silence`.
+    pub(crate) fn new(here: Here, raft: OpenRaft, store: LogStore, silence: Duration) -> Self {
+        Self {
+            here,
+            raft,
+            store,
+            votes_from: Instant::now() + silence,
+            claims: Arc::default(),
+        }
+    }
+
+    /// Whether this node may take part in an election.
+    pub(crate) fn may_vote(&self) -> bool {
+        Instant::now() >= self.votes_from
+    }
+
+    /// A caller speaks for itself only, and in a term that a cluster can have come to.
+    pub(crate) fn check_vote(&self, caller: &Caller, vote: &Vote) -> io::Result<()> {
+        let named = vote.leader_id.voted_for;
+        if named != caller.id || named == self.here.id {
+            return Err(malformed(format!("it speaks as node {named}")));
+        }
+        message::check_leap(self.store.voted_in(), vote)
+    }
+
+    /// Whether this node has not voted in a later term.
+    pub(crate) fn is_current(&self, vote: &Vote) -> bool {
+        vote.leader_id.term >= self.store.voted_in()
+    }
+
+    /// Refuses entries that could not be applied, or contradict what is known. Then the request must go to openraft.
+    pub(crate) async fn check_append(
+        &self,
+        caller: &Caller,
+        request: &mut AppendEntriesRequest<TypeConfig>,
+    ) -> io::Result<()> {
+        self.check_vote(caller, &request.vote)?;
+        for entry in &request.entries {
+            if let EntryPayload::Normal(Payload(payload)) = &entry.payload {
+                let checked = (self.here.options.check_payload)(payload);
+                let index = entry.log_id.index;
+                checked.map_err(|error| malformed(format!("entry {index}: {error}")))?;
+            }
+        }
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let positions = request.prev_log_id.into_iter().chain(entries);
+        let positions = positions.chain(request.leader_commit);
+        if !self.check_claims(&request.vote, positions).await? {
+            // openraft tells it of the newer term, but would believe this all the same.
+            request.leader_commit = None;
+        }
+        Ok(())
+    }
+
+    /// Refuses positions that cannot be in this leader's log. Returns whether it is the newest leader: of others nothing is known.
+    pub(crate) async fn check_claims(
+        &self,
+        vote: &Vote,
+        positions: impl Iterator<Item = LogId>,
+    ) -> io::Result<bool> {
+        let is_new = vote.leader_id.term > self.claims().term();
+        let committed = if is_new {
+            self.committed().await?
+        } else {
+            None
+        };
+        let mut claims = self.claims();
+        if vote.leader_id.term < claims.term().max(self.store.voted_in()) {
+            return Ok(false);
+        }
+        // A log that cannot be read ends the node elsewhere.
+        let logged = |index| self.store.term_at(index).ok().flatten();
+        let positions = committed.into_iter().chain(positions);
+        claims
+            .hear(vote.leader_id, positions, logged)
+            .map(|()| true)
+    }
+
+    fn claims(&self) -> MutexGuard<'_, Claims> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last entry that this node knows to be committed. A membership is, once another follows it.
+    async fn committed(&self) -> io::Result<Option<LogId>> {
+        let committed = self.raft.with_raft_state(|state| {
+            let membership = *state.membership_state.committed().log_id();
+            membership.max(state.local_committed().copied())
+        });
+        committed.await.map_err(io::Error::other)
+    }
+
+    /// Lets a learner vote for a candidate that has promoted it, though its own log is the newer one.
+    ///
+    /// A learner may not campaign, so if it refused, and a voter were gone, nobody might be elected. And it has nothing to defend: a
+    /// confirmation of its own is needed for a commit only behind its promotion, and that would be in its log. Should the promotion
+    /// arrive between here and openraft, whatever it helps to commit is newer than the position that is put in here.
+    pub(crate) async fn waive_learners_log(
+        &self,
+        caller: &Caller,
+        request: &mut VoteRequest<TypeConfig>,
+    ) -> io::Result<()> {
+        let (last, _) = self.store.ends();
+        if request.last_log_id >= last {
+            return Ok(());
+        }
+        let (id, theirs) = (self.here.id, caller.about.named_at);
+        let is_promoted_there_only = self.raft.with_raft_state(move |state| {
+            let members = &state.membership_state;
+            let mut voters = [members.committed(), members.effective()]
+                .into_iter()
+                .flat_map(|stored| stored.voter_ids());
+            members.effective().membership().get_node(&id).is_some()
+                && !voters.any(|voter| voter == id)
+                && theirs > MembershipAt::of(members.effective())
+        });
+        if is_promoted_there_only.await.map_err(io::Error::other)? {
+            request.last_log_id = last;
+        }
+        Ok(())
+    }
+
+    /// Lets a caller in, or says why not. May make the directory a part of the caller's cluster.
+    pub(crate) fn admit(&self, caller: &Caller) -> Result<(), String> {
+        let here = &self.here;
+        if caller.to != here.id {
+            return Err(format!("this is node {}, not node {}", here.id, caller.to));
+        }
+        if let (Some(theirs), Some(ours)) = (caller.about.cluster, here.options.belonging.cluster())
+            && theirs != ours
+        {
+            return Err(format!(
+                "node {} belongs to cluster {theirs}, node {} to cluster {ours}",
+                caller.id, here.id
+            ));
+        }
+        if let Some(expected) = caller.about.expected_dir_id
+            && expected != here.dir_id
+        {
+            if let Some(theirs) = caller.about.cluster {
+                here.standing.sought_by(theirs);
+            }
+            return Err(format!(
+                "node {} runs on another data directory than the membership says: it was wiped or replaced; \
+                 see RAFT REPLACE and --rejoin",
+                here.id
+            ));
+        }
+        self.check_membership(caller)?;
+        match (caller.about.cluster, here.options.belonging.cluster()) {
+            (Some(_), Some(_)) => Ok(()),
+            _ if caller.purpose == Purpose::Probe => Ok(()),
+            // Who names this very directory has it in its membership: pristine, this node joins.
+            (Some(theirs), None) if caller.about.expected_dir_id.is_some() => {
+                here.adopt(theirs).map_err(|error| error.to_string())
+            }
+            _ => Err(format!("node {} is in no cluster", caller.id)),
+        }
+    }
+
+    /// Refuses who was a member, and has not heard that it is none any more. A change that may still be undone does not count:
+    /// whoever it would remove may lead yet.
+    pub(crate) async fn check_removal(&self, caller: &Caller) -> Result<(), String> {
+        let (id, Some(named_at)) = (caller.id, caller.about.named_at) else {
+            return Ok(());
+        };
+        let removed = self.raft.with_raft_state(move |state| {
+            let committed = state.membership_state.committed();
+            let is_member = committed.membership().get_node(&id).is_some();
+            !is_member && MembershipAt::of(committed) > Some(named_at)
+        });
+        if removed.await.map_err(|error| error.to_string())? {
+            return Err(format!(
+                "node {id} was removed from the cluster; to take it in again, start it with --rejoin and see RAFT ADD"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether this node still holds what it has confirmed to the caller.
+    ///
+    /// # Errors
+    /// It does not, and must stop: with its vote, entries could be lost that were acknowledged with its help.
+    pub(crate) fn check_memory(&self, caller: &Caller) -> Result<(), RaftError> {
+        let Some(confirmed) = caller.about.confirmed else {
+            return Ok(());
+        };
+        // A later leader may have made void what was not committed; before that, this node has noted its term.
+        let is_there = self.store.end() > confirmed.index;
+        if is_there || self.store.voted_in() > confirmed.term {
+            return Ok(());
+        }
+        Err(RaftError::Forgotten {
+            node: self.here.id,
+            leader: caller.id,
+            confirmed: confirmed.index,
+        })
+    }
+
+    /// Whether it was right to tell this node to form a cluster of itself alone.
+    ///
+    /// # Errors
+    /// It was not, and must stop: another cluster looks here for the directory that it had before.
+    pub(crate) fn check_founding(&self, caller: &Caller) -> Result<(), RaftError> {
+        let (here, about) = (&self.here, &caller.about);
+        let metrics = self.raft.metrics();
+        let members = &metrics.borrow_watched().membership_config;
+        let was_always_alone = members.log_id().is_some_and(|at| at.index == 0)
+            && members.membership().nodes().count() == 1;
+        let is_sought = caller.to == here.id
+            && about.cluster.is_some()
+            && about.expected_dir_id.is_some_and(|id| id != here.dir_id);
+        match was_always_alone && is_sought {
+            true => Err(RaftError::Wiped { node: here.id }),
+            false => Ok(()),
+        }
+    }
+
+    fn check_membership(&self, caller: &Caller) -> Result<(), String> {
+        if caller.purpose == Purpose::Probe {
+            return Ok(());
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let members = &metrics.membership_config;
+        let Some(known) = members.membership().get_node(&caller.id) else {
+            return Ok(());
+        };
+        let is_successor = caller.about.named_at > MembershipAt::of(members);
+        if known.dir_id == caller.about.dir_id || is_successor {
+            return Ok(());
+        }
+        Err(format!(
+            "node {} is known by another data directory: it was wiped or replaced; see RAFT REPLACE and --rejoin",
+            caller.id
+        ))
+    }
+}

@@ -1,0 +1,333 @@
+//! What openraft asks of another node. Entries are streamed: requests follow one another without waiting for answers, which
+//! come in the same order.
+//!
+//! A link outlives the streams over it. openraft drops a stream whose answer is late; the answer then comes to the next stream
+//! and is passed over by its number. So a slow follower costs no new connections, and no future here loses its place when it
+//! is dropped.
+
+use std::future::Future;
+use std::io;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _};
+use openraft::alias::{SnapshotOf, VoteOf};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{AnyError, OptionalSend};
+use tokio::task::JoinHandle;
+
+use crate::Node;
+use crate::state::peer_disks::Rooms;
+use crate::state::quorum_followers::Front;
+use crate::storage::log_store::{Retention, Untold};
+use crate::storage::state_machine::SnapshotFile;
+use crate::transport::frame::{Frame, Link, malformed};
+use crate::transport::message::{self, kind};
+use crate::transport::{Here, Purpose, snapshot};
+use crate::types::TypeConfig;
+
+mod appends;
+
+use appends::Appends;
+
+type Rpc<T> = Result<T, RPCError<TypeConfig>>;
+type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
+
+/// Makes clients of peers.
+#[derive(Clone)]
+pub(crate) struct Network {
+    /// `None` for a node that was started without peers.
+    pub(crate) here: Option<Here>,
+    /// Waits for answers.
+    pub(crate) untold: Untold,
+    pub(crate) front: Front,
+    pub(crate) rooms: Rooms,
+    pub(crate) retention: Retention,
+}
+
+/// A client of one peer, for one purpose.
+pub(crate) struct Peer {
+    here: Option<Here>,
+    untold: Untold,
+    front: Front,
+    rooms: Rooms,
+    retention: Retention,
+    target: u64,
+    node: Node,
+    purpose: Purpose,
+    link: Option<Link>,
+    /// Goes on when the one who waits for it is dropped.
+    connecting: Option<JoinHandle<io::Result<Link>>>,
+    next_seq: u64,
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        if let Some(connecting) = &self.connecting {
+            connecting.abort();
+        }
+    }
+}
+
+impl Peer {
+    fn new(network: &Network, target: u64, node: &Node, purpose: Purpose) -> Self {
+        Self {
+            here: network.here.clone(),
+            untold: network.untold.clone(),
+            front: network.front.clone(),
+            rooms: network.rooms.clone(),
+            retention: network.retention.clone(),
+            target,
+            node: node.clone(),
+            purpose,
+            link: None,
+            connecting: None,
+            next_seq: 1,
+        }
+    }
+
+    /// The link, made if there is none.
+    async fn link(&mut self) -> io::Result<&mut Link> {
+        if self.link.is_none() {
+            let made = self.connect().await?;
+            self.link = Some(made);
+        }
+        self.link
+            .as_mut()
+            .ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+
+    async fn connect(&mut self) -> io::Result<Link> {
+        let connecting = match &mut self.connecting {
+            Some(connecting) => connecting,
+            none => {
+                let Some(here) = self.here.clone() else {
+                    let reason = "this node was started without peers (--cluster)";
+                    return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
+                };
+                let (target, node, purpose) = (self.target, self.node.clone(), self.purpose);
+                none.insert(tokio::spawn(async move {
+                    let connected = here.connect_member(target, &node, purpose).await;
+                    connected.map(|(link, _)| link)
+                }))
+            }
+        };
+        let made = connecting.await;
+        self.connecting = None;
+        made.map_err(io::Error::other)?
+    }
+
+    /// The link is of no use any more; what became of requests on it is not known.
+    fn lost(&mut self, error: &io::Error) -> RPCError<TypeConfig> {
+        self.link = None;
+        if error.kind() == io::ErrorKind::ConnectionRefused {
+            tracing::debug!(node = self.target, purpose = ?self.purpose, "refused: {error}");
+        }
+        let named = AnyError::error(format!(
+            "node {} at {}: {error}",
+            self.target, self.node.address
+        ));
+        RPCError::Unreachable(Unreachable::new(&named))
+    }
+
+    fn number(&mut self) -> u64 {
+        let seq = self.next_seq;
+        self.next_seq += 1;
+        seq
+    }
+
+    /// One request and its answer.
+    async fn ask(
+        &mut self,
+        ask_kind: u8,
+        answer_kind: u8,
+        wait: Duration,
+        write: impl FnOnce(&mut bytes::BytesMut),
+    ) -> Rpc<Frame> {
+        let seq = self.number();
+        let asking = async {
+            let link = self.link().await?;
+            link.push(ask_kind, seq, write)?;
+            loop {
+                let frame = link.exchange().await?;
+                if frame.seq == seq {
+                    return expect(frame, answer_kind);
+                }
+            }
+        };
+        match tokio::time::timeout(wait, asking).await {
+            Ok(Ok(frame)) => Ok(frame),
+            Ok(Err(error)) => Err(self.lost(&error)),
+            // The answer may still come, and will be passed over; but another request should not wait behind it.
+            Err(_) => Err(self.lost(&io::ErrorKind::TimedOut.into())),
+        }
+    }
+}
+
+/// The frame, if it is the answer that is due.
+fn expect(frame: Frame, answer_kind: u8) -> io::Result<Frame> {
+    if frame.kind == answer_kind {
+        return Ok(frame);
+    }
+    if frame.kind == kind::UNAVAILABLE {
+        return Err(io::Error::other(
+            String::from_utf8_lossy(&frame.body).into_owned(),
+        ));
+    }
+    Err(malformed(format!(
+        "kind {} answers, where {answer_kind} is due",
+        frame.kind
+    )))
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: u64, node: &Node) -> Peer {
+        Peer::new(self, target, node, Purpose::Append)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Peer {
+        Peer::new(self, target, node, Purpose::Control)
+    }
+
+    async fn new_snapshot_client(&mut self, target: u64, node: &Node) -> Peer {
+        Peer::new(self, target, node, Purpose::Snapshot)
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = SnapshotFile;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        let mut answers = self
+            .stream_append(futures_util::stream::iter([request]), option)
+            .await?;
+        match answers.next().await {
+            Some(Ok(Ok(_))) => Ok(AppendEntriesResponse::Success),
+            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
+            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => {
+                Ok(AppendEntriesResponse::HigherVote(vote))
+            }
+            Some(Err(error)) => Err(error),
+            None => Err(RPCError::Network(NetworkError::new(&AnyError::error(
+                "no answer",
+            )))),
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Rpc<AppendStream<'s>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            if let Err(error) = self.link().await {
+                return Err(self.lost(&error));
+            }
+            let appends = Appends::new(self, input);
+            let answers = futures_util::stream::unfold(appends, |mut appends| async move {
+                let answer = appends.next().await?;
+                Some((answer, appends))
+            });
+            let answers: AppendStream<'s> = Box::pin(answers);
+            Ok(answers)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        self.ask_for_vote(kind::VOTE, &request, &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        self.ask_for_vote(kind::PRE_VOTE, &request, &option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<TypeConfig>,
+        snapshot: SnapshotOf<TypeConfig, SnapshotFile>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let Some(here) = self.here.clone() else {
+            let error = io::Error::new(
+                io::ErrorKind::Unsupported,
+                "this node was started without peers",
+            );
+            return Err(self.lost(&error).into());
+        };
+        let sending = async {
+            let link = self.link().await?;
+            snapshot::send(link, &here, vote, &snapshot).await
+        };
+        let sent = tokio::select! {
+            biased;
+            sent = sending => sent,
+            closed = cancel => {
+                // A part may be half sent.
+                self.link = None;
+                return Err(StreamingError::Closed(closed));
+            }
+        };
+        match sent {
+            Ok(vote) => Ok(SnapshotResponse::new(vote)),
+            Err(error) => {
+                if error.kind() != io::ErrorKind::ConnectionRefused {
+                    tracing::warn!(node = self.target, "the snapshot was not sent: {error}");
+                }
+                Err(self.lost(&error).into())
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
+        let write = |out: &mut bytes::BytesMut| message::put_transfer(out, &request);
+        let answered = self
+            .ask(kind::TRANSFER, kind::TRANSFERRED, option.hard_ttl(), write)
+            .await;
+        answered.map(|_| Ok(()))
+    }
+}
+
+impl Peer {
+    async fn ask_for_vote(
+        &mut self,
+        ask_kind: u8,
+        request: &VoteRequest<TypeConfig>,
+        option: &RPCOption,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        let write = |out: &mut bytes::BytesMut| message::put_vote_request(out, request);
+        let frame = self
+            .ask(ask_kind, kind::VOTED, option.hard_ttl(), write)
+            .await?;
+        message::take_vote_response(frame.body, &request.vote).map_err(|error| self.lost(&error))
+    }
+}
+
+#[cfg(test)]
+mod tests;

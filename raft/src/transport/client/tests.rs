@@ -1,0 +1,132 @@
+//! What goes over the link for what openraft asks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::*;
+use crate::state::quorum_followers::Patience;
+use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, Members, Payload, Vote};
+
+fn log_id(index: u64) -> LogId {
+    LogId::new(1.into(), index)
+}
+
+/// A request of the leader of term 1 with one entry behind `previous`, or without any.
+fn request(previous: u64, entries: usize, committed: u64) -> AppendEntriesRequest<TypeConfig> {
+    let entry = LogEntry {
+        log_id: log_id(previous + 1),
+        payload: EntryPayload::Normal(Payload(Bytes::from_static(b"text"))),
+    };
+    AppendEntriesRequest {
+        vote: Vote {
+            leader_id: LeaderId {
+                term: 1,
+                voted_for: 1,
+            },
+            committed: true,
+        },
+        prev_log_id: Some(log_id(previous)),
+        entries: [entry].into_iter().take(entries).collect(),
+        leader_commit: Some(log_id(committed)),
+    }
+}
+
+async fn received(requests: Vec<AppendEntriesRequest<TypeConfig>>) -> Vec<(usize, u64)> {
+    received_in(&Front::default(), requests).await
+}
+
+/// Sends these requests to a follower that has all that it is asked for; returns what it got: how many entries, and what is committed.
+async fn received_in(
+    front: &Front,
+    requests: Vec<AppendEntriesRequest<TypeConfig>>,
+) -> Vec<(usize, u64)> {
+    let (here, there) = tokio::io::duplex(1 << 16);
+    let mut peer = Peer::new(
+        &Network {
+            rooms: Rooms::default(),
+            here: None,
+            untold: Untold::default(),
+            front: front.clone(),
+            retention: Retention::default(),
+        },
+        2,
+        &Node::default(),
+        Purpose::Append,
+    );
+    peer.link = Some(Link::new(Box::new(here)));
+    let asking = async move {
+        let option = RPCOption::new(Duration::from_secs(1));
+        let input = futures_util::stream::iter(requests);
+        let answers = peer.stream_append(input, option).await.expect("a link");
+        answers
+            .for_each(|answer| async { drop(answer.expect("an answer")) })
+            .await;
+    };
+    let following = async move {
+        let mut link = Link::new(Box::new(there));
+        let mut received = Vec::new();
+        while let Ok(frame) = link.next().await {
+            let request = message::take_append(frame.body).expect("a request");
+            let committed = request.leader_commit.map_or(0, |committed| committed.index);
+            received.push((request.entries.len(), committed));
+            let last = request.entries.last().map(|entry| entry.log_id);
+            let result = Ok(last.or(request.prev_log_id));
+            link.push(kind::APPENDED, frame.seq, |out| {
+                message::put_append_result(out, &result);
+            })
+            .expect("room");
+            link.flush().await.expect("sent");
+        }
+        received
+    };
+    tokio::join!(asking, following).1
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_committed_travels_with_the_next_entries_or_alone() {
+    let requests = vec![
+        request(4, 1, 3),
+        request(5, 0, 4),
+        request(5, 0, 5),
+        request(5, 1, 5),
+        request(6, 0, 6),
+    ];
+    assert_eq!(received(requests.clone()).await, [(1, 3), (1, 3), (0, 6)]);
+    let read_at = Front::default();
+    read_at.hurry();
+    assert_eq!(
+        received_in(&read_at, requests).await,
+        [(1, 3), (1, 5), (0, 6)]
+    );
+}
+
+#[tokio::test]
+async fn a_question_about_the_followers_log_is_asked_at_once() {
+    let requests = vec![request(9, 0, 3), request(9, 1, 3)];
+    assert_eq!(received(requests).await, [(0, 3), (1, 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_no_majority_needs_rests_between_requests() {
+    let voters = BTreeSet::from([1, 2, 3]);
+    let nodes: BTreeMap<u64, Node> = voters.iter().map(|id| (*id, Node::default())).collect();
+    let members = Members::new(vec![voters], nodes).expect("three voters");
+    let front = Front::default();
+    front.members_changed(&members, 1);
+    let time_for = async |committed| {
+        let began = Instant::now();
+        let requests = vec![request(4, 1, committed), request(5, 1, committed)];
+        received_in(&front, requests).await;
+        began.elapsed()
+    };
+    assert_eq!(time_for(4).await, Duration::ZERO, "it is in front");
+    assert!(
+        front.wants_help(Instant::now(), Patience::default()),
+        "its stream has ended"
+    );
+    assert!(front.sent(3, Instant::now(), Patience::default()));
+    assert!(time_for(4).await >= Duration::from_millis(2));
+    assert_eq!(time_for(9).await, Duration::ZERO, "it has to catch up");
+}

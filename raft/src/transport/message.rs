@@ -1,0 +1,390 @@
+//! The bytes of requests and replies between nodes. Input is hostile: each length is checked before it is believed.
+
+use std::io;
+
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use openraft::raft::{
+    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
+};
+
+use crate::transport::frame::malformed;
+use crate::types::codec;
+use crate::types::{LeaderId, LogEntry, LogId, TypeConfig, Vote};
+
+/// What a frame asks, or answers.
+pub(crate) mod kind {
+    /// Part of the greeting; see `peer/hello.rs`.
+    pub(crate) const HELLO: u8 = 1;
+    pub(crate) const CHALLENGE: u8 = 2;
+    pub(crate) const PROOF: u8 = 3;
+    pub(crate) const WELCOME: u8 = 4;
+    pub(crate) const REFUSED: u8 = 5;
+    /// What is said of a client before its commands; see `peer/passing.rs`.
+    pub(crate) const CLIENT: u8 = 6;
+    /// Entries, or a heartbeat without any.
+    pub(crate) const APPEND: u8 = 10;
+    /// They are in the follower's log, and synced.
+    pub(crate) const APPENDED: u8 = 11;
+    /// The follower's log differs there.
+    pub(crate) const CONFLICT: u8 = 12;
+    /// The follower knows a newer vote.
+    pub(crate) const HIGHER_VOTE: u8 = 13;
+    /// Before an answer, unasked: the follower has room, or is full; see `peer/rooms.rs`.
+    pub(crate) const ROOM: u8 = 14;
+    pub(crate) const FULL: u8 = 15;
+    pub(crate) const VOTE: u8 = 20;
+    pub(crate) const PRE_VOTE: u8 = 21;
+    pub(crate) const VOTED: u8 = 22;
+    pub(crate) const TRANSFER: u8 = 23;
+    pub(crate) const TRANSFERRED: u8 = 24;
+    /// The node does not answer this now; the body says why, in words.
+    pub(crate) const UNAVAILABLE: u8 = 29;
+    /// A snapshot; see `peer/snapshot.rs`.
+    pub(crate) const SNAPSHOT_OFFER: u8 = 30;
+    pub(crate) const SNAPSHOT_ACCEPT: u8 = 31;
+    pub(crate) const SNAPSHOT_PART: u8 = 32;
+    pub(crate) const SNAPSHOT_END: u8 = 33;
+    pub(crate) const SNAPSHOT_INSTALLED: u8 = 34;
+    pub(crate) const SNAPSHOT_BUSY: u8 = 35;
+}
+
+const LOG_ID_ABSENT: u8 = 0;
+const LOG_ID_PRESENT: u8 = 1;
+const VOTE_BYTES: usize = 17;
+/// Term, index, kind and length of an entry.
+const ENTRY_HEAD_BYTES: usize = 21;
+/// A century of elections, one a second, does not take a cluster so many terms ahead of a node.
+const TERM_LEAP_MAX: u64 = 1 << 32;
+/// No log comes so far, and whoever counts on from here does not overflow.
+pub(crate) const INDEX_MAX: u64 = 1 << 62;
+
+/// Refuses a term that no cluster has come to from `own_term`. Terms never go back: behind the last one nobody could be elected again.
+pub(crate) fn check_leap(own_term: u64, vote: &Vote) -> io::Result<()> {
+    let term = vote.leader_id.term;
+    if term.saturating_sub(own_term) > TERM_LEAP_MAX {
+        return Err(malformed(format!("term {term} is too far ahead")));
+    }
+    Ok(())
+}
+
+fn put_vote(out: &mut BytesMut, vote: &Vote) {
+    out.put_u64_le(vote.leader_id.term);
+    out.put_u64_le(vote.leader_id.voted_for);
+    out.put_u8(u8::from(vote.committed));
+}
+
+fn put_log_id(out: &mut BytesMut, log_id: Option<&LogId>) {
+    match log_id {
+        None => out.put_u8(LOG_ID_ABSENT),
+        Some(log_id) => {
+            out.put_u8(LOG_ID_PRESENT);
+            out.put_u64_le(log_id.leader_id.term);
+            out.put_u64_le(log_id.index);
+        }
+    }
+}
+
+/// Takes fields off a body, or says which one is missing.
+struct Fields(Bytes);
+
+impl Fields {
+    fn need(&self, bytes: usize, what: &str) -> io::Result<()> {
+        if self.0.len() < bytes {
+            let found = self.0.len();
+            return Err(malformed(format!(
+                "{bytes} bytes of {what} expected, {found} found"
+            )));
+        }
+        Ok(())
+    }
+
+    fn u8(&mut self, what: &str) -> io::Result<u8> {
+        self.need(1, what)?;
+        Ok(self.0.get_u8())
+    }
+
+    fn u64(&mut self, what: &str) -> io::Result<u64> {
+        self.need(8, what)?;
+        Ok(self.0.get_u64_le())
+    }
+
+    fn flag(&mut self, what: &str) -> io::Result<bool> {
+        match self.u8(what)? {
+            0 => Ok(false),
+            1 => Ok(true),
+            other => Err(malformed(format!("{what} is {other}, neither 0 nor 1"))),
+        }
+    }
+
+    fn vote(&mut self) -> io::Result<Vote> {
+        self.need(VOTE_BYTES, "a vote")?;
+        let leader_id = LeaderId {
+            term: self.0.get_u64_le(),
+            voted_for: self.0.get_u64_le(),
+        };
+        let committed = self.flag("a vote's mark")?;
+        Ok(Vote {
+            leader_id,
+            committed,
+        })
+    }
+
+    /// The vote of a node that was asked with this one.
+    fn vote_answering(&mut self, asked: &Vote) -> io::Result<Vote> {
+        let mut vote = self.vote()?;
+        check_leap(asked.leader_id.term, &vote)?;
+        // openraft would lead on another node's word that it was elected.
+        vote.committed &= vote.leader_id.voted_for != asked.leader_id.voted_for || vote == *asked;
+        Ok(vote)
+    }
+
+    fn log_id(&mut self) -> io::Result<Option<LogId>> {
+        if !self.flag("a position's mark")? {
+            return Ok(None);
+        }
+        let term = self.u64("a position's term")?;
+        let index = self.u64("a position's index")?;
+        if index > INDEX_MAX {
+            return Err(malformed(format!("index {index} is too far ahead")));
+        }
+        Ok(Some(LogId::new(term.into(), index)))
+    }
+
+    fn entry(&mut self) -> io::Result<LogEntry> {
+        self.need(ENTRY_HEAD_BYTES, "an entry")?;
+        let term = self.0.get_u64_le();
+        let index = self.0.get_u64_le();
+        let kind = self.0.get_u8();
+        let length = self.0.get_u32_le() as usize;
+        self.need(length, "an entry's payload")?;
+        let payload =
+            codec::decode_payload(kind, self.0.split_to(length)).map_err(io::Error::other)?;
+        let log_id = LogId::new(term.into(), index);
+        Ok(LogEntry { log_id, payload })
+    }
+
+    fn end(&self) -> io::Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        Err(malformed(format!("{} bytes too many", self.0.len())))
+    }
+}
+
+/// The body of [`kind::APPEND`].
+pub(crate) fn put_append(out: &mut BytesMut, request: &AppendEntriesRequest<TypeConfig>) {
+    put_vote(out, &request.vote);
+    put_log_id(out, request.prev_log_id.as_ref());
+    put_log_id(out, request.leader_commit.as_ref());
+    out.put_u32_le(
+        u32::try_from(request.entries.len()).expect("openraft sends some thousands at most"),
+    );
+    for entry in &request.entries {
+        let (kind, payload) = codec::encode_payload(&entry.payload)
+            .expect("what is in the log has been encoded before");
+        out.put_u64_le(entry.log_id.leader_id.term);
+        out.put_u64_le(entry.log_id.index);
+        out.put_u8(kind);
+        out.put_u32_le(u32::try_from(payload.len()).expect("the log takes no larger payload"));
+        out.put_slice(&payload);
+    }
+}
+
+/// Reads [`put_append`]'s bytes; payloads share them.
+///
+/// # Errors
+/// Any other bytes, entries that do not follow one another, or what no elected leader would say.
+pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeConfig>> {
+    let mut fields = Fields(body);
+    let vote = fields.vote()?;
+    let prev_log_id = fields.log_id()?;
+    let leader_commit = fields.log_id()?;
+    fields.need(4, "a count of entries")?;
+    let count = fields.0.get_u32_le() as usize;
+    fields.need(count.saturating_mul(ENTRY_HEAD_BYTES), "entries")?;
+    let mut entries: Vec<LogEntry> = Vec::with_capacity(count);
+    let mut next = prev_log_id.map_or(0, |previous| previous.index.saturating_add(1));
+    for _ in 0..count {
+        let entry = fields.entry()?;
+        if entry.log_id.index != next {
+            return Err(malformed(format!(
+                "entry {} stands where {next} is due",
+                entry.log_id.index
+            )));
+        }
+        next = next.saturating_add(1);
+        entries.push(entry);
+    }
+    fields.end()?;
+    let request = AppendEntriesRequest {
+        vote,
+        prev_log_id,
+        entries,
+        leader_commit,
+    };
+    check_terms(&request).map(|()| request)
+}
+
+/// openraft takes these for granted: only who was elected appends, and terms never fall along its log, up to its own.
+fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
+    if !request.vote.committed {
+        return Err(malformed("entries of a node that was not elected"));
+    }
+    let own = request.vote.leader_id.term;
+    let of_entries = request.entries.iter().map(|entry| &entry.log_id);
+    let positions = request.prev_log_id.iter().chain(of_entries);
+    let terms = positions.map(|position| position.leader_id.term);
+    let committed = request.leader_commit.map_or(0, |last| last.leader_id.term);
+    if !terms.chain([own]).is_sorted() || committed > own {
+        return Err(malformed(format!(
+            "terms that fall, or lie beyond the leader's {own}"
+        )));
+    }
+    Ok(())
+}
+
+/// The kind and body that answer an append.
+pub(crate) fn put_append_result(out: &mut BytesMut, result: &StreamAppendResult<TypeConfig>) {
+    match result {
+        Ok(log_id) => put_log_id(out, log_id.as_ref()),
+        Err(StreamAppendError::Conflict(log_id)) => put_log_id(out, Some(log_id)),
+        Err(StreamAppendError::HigherVote(vote)) => put_vote(out, vote),
+    }
+}
+
+/// The kind of [`put_append_result`]'s body.
+pub(crate) fn append_result_kind(result: &StreamAppendResult<TypeConfig>) -> u8 {
+    match result {
+        Ok(_) => kind::APPENDED,
+        Err(StreamAppendError::Conflict(_)) => kind::CONFLICT,
+        Err(StreamAppendError::HigherVote(_)) => kind::HIGHER_VOTE,
+    }
+}
+
+/// What an append allows for an answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asked {
+    pub(crate) vote: Vote,
+    /// Where the logs may differ.
+    previous: Option<LogId>,
+    /// Where they are the same, if not.
+    last: Option<LogId>,
+}
+
+impl Asked {
+    pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let last = request.entries.last().map(|entry| entry.log_id);
+        Self {
+            vote: request.vote,
+            previous: request.prev_log_id,
+            last: last.or(request.prev_log_id),
+        }
+    }
+}
+
+/// Reads [`put_append_result`]'s bytes.
+///
+/// # Errors
+/// Any other bytes or kind, or the answer to something else than was asked.
+pub(crate) fn take_append_result(
+    result_kind: u8,
+    body: Bytes,
+    asked: &Asked,
+) -> io::Result<StreamAppendResult<TypeConfig>> {
+    let mut fields = Fields(body);
+    let result = match result_kind {
+        kind::APPENDED => (fields.log_id()? == asked.last).then_some(Ok(asked.last)),
+        kind::CONFLICT => (fields.log_id()?)
+            .filter(|at| Some(*at) == asked.previous)
+            .map(|at| Err(StreamAppendError::Conflict(at))),
+        kind::HIGHER_VOTE => Some(fields.vote_answering(&asked.vote)?)
+            .filter(|vote| vote.leader_id.term > asked.vote.leader_id.term)
+            .map(|vote| Err(StreamAppendError::HigherVote(vote))),
+        other => return Err(malformed(format!("kind {other} answers an append"))),
+    };
+    fields.end()?;
+    result.ok_or_else(|| malformed("the answer to an append that was not sent"))
+}
+
+/// The body of [`kind::VOTE`] and [`kind::PRE_VOTE`].
+pub(crate) fn put_vote_request(out: &mut BytesMut, request: &VoteRequest<TypeConfig>) {
+    put_vote(out, &request.vote);
+    put_log_id(out, request.last_log_id.as_ref());
+    out.put_u8(u8::from(request.leadership_transfer));
+}
+
+/// Reads [`put_vote_request`]'s bytes.
+///
+/// # Errors
+/// Any other bytes, or a candidate that calls itself elected: openraft would follow it.
+pub(crate) fn take_vote_request(body: Bytes) -> io::Result<VoteRequest<TypeConfig>> {
+    let mut fields = Fields(body);
+    let mut request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
+    request.leadership_transfer = fields.flag("a transfer's mark")?;
+    fields.end()?;
+    if request.vote.committed {
+        return Err(malformed("a candidate that is elected already"));
+    }
+    Ok(request)
+}
+
+/// The body of [`kind::VOTED`].
+pub(crate) fn put_vote_response(out: &mut BytesMut, response: &VoteResponse<TypeConfig>) {
+    put_vote(out, &response.vote);
+    put_log_id(out, response.last_log_id.as_ref());
+    out.put_u8(u8::from(response.vote_granted));
+}
+
+/// Reads [`put_vote_response`]'s bytes.
+///
+/// # Errors
+/// Any other bytes, or a term far ahead of the one that was asked for.
+pub(crate) fn take_vote_response(
+    body: Bytes,
+    asked: &Vote,
+) -> io::Result<VoteResponse<TypeConfig>> {
+    let mut fields = Fields(body);
+    let (vote, last_log_id) = (fields.vote_answering(asked)?, fields.log_id()?);
+    let granted = fields.flag("a grant's mark")?;
+    fields.end()?;
+    Ok(VoteResponse::new(vote, last_log_id, granted))
+}
+
+/// The body of [`kind::TRANSFER`].
+pub(crate) fn put_transfer(out: &mut BytesMut, request: &TransferLeaderRequest<TypeConfig>) {
+    put_vote(out, request.from_leader());
+    out.put_u64_le(*request.to_node_id());
+    put_log_id(out, request.last_log_id());
+}
+
+/// Reads [`put_transfer`]'s bytes.
+///
+/// # Errors
+/// Any other bytes.
+pub(crate) fn take_transfer(body: Bytes) -> io::Result<TransferLeaderRequest<TypeConfig>> {
+    let mut fields = Fields(body);
+    let (from, to) = (fields.vote()?, fields.u64("a node")?);
+    let last_log_id = fields.log_id()?;
+    fields.end()?;
+    Ok(TransferLeaderRequest::new(from, to, last_log_id))
+}
+
+/// A vote alone: the body that answers a snapshot.
+pub(crate) fn put_vote_alone(out: &mut BytesMut, vote: &Vote) {
+    put_vote(out, vote);
+}
+
+/// Reads [`put_vote_alone`]'s bytes.
+///
+/// # Errors
+/// Any other bytes, or a term far ahead of the sender's.
+pub(crate) fn take_vote_alone(body: Bytes, asked: &Vote) -> io::Result<Vote> {
+    let mut fields = Fields(body);
+    let vote = fields.vote_answering(asked)?;
+    fields.end()?;
+    Ok(vote)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,142 @@
+//! What a leader has said of its log, held against what it says next.
+//!
+//! openraft believes each request: told that an entry is committed which it has not got, or to cut off one that it has applied, it
+//! ends. All positions that one leader names lie in one log, and so does what this node has committed. What cannot is refused here.
+//!
+//! Always holds: a leader that follows Raft is never refused, and nothing that was said counts beyond the next election.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::RangeInclusive;
+
+use crate::transport::frame::malformed;
+use crate::types::{LeaderId, LogId};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Claims {
+    leader: Option<LeaderId>,
+    /// For each term, indexes at which that leader's log has entries of it. The ranges rise with the terms.
+    outline: BTreeMap<u64, RangeInclusive<u64>>,
+}
+
+impl Claims {
+    /// The newest term that a leader has spoken in.
+    pub(super) fn term(&self) -> u64 {
+        self.leader.map_or(0, |leader| leader.term)
+    }
+
+    /// Notes that these positions are in the log of a leader of [`Claims::term`] or later. `logged` gives the term that this node's log
+    /// has at an index.
+    ///
+    /// # Errors
+    /// They cannot be, or the term has another leader.
+    pub(super) fn hear(
+        &mut self,
+        leader: LeaderId,
+        positions: impl Iterator<Item = LogId>,
+        logged: impl Fn(u64) -> Option<u64>,
+    ) -> io::Result<()> {
+        if leader.term > self.term() {
+            // openraft hears nothing of a leader that is refused, and goes on with the one before.
+            let mut of_new = Self {
+                leader: Some(leader),
+                outline: BTreeMap::new(),
+            };
+            of_new.add(positions, logged)?;
+            *self = of_new;
+            return Ok(());
+        }
+        if self.leader != Some(leader) {
+            return Err(malformed(format!(
+                "it does not lead in term {}",
+                leader.term
+            )));
+        }
+        self.add(positions, logged)
+    }
+
+    fn add(
+        &mut self,
+        positions: impl Iterator<Item = LogId>,
+        logged: impl Fn(u64) -> Option<u64>,
+    ) -> io::Result<()> {
+        for position in positions {
+            let (term, index) = (position.leader_id.term, position.index);
+            let known = self.outline.get(&term);
+            if known.is_some_and(|known| known.contains(&index)) {
+                continue;
+            }
+            if !self.has_room_for(term, index) || self.contradicts_log(term, index, &logged) {
+                return Err(malformed(format!(
+                    "entry {index} of term {term} cannot be in the log of this leader"
+                )));
+            }
+            let known = self.outline.entry(term).or_insert(index..=index);
+            *known = index.min(*known.start())..=index.max(*known.end());
+        }
+        Ok(())
+    }
+
+    /// Terms never fall along a log.
+    fn has_room_for(&self, term: u64, index: u64) -> bool {
+        let before = self.outline.range(..term).next_back();
+        let behind = self.outline.range((Excluded(term), Unbounded)).next();
+        before.is_none_or(|(_, before)| *before.end() < index)
+            && behind.is_none_or(|(_, behind)| index < *behind.start())
+    }
+
+    /// Two logs that share an entry are the same up to it (Raft's log matching).
+    fn contradicts_log(&self, term: u64, index: u64, logged: impl Fn(u64) -> Option<u64>) -> bool {
+        let Some(here) = logged(index) else {
+            return false;
+        };
+        let mut said = (self.outline.iter())
+            .flat_map(|(term, range)| [(*term, *range.start()), (*term, *range.end())]);
+        if here == term {
+            said.any(|(term, at)| at < index && logged(at).is_some_and(|here| here != term))
+        } else {
+            said.any(|(term, at)| at > index && logged(at) == Some(term))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a node whose entries 0 to 9 are of term 2, and 10 to 19 of term 4, believes these positions of a leader.
+    fn believes(claims: &mut Claims, leader: (u64, u64), positions: &[(u64, u64)]) -> bool {
+        let (term, voted_for) = leader;
+        let positions = positions.iter().map(|at| LogId::new(at.0.into(), at.1));
+        let logged = |index| (index < 20).then_some(2 + index / 10 * 2);
+        let leader = LeaderId { term, voted_for };
+        claims.hear(leader, positions, logged).is_ok()
+    }
+
+    #[test]
+    fn all_that_a_leader_says_is_of_one_log() {
+        let claims = &mut Claims::default();
+        assert!(believes(claims, (6, 1), &[(6, 30), (6, 40), (5, 25)]));
+        for impossible in [(5, 30), (5, 500), (6, 25), (6, 3)] {
+            assert!(!believes(claims, (6, 1), &[impossible]), "{impossible:?}");
+        }
+        assert!(believes(claims, (6, 1), &[(5, 29), (6, 35), (6, 41)]));
+        assert!(!believes(claims, (6, 2), &[]), "a second leader");
+        assert!(!believes(claims, (8, 2), &[(5, 9), (6, 9)]));
+        assert_eq!(claims.term(), 6, "who is refused does not count");
+        assert!(believes(claims, (7, 2), &[(5, 500)]), "the next one");
+    }
+
+    #[test]
+    fn what_lies_before_an_entry_that_both_have_is_as_it_is_here() {
+        let claims = &mut Claims::default();
+        assert!(believes(claims, (6, 1), &[(4, 15)]));
+        assert!(!believes(claims, (6, 1), &[(3, 12)]));
+        assert!(!believes(claims, (6, 1), &[(4, 9)]));
+        assert!(!believes(claims, (7, 1), &[(3, 12), (4, 15)]));
+        assert!(believes(claims, (6, 1), &[(2, 9), (4, 10), (5, 16)]));
+        assert!(believes(claims, (7, 1), &[(5, 15), (3, 12)]), "they differ");
+    }
+}

@@ -1,0 +1,298 @@
+//! What other nodes ask of this one: a task for each of their connections, on the raft thread.
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BufMut as _;
+use futures_util::StreamExt as _;
+use holdfast_wal::Wal;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use tokio::sync::mpsc;
+
+use crate::state::leader_contact::Heard;
+use crate::state::leadership::Leadership;
+use crate::storage::state_machine::OpenRaft;
+use crate::transport::admission::Gate;
+use crate::transport::frame::{Frame, Link, PeerStream, malformed};
+use crate::transport::handshake::Caller;
+use crate::transport::message::{self, kind};
+use crate::transport::pending_handshakes::Greetings;
+use crate::transport::refusal_log::{STRANGER, Side};
+use crate::transport::{
+    CONNECT_MAX, ClientLink, Here, Incoming, Purpose, forwarding, handshake, snapshot,
+};
+use crate::types::TypeConfig;
+
+/// Appends taken in and not answered, at most.
+const PENDING_COUNT_MAX: usize = 64;
+
+/// What a connection's task works with. Clones share everything.
+#[derive(Clone)]
+pub(crate) struct Service {
+    pub(crate) here: Here,
+    pub(crate) gate: Gate,
+    pub(crate) raft: OpenRaft,
+    pub(crate) wal: Wal,
+    /// Held while a snapshot is received.
+    pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
+    /// Bounds the connections of strangers.
+    pub(crate) greetings: Greetings,
+    /// Who serves the clients that other nodes pass on.
+    pub(crate) clients: Option<mpsc::UnboundedSender<ClientLink>>,
+    pub(crate) heard: Heard,
+    /// Told if this node must stop.
+    pub(crate) leadership: Arc<Leadership>,
+    /// Called for each admitted peer, so that the leader can record a changed address.
+    pub(crate) on_admitted: Arc<dyn Fn(&Caller) + Send + Sync>,
+}
+
+impl Service {
+    /// Accepts peers until the runtime ends.
+    pub(crate) async fn listen(self, mut incoming: Incoming) {
+        while let Some(stream) = incoming.next().await {
+            match stream {
+                Ok(stream) => drop(tokio::spawn(self.clone().attend(stream))),
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    self.tell_refusal(STRANGER, &error.to_string());
+                }
+                Err(error) => {
+                    tracing::warn!("cannot accept a peer: {error}");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+    }
+
+    /// Serves one connection to its end.
+    pub(crate) async fn attend(self, stream: Box<dyn PeerStream>) {
+        if let Err(error) = self.serve(stream).await {
+            match error.kind() {
+                io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
+                    tracing::debug!("a peer has gone: {error}");
+                }
+                // The log itself has said so, and the peer comes again and again.
+                io::ErrorKind::StorageFull => tracing::debug!("a peer was sent away: {error}"),
+                // It has another secret, or no valid certificate.
+                io::ErrorKind::PermissionDenied => self.tell_refusal(STRANGER, &error.to_string()),
+                _ => self.tell_refusal(STRANGER, &format!("its connection was closed: {error}")),
+            }
+        }
+    }
+
+    async fn serve(&self, stream: Box<dyn PeerStream>) -> io::Result<()> {
+        let gives_way = self.greetings.begin();
+        let mut link = Link::new(stream);
+        let greeted = tokio::select! {
+            biased;
+            greeted = tokio::time::timeout(CONNECT_MAX, self.greet(&mut link)) => greeted,
+            _ = gives_way => return Err(io::Error::other("too many others came while it said nothing")),
+        };
+        let Some(caller) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? else {
+            return Ok(());
+        };
+        match caller.purpose {
+            Purpose::Append | Purpose::Control => self.serve_raft(link, &caller).await,
+            Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
+            Purpose::Client => self.take_client(link, caller.id).await,
+            Purpose::Probe => Ok(()),
+        }
+    }
+
+    /// Hands a client's connection on to the server.
+    async fn take_client(&self, link: Link, from: u64) -> io::Result<()> {
+        let answering = tokio::time::timeout(CONNECT_MAX, forwarding::answer(link, from)).await;
+        let link = answering.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+        let clients = self.clients.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+        clients.send(link).map_err(io::Error::other)
+    }
+
+    /// Greets a caller. `None` if it was refused, which it and the log were told.
+    async fn greet(&self, link: &mut Link) -> io::Result<Option<Caller>> {
+        let (caller, answer) = handshake::answer(link, &self.here.options.secret).await?;
+        let admitted = match self.gate.admit(&caller) {
+            Ok(()) => self.gate.check_removal(&caller).await,
+            refused => refused,
+        };
+        if let Err(reason) = admitted {
+            self.tell_refusal(caller.id, &reason);
+            if let Err(error) = self.gate.check_founding(&caller) {
+                self.leadership.failed(error);
+            }
+            answer.refuse(link, &reason).await?;
+            return Ok(None);
+        }
+        if let Err(error) = self.gate.check_memory(&caller) {
+            let refused = answer.refuse(link, &error.to_string()).await;
+            self.leadership.failed(error);
+            return refused.map(|()| None);
+        }
+        answer.welcome(link, self.here.about(None)).await?;
+        self.here.hear(caller.id, &caller.about);
+        (self.on_admitted)(&caller);
+        Ok(Some(caller))
+    }
+
+    fn tell_refusal(&self, node: u64, reason: &str) {
+        self.here.refusals.tell(Side::Here, node, reason);
+    }
+
+    /// One snapshot at a time: two would write one file.
+    async fn serve_snapshot(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
+        loop {
+            // A sender that has nothing to send keeps its connection, but no turn.
+            let offered = link.next().await?;
+            let Ok(_turn) = self.receiving.try_lock() else {
+                return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
+            };
+            let received = snapshot::receive(
+                &mut link, offered, &self.here, &self.raft, &self.gate, caller,
+            )
+            .await;
+            if let Err(error) = received {
+                return Err(unavailable(&mut link, 0, &error.to_string()).await);
+            }
+        }
+    }
+
+    async fn serve_raft(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
+        let (requests, receiver) = mpsc::channel(PENDING_COUNT_MAX);
+        let input = futures_util::stream::unfold(receiver, |mut receiver| async move {
+            let request = receiver.recv().await?;
+            Some((request, receiver))
+        });
+        let mut answers = pin!(self.raft.stream_append(input));
+        let mut pending = VecDeque::new();
+        let mut told_full = None;
+        loop {
+            let may_take = pending.len() < PENDING_COUNT_MAX;
+            if !may_take && caller.purpose == Purpose::Control {
+                // The disk hangs. Nobody waits for these answers any more, and the next heartbeats are to be heard.
+                return Err(unavailable(&mut link, 0, "its disk does not answer").await);
+            }
+            tokio::select! {
+                biased;
+                answer = answers.next(), if !pending.is_empty() => {
+                    let result = match answer {
+                        Some(Ok(result)) => result,
+                        Some(Err(fatal)) => return Err(io::Error::other(fatal)),
+                        None => return Err(io::Error::other("openraft answers no more")),
+                    };
+                    let seq = pending.pop_front().unwrap_or_default();
+                    let is_full = self.wal.is_exhausted();
+                    if told_full.replace(is_full) != Some(is_full) {
+                        link.push(if is_full { kind::FULL } else { kind::ROOM }, 0, |_| {})?;
+                    }
+                    answer_append(&mut link, seq, &result)?;
+                    if result.is_err() {
+                        // openraft ends its stream here; the caller begins another one.
+                        return link.flush().await;
+                    }
+                    // Small, so the socket takes it at once; if not, the next exchange goes on with it.
+                    tokio::select! { biased; sent = link.flush() => sent?, () = std::future::ready(()) => {} }
+                }
+                frame = link.exchange(), if may_take => {
+                    if let Some(request) = self.take(&mut link, caller, frame?, &mut pending).await? {
+                        requests.send(request).await.map_err(io::Error::other)?;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Answers a frame, or returns the append in it.
+    async fn take(
+        &self,
+        link: &mut Link,
+        caller: &Caller,
+        frame: Frame,
+        pending: &mut VecDeque<u64>,
+    ) -> io::Result<Option<AppendEntriesRequest<TypeConfig>>> {
+        match frame.kind {
+            kind::APPEND => {
+                let mut request = message::take_append(frame.body)?;
+                if !request.entries.is_empty() && self.wal.has_drawn_on_reserve() {
+                    return Err(full(link, frame.seq).await);
+                }
+                if let Err(error) = self.gate.check_append(caller, &mut request).await {
+                    return Err(unavailable(link, frame.seq, &error.to_string()).await);
+                }
+                // The answer waits for the disk, and clients need not.
+                if self.gate.is_current(&request.vote) {
+                    self.heard.note();
+                }
+                pending.push_back(frame.seq);
+                return Ok(Some(request));
+            }
+            kind::VOTE | kind::PRE_VOTE => self.vote(link, caller, frame).await?,
+            kind::TRANSFER if self.wal.has_drawn_on_reserve() => {
+                return Err(full(link, frame.seq).await);
+            }
+            kind::TRANSFER => {
+                let request = message::take_transfer(frame.body)?;
+                self.gate.check_vote(caller, request.from_leader())?;
+                let handled = self.raft.handle_transfer_leader(request).await;
+                match handled.map_err(io::Error::other)? {
+                    Ok(()) => link.push(kind::TRANSFERRED, frame.seq, |_| {})?,
+                    Err(error) => link.push(kind::UNAVAILABLE, frame.seq, |out| {
+                        out.put_slice(error.to_string().as_bytes());
+                    })?,
+                }
+            }
+            other => return Err(malformed(format!("kind {other} asks nothing"))),
+        }
+        link.flush().await?;
+        Ok(None)
+    }
+
+    async fn vote(&self, link: &mut Link, caller: &Caller, frame: Frame) -> io::Result<()> {
+        let mut request = message::take_vote_request(frame.body)?;
+        self.gate.check_vote(caller, &request.vote)?;
+        if !self.gate.may_vote() {
+            let reason = b"this node has just started and may have promised its vote";
+            return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));
+        }
+        self.gate.waive_learners_log(caller, &mut request).await?;
+        let response = match frame.kind {
+            kind::VOTE => self.raft.vote(request).await,
+            _ => self.raft.pre_vote(request).await,
+        };
+        let response = response.map_err(io::Error::other)?;
+        link.push(kind::VOTED, frame.seq, |out| {
+            message::put_vote_response(out, &response);
+        })
+    }
+}
+
+fn answer_append(
+    link: &mut Link,
+    seq: u64,
+    result: &StreamAppendResult<TypeConfig>,
+) -> io::Result<()> {
+    let answer_kind = message::append_result_kind(result);
+    link.push(answer_kind, seq, |out| {
+        message::put_append_result(out, result);
+    })
+}
+
+/// Tells a peer that there is no room for what it sends.
+async fn full(link: &mut Link, seq: u64) -> io::Error {
+    unavailable(link, seq, "the disk is full").await;
+    io::ErrorKind::StorageFull.into()
+}
+
+/// Tells the caller that nothing can be done now; the connection ends with the error that is returned.
+async fn unavailable(link: &mut Link, seq: u64, reason: &str) -> io::Error {
+    let told = async {
+        link.push(kind::UNAVAILABLE, seq, |out| {
+            out.put_slice(reason.as_bytes());
+        })?;
+        link.flush().await
+    };
+    match told.await {
+        Ok(()) => io::Error::other(reason.to_owned()),
+        Err(error) => error,
+    }
+}

@@ -1,0 +1,436 @@
+//! A snapshot on its way to a node that the log does not reach any more.
+//!
+//! The sender offers a file; the receiver answers how much of that very file it has already; parts follow until the end; the
+//! receiver reads it through, installs it and answers with its vote, saying every second that it is still at it. A part is held in
+//! memory at a time, on either side. What was synced survives a broken connection and a restart, under a name made from the offer.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::{BufMut as _, Bytes};
+use holdfast_wal::uncached;
+use openraft::alias::SnapshotOf;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::SnapshotPosition;
+use crate::storage::state_machine::{self, OpenRaft, SnapshotFile};
+use crate::transport::admission::Gate;
+use crate::transport::frame::{Frame, Link, malformed};
+use crate::transport::handshake::Caller;
+use crate::transport::message::{self, kind};
+use crate::transport::{Here, SILENCE_MAX};
+use crate::types::runtime::beside;
+use crate::types::{LogId, TypeConfig, Vote};
+
+/// Bytes of a part; fewer where less than that may be sent in a second.
+const PART_BYTES: u64 = 256 << 10;
+/// The receiver syncs so much at a time, and before it writes more: so the log's own syncs never wait long behind it, and the
+/// file's length says how much of it a crash cannot have taken.
+const SYNC_BYTES: u64 = 1 << 20;
+/// How far behind itself a sender clears the page cache. The kernel gives back whole folios only, which have up to 2 MiB.
+const CACHED_BYTES_MAX: u64 = 4 << 20;
+/// A sender that sends no part for so long loses its turn: it may have died without a word, and the next leader waits.
+const PART_MAX: Duration = Duration::from_secs(10);
+/// How often a receiver that is busy says so.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+/// What a file is called while it is being received.
+const INCOMING_PREFIX: &str = "incoming-";
+const INCOMING_SUFFIX: &str = ".tmp";
+
+/// What a sender has.
+#[derive(Debug, Serialize, Deserialize)]
+struct Offer {
+    term: u64,
+    leader: u64,
+    position: SnapshotPosition,
+    size: u64,
+    /// When the file was written, in nanoseconds since 1970: with the rest it tells files of one position apart.
+    written_ns: u64,
+}
+
+impl Offer {
+    fn vote(&self) -> Vote {
+        Vote::new_committed(self.term, self.leader)
+    }
+
+    /// Refuses what openraft would take for a broken cluster.
+    fn check(&self) -> io::Result<()> {
+        let at = &self.position;
+        let terms_rise = [at.membership_term, at.term, self.term].is_sorted();
+        if terms_rise && [at.membership_index, at.index, message::INDEX_MAX].is_sorted() {
+            return Ok(());
+        }
+        Err(malformed(format!(
+            "the snapshot at {} of term {} cannot be of this log",
+            at.index, at.term
+        )))
+    }
+
+    /// The name under which its file is received.
+    fn file_name(&self, from: &[u8; 16]) -> String {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(from);
+        hasher.update(&self.size.to_le_bytes());
+        hasher.update(&self.written_ns.to_le_bytes());
+        hasher.update(&self.position.term.to_le_bytes());
+        let index = self.position.index;
+        format!(
+            "{INCOMING_PREFIX}{index:020}-{:08x}{INCOMING_SUFFIX}",
+            hasher.finalize()
+        )
+    }
+}
+
+/// Sends the snapshot that `meta` describes. Returns the receiver's vote.
+///
+/// # Errors
+/// The file cannot be read, the receiver cannot take it, or the connection breaks.
+pub(crate) async fn send(
+    link: &mut Link,
+    here: &Here,
+    vote: Vote,
+    snapshot: &SnapshotOf<TypeConfig, SnapshotFile>,
+) -> io::Result<Vote> {
+    let position = state_machine::position_of(&snapshot.meta)
+        .ok_or_else(|| malformed("a snapshot without a position"))?;
+    let path = (here.options.snapshots.path)(&here.options.dir, position.index);
+    here.check_place(path.clone(), position.clone()).await?;
+    let (mut file, size, written_ns) = beside(move || open(&path)).await?;
+    let offer = Offer {
+        term: vote.leader_id.term,
+        leader: vote.leader_id.voted_for,
+        position,
+        size,
+        written_ns,
+    };
+    let text = serde_json::to_vec(&offer).map_err(io::Error::other)?;
+    link.push(kind::SNAPSHOT_OFFER, 0, |out| out.put_slice(&text))?;
+    let mut at = number(&answer(link, kind::SNAPSHOT_ACCEPT).await?)?;
+    if at > size {
+        return Err(malformed(format!(
+            "{at} bytes of {size} are said to be there"
+        )));
+    }
+    tracing::info!(
+        size,
+        from = at,
+        index = offer.position.index,
+        "sending a snapshot"
+    );
+    let (began, first) = (Instant::now(), at);
+    let rate = here.options.transfer_bytes_per_second;
+    let part_bytes = if rate == 0 {
+        PART_BYTES
+    } else {
+        rate.min(PART_BYTES)
+    };
+    while at < size {
+        let (part, back) = beside(move || read_part(file, at, part_bytes)).await?;
+        file = back;
+        if part.is_empty() {
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the snapshot has become shorter",
+            ));
+        }
+        at += part.len() as u64;
+        link.push(kind::SNAPSHOT_PART, at, |out| out.put_slice(&part))?;
+        flush(link).await?;
+        pace(began, at - first, rate).await;
+    }
+    link.push(kind::SNAPSHOT_END, at, |_| {})?;
+    message::take_vote_alone(answer(link, kind::SNAPSHOT_INSTALLED).await?, &vote)
+}
+
+fn open(path: &Path) -> io::Result<(File, u64, u64)> {
+    let file = File::open(path)?;
+    let metadata = file.metadata()?;
+    let written = metadata
+        .modified()?
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap_or_default();
+    let written_ns = u64::try_from(written.as_nanos()).unwrap_or(u64::MAX);
+    Ok((file, metadata.len(), written_ns))
+}
+
+fn read_part(mut file: File, at: u64, bytes: u64) -> io::Result<(Vec<u8>, File)> {
+    file.seek(SeekFrom::Start(at))?;
+    let mut part = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default());
+    (&mut file).take(bytes).read_to_end(&mut part)?;
+    // Pages that stay in the cache harm nothing but the latency of others.
+    let _ = uncached::forget(&file, at.saturating_sub(CACHED_BYTES_MAX), at);
+    Ok((part, file))
+}
+
+/// Sleeps for as long as so many bytes should have taken.
+async fn pace(began: Instant, bytes: u64, bytes_per_second: u64) {
+    if bytes_per_second > 0 {
+        let due = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
+        tokio::time::sleep_until(began + due).await;
+    }
+}
+
+async fn flush(link: &mut Link) -> io::Result<()> {
+    tokio::time::timeout(SILENCE_MAX, link.flush())
+        .await
+        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
+
+/// The next frame of this kind; the other end may say that it is busy for as long as it likes.
+async fn answer(link: &mut Link, expected: u8) -> io::Result<Bytes> {
+    loop {
+        let frame = tokio::time::timeout(SILENCE_MAX, link.exchange())
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+        match frame.kind {
+            kind::SNAPSHOT_BUSY => {}
+            kind::UNAVAILABLE => {
+                return Err(io::Error::other(
+                    String::from_utf8_lossy(&frame.body).into_owned(),
+                ));
+            }
+            found if found == expected => return Ok(frame.body),
+            found => {
+                return Err(malformed(format!(
+                    "kind {found} in a transfer, where {expected} is due"
+                )));
+            }
+        }
+    }
+}
+
+/// A body that is one number.
+fn number(body: &Bytes) -> io::Result<u64> {
+    let bytes = body
+        .as_ref()
+        .try_into()
+        .map_err(|_| malformed("a number of another size"))?;
+    Ok(u64::from_le_bytes(bytes))
+}
+
+/// A file that is being received.
+struct Incoming {
+    file: File,
+    path: PathBuf,
+    length: u64,
+}
+
+impl Incoming {
+    /// Opens the file of an offer, with what is certain to be there of it, and removes those of others.
+    fn open(dir: &Path, name: &str, size: u64) -> io::Result<Self> {
+        remove_others(dir, name)?;
+        let path = dir.join(name);
+        let file = OpenOptions::new().create(true).append(true).open(&path)?;
+        let found = file.metadata()?.len();
+        let length = if found > size { 0 } else { synced_bytes(found) };
+        file.set_len(length)?;
+        Ok(Self { file, path, length })
+    }
+
+    fn append(mut self, part: &Bytes) -> io::Result<Self> {
+        let mut rest: &[u8] = part;
+        while !rest.is_empty() {
+            let room = SYNC_BYTES - self.length % SYNC_BYTES;
+            let count = usize::try_from(room).map_or(rest.len(), |room| room.min(rest.len()));
+            let (now, later) = rest.split_at(count);
+            self.file.write_all(now)?;
+            self.length += count as u64;
+            if self.length.is_multiple_of(SYNC_BYTES) {
+                self.file.sync_data()?;
+                let _ = uncached::forget(&self.file, self.length - SYNC_BYTES, self.length);
+            }
+            rest = later;
+        }
+        Ok(self)
+    }
+
+    fn finish(self) -> io::Result<PathBuf> {
+        self.file.sync_all()?;
+        Ok(self.path)
+    }
+}
+
+/// How much of a file of this length was synced for certain. Behind that, a crash or a failed sync may have left anything.
+const fn synced_bytes(length: u64) -> u64 {
+    length.saturating_sub(1) / SYNC_BYTES * SYNC_BYTES
+}
+
+fn remove_others(dir: &Path, name: &str) -> io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let entry = entry?;
+        let other = entry.file_name();
+        let other = other.to_string_lossy();
+        if other.starts_with(INCOMING_PREFIX) && other.ends_with(INCOMING_SUFFIX) && other != name {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+/// Receives the snapshot that was offered over a greeted link and installs it.
+///
+/// # Errors
+/// The offer makes no sense here, the disk fails, or the connection breaks.
+pub(crate) async fn receive(
+    link: &mut Link,
+    offered: Frame,
+    here: &Here,
+    raft: &OpenRaft,
+    gate: &Gate,
+    caller: &Caller,
+) -> io::Result<()> {
+    if offered.kind != kind::SNAPSHOT_OFFER {
+        return Err(malformed(format!(
+            "kind {} begins a transfer",
+            offered.kind
+        )));
+    }
+    let offer: Offer =
+        serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))?;
+    gate.check_vote(caller, &offer.vote())?;
+    offer.check()?;
+    let name = offer.file_name(&caller.about.dir_id);
+    let (dir, size) = (here.options.dir.clone(), offer.size);
+    let mut incoming = beside(move || Incoming::open(&dir, &name, size)).await?;
+    let there = incoming.length;
+    tracing::info!(
+        size,
+        there,
+        index = offer.position.index,
+        "receiving a snapshot"
+    );
+    link.push(kind::SNAPSHOT_ACCEPT, 0, |out| out.put_u64_le(there))?;
+    link.flush().await?;
+    loop {
+        let frame = tokio::time::timeout(PART_MAX, link.next())
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+        match frame.kind {
+            kind::SNAPSHOT_PART => {
+                let end = incoming.length.checked_add(frame.body.len() as u64);
+                if end != Some(frame.seq) || frame.seq > size {
+                    return Err(malformed(format!(
+                        "a part ends at {}, where {end:?} is due",
+                        frame.seq
+                    )));
+                }
+                incoming = beside(move || incoming.append(&frame.body)).await?;
+            }
+            kind::SNAPSHOT_END if incoming.length == size => break,
+            other => {
+                return Err(malformed(format!(
+                    "kind {other} after {} bytes of {size}",
+                    incoming.length
+                )));
+            }
+        }
+    }
+    let path = beside(move || incoming.finish()).await?;
+    let (check, received) = (here.options.snapshots.check, path.clone());
+    let installed = while_busy(link, async {
+        beside(move || check(&received)).await.map_err(damaged)?;
+        here.check_place(path.clone(), offer.position.clone())
+            .await?;
+        install(raft, gate, &offer, path.clone()).await
+    });
+    let installed = installed.await;
+    if path.exists() {
+        // openraft needed it no more, or it could not be used: it is offered again if it is still wanted.
+        std::fs::remove_file(&path)?;
+    }
+    let vote = installed?;
+    link.push(kind::SNAPSHOT_INSTALLED, 0, |out| {
+        message::put_vote_alone(out, &vote);
+    })?;
+    link.flush().await
+}
+
+/// A node that installed it would end: the leader has one that is whole, or will have the next.
+fn damaged(error: io::Error) -> io::Error {
+    tracing::error!(
+        "ALARM: the snapshot that the leader sent is damaged and was not taken: {error}"
+    );
+    io::Error::new(
+        error.kind(),
+        format!("the snapshot arrived damaged: {error}"),
+    )
+}
+
+async fn install(raft: &OpenRaft, gate: &Gate, offer: &Offer, path: PathBuf) -> io::Result<Vote> {
+    let meta = state_machine::meta_of(&offer.position).map_err(io::Error::other)?;
+    let snapshot = SnapshotOf::<TypeConfig, SnapshotFile> {
+        meta,
+        snapshot: SnapshotFile {
+            received: Some(path),
+        },
+    };
+    let last = LogId::new(offer.position.term.into(), offer.position.index);
+    gate.check_claims(&offer.vote(), std::iter::once(last))
+        .await?;
+    let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
+    installed
+        .map(|response| response.vote)
+        .map_err(io::Error::other)
+}
+
+/// Does something that may take long, and tells the sender so.
+async fn while_busy<T>(
+    link: &mut Link,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            biased;
+            done = &mut work => return done,
+            () = tokio::time::sleep(BUSY_INTERVAL) => {
+                link.push(kind::SNAPSHOT_BUSY, 0, |_| {})?;
+                link.flush().await?;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_not_synced_is_received_again() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let there = |length: u64| {
+            let file = File::create(dir.path().join("incoming-1.tmp")).expect("a file");
+            file.set_len(length).expect("it has no content");
+            let incoming = Incoming::open(dir.path(), "incoming-1.tmp", 3 * SYNC_BYTES);
+            let incoming = incoming.expect("it opens");
+            let found = incoming.file.metadata().expect("a file").len();
+            assert_eq!(found, incoming.length);
+            incoming.length
+        };
+        assert_eq!(there(0), 0);
+        assert_eq!(there(SYNC_BYTES), 0, "its sync may have failed");
+        assert_eq!(there(SYNC_BYTES + 1), SYNC_BYTES);
+        assert_eq!(there(3 * SYNC_BYTES), 2 * SYNC_BYTES);
+        assert_eq!(there(3 * SYNC_BYTES + 1), 0, "it is longer than the offer");
+    }
+
+    #[test]
+    fn parts_of_any_size_make_the_file() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut incoming =
+            Incoming::open(dir.path(), "incoming-2.tmp", u64::MAX).expect("it opens");
+        let part = Bytes::from(vec![7; in_memory(SYNC_BYTES / 3 * 2)]);
+        for _ in 0..4 {
+            incoming = incoming.append(&part).expect("there is room");
+        }
+        let written = std::fs::read(incoming.finish().expect("it syncs")).expect("a file");
+        assert!(written.len() == part.len() * 4 && written.iter().all(|byte| *byte == 7));
+    }
+
+    fn in_memory(bytes: u64) -> usize {
+        usize::try_from(bytes).expect("it fits")
+    }
+}

@@ -1,0 +1,181 @@
+//! openraft's watch channels: a value, its version, and those who wait for the next one.
+//!
+//! An entry passes a dozen of them, and most have one receiver or none. tokio's are made for many: each send takes eight locks,
+//! and who is woken first is left to a chance that no simulation can seed. Here receivers are woken in the order in which they wait.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+use openraft::async_runtime::watch::{self, RecvError, SendError};
+use openraft::{OptionalSend, OptionalSync};
+use tokio::sync::Notify;
+
+/// The kind of channel.
+#[derive(Debug)]
+pub(crate) struct OrderedWatch;
+
+struct Channel<T> {
+    value: RwLock<T>,
+    /// Changes only while `value` is locked for writing.
+    version: AtomicU64,
+    senders_count: AtomicUsize,
+    receivers_count: AtomicUsize,
+    bell: Notify,
+}
+
+impl<T> Channel<T> {
+    fn read(&self) -> RwLockReadGuard<'_, T> {
+        self.value.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn receiver(self: &Arc<Self>, seen: u64) -> Receiver<T> {
+        self.receivers_count.fetch_add(1, SeqCst);
+        let channel = Arc::clone(self);
+        Receiver { channel, seen }
+    }
+}
+
+/// Sends. The channel is closed when the last one is dropped.
+pub(crate) struct Sender<T>(Arc<Channel<T>>);
+
+impl<T> Clone for Sender<T> {
+    fn clone(&self) -> Self {
+        self.0.senders_count.fetch_add(1, SeqCst);
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T> Drop for Sender<T> {
+    fn drop(&mut self) {
+        if self.0.senders_count.fetch_sub(1, SeqCst) == 1 {
+            self.0.bell.notify_waiters();
+        }
+    }
+}
+
+/// Receives.
+pub(crate) struct Receiver<T> {
+    channel: Arc<Channel<T>>,
+    /// The last version of which it has heard.
+    seen: u64,
+}
+
+impl<T> Clone for Receiver<T> {
+    fn clone(&self) -> Self {
+        self.channel.receiver(self.seen)
+    }
+}
+
+impl<T> Drop for Receiver<T> {
+    fn drop(&mut self) {
+        self.channel.receivers_count.fetch_sub(1, SeqCst);
+    }
+}
+
+impl watch::Watch for OrderedWatch {
+    type Sender<T: OptionalSend + OptionalSync> = Sender<T>;
+    type Receiver<T: OptionalSend + OptionalSync> = Receiver<T>;
+    type Ref<'a, T: OptionalSend + 'a> = RwLockReadGuard<'a, T>;
+
+    fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Sender<T>, Receiver<T>) {
+        let channel = Arc::new(Channel {
+            value: RwLock::new(init),
+            version: AtomicU64::new(0),
+            senders_count: AtomicUsize::new(1),
+            receivers_count: AtomicUsize::new(0),
+            bell: Notify::new(),
+        });
+        let receiver = channel.receiver(0);
+        (Sender(channel), receiver)
+    }
+}
+
+impl<T: OptionalSend + OptionalSync> watch::WatchSender<OrderedWatch, T> for Sender<T> {
+    fn send(&self, mut value: T) -> Result<(), SendError<T>> {
+        if self.0.receivers_count.load(SeqCst) == 0 {
+            return Err(SendError(value));
+        }
+        self.send_if_modified(|old| {
+            std::mem::swap(old, &mut value);
+            true
+        });
+        Ok(())
+    }
+
+    fn send_if_modified<F>(&self, modify: F) -> bool
+    where
+        F: FnOnce(&mut T) -> bool,
+    {
+        let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
+        let is_modified = modify(&mut value);
+        if is_modified {
+            self.0.version.fetch_add(1, SeqCst);
+            drop(value);
+            self.0.bell.notify_waiters();
+        }
+        is_modified
+    }
+
+    fn borrow_watched(&self) -> RwLockReadGuard<'_, T> {
+        self.0.read()
+    }
+
+    fn subscribe(&self) -> Receiver<T> {
+        self.0.receiver(self.0.version.load(SeqCst))
+    }
+}
+
+impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<OrderedWatch, T> for Receiver<T> {
+    async fn changed(&mut self) -> Result<(), RecvError> {
+        loop {
+            // In this order: the bell is heard for all that is sent after the look, and a last value counts before the end.
+            let ringing = self.channel.bell.notified();
+            let is_closed = self.channel.senders_count.load(SeqCst) == 0;
+            let version = self.channel.version.load(SeqCst);
+            if version != self.seen {
+                self.seen = version;
+                return Ok(());
+            }
+            if is_closed {
+                // Who asks again and again must not keep the thread.
+                tokio::task::coop::consume_budget().await;
+                return Err(RecvError(()));
+            }
+            ringing.await;
+        }
+    }
+
+    fn borrow_watched(&self) -> RwLockReadGuard<'_, T> {
+        self.channel.read()
+    }
+
+    fn borrow_and_update(&mut self) -> RwLockReadGuard<'_, T> {
+        let value = self.channel.read();
+        self.seen = self.channel.version.load(SeqCst);
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    type Suite = openraft::rt::testing::Suite<crate::types::runtime::RaftRuntime>;
+
+    #[tokio::test]
+    async fn openrafts_own_tests_of_watch_channels_pass() {
+        Suite::test_watch_init_value().await;
+        Suite::test_watch_overwrite_init_value().await;
+        Suite::test_watch_send_error_no_receiver().await;
+        Suite::test_watch_send_if_modified().await;
+        Suite::test_watch_wait_until_ge().await;
+        Suite::test_watch_wait_until().await;
+        Suite::test_watch_changed_marks_as_seen().await;
+        Suite::test_watch_borrow_and_update_marks_seen().await;
+        Suite::test_watch_changed_returns_immediately_when_unseen().await;
+        Suite::test_watch_multiple_borrow_then_changed().await;
+        Suite::test_watch_wait_loop_pattern().await;
+        Suite::test_watch_multiple_receivers().await;
+        Suite::test_watch_subscribe().await;
+        Suite::test_watch_send_if_different().await;
+        Suite::test_watch_send_if_greater().await;
+    }
+}
