@@ -1,6 +1,7 @@
 //! The rules that a machine can check, one file each; `verify` runs them all.
 
 mod imports;
+mod layers;
 mod places;
 mod shape;
 mod unsafety;
@@ -13,6 +14,7 @@ use crate::tree::Tree;
 pub(crate) fn all(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     imports::check(tree, &mut findings);
+    layers::check(tree, &mut findings);
     places::check(tree, &mut findings);
     shape::check(tree, &mut findings);
     unsafety::check(tree, &mut findings);

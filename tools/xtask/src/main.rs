@@ -9,6 +9,7 @@
 mod checks;
 mod finding;
 mod fuzz;
+mod paths;
 mod source;
 mod steps;
 mod tree;
@@ -19,6 +20,7 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 cargo xtask verify            check the text rules, the format and the lints; changes nothing
 cargo xtask verify --quick    the same without the lints
+cargo xtask verify --text     the text rules alone; compiles nothing else
 cargo xtask fix               format, and apply what the lints suggest
 cargo xtask fuzz <crate> <target> [seconds]
                               run a fuzz target, as in: cargo xtask fuzz src/resp commands 60";
@@ -30,6 +32,7 @@ fn main() -> ExitCode {
     let passed = match arguments[..] {
         ["verify"] => verify(&root) & steps::format(&root) & steps::lints(&root),
         ["verify", "--quick"] => verify(&root) & steps::format(&root),
+        ["verify", "--text"] => verify(&root),
         ["fix"] => steps::fix(&root),
         ["fuzz", package, target] => fuzz::run(&root.join(package), target, 60),
         ["fuzz", package, target, seconds] => match seconds.parse() {
