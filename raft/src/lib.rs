@@ -25,8 +25,8 @@ mod types;
 /// What the server chooses and shows of the log, so that it needs no dependency of its own.
 pub use holdfast_wal::archive::ArchiveOptions;
 pub use holdfast_wal::{Create, Failure, Method, Space, WalOptions, WalStats};
+pub use node::change::{Change, ChangeError};
 pub use node::handle::Raft;
-pub use node::membership::{Change, ChangeError};
 pub use node::options::{Loss, Options};
 pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};

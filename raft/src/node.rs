@@ -4,21 +4,27 @@
 //! |---|---|
 //! | `address_changes` | keeps member addresses current after a restart elsewhere |
 //! | `bootstrap` | forms a cluster from uninitialized nodes |
+//! | `change` | the cluster changes that an operator can request |
+//! | `config` | openraft's configuration |
 //! | `handle` | [`Raft`](crate::Raft), the API that the server calls |
 //! | `membership` | adds, promotes and removes members; transfers leadership |
 //! | `options` | startup options |
 //! | `outbox` | submits proposals to openraft in order |
 //! | `raft_thread` | the main task: first election, control messages, shutdown |
 //! | `start` | recovers the log and starts the raft thread |
+//! | `watcher` | follows openraft's metrics |
 
 mod address_changes;
 mod bootstrap;
+pub(crate) mod change;
+mod config;
 pub(crate) mod handle;
-pub(crate) mod membership;
+mod membership;
 pub(crate) mod options;
 mod outbox;
 mod raft_thread;
 pub(crate) mod start;
+mod watcher;
 
 #[cfg(test)]
 mod tests;

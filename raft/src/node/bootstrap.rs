@@ -17,7 +17,7 @@ use std::time::Duration;
 use openraft::errors::{InitializeError, RaftError as OpenRaftError};
 use tokio::time::Instant;
 
-use crate::node::membership::refused;
+use crate::node::change::refused;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::{Here, Listed, Purpose};
 use crate::types::Members;

@@ -11,23 +11,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wal::Wal;
 use holdfast_wal::mutants::{Mutant, has};
-use openraft::alias::WatchReceiverOf;
-use openraft::async_runtime::watch::RecvError;
+use openraft::Config;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
-use openraft::metrics::RaftDataMetrics;
-use openraft::metrics::RaftServerMetrics;
-use openraft::{Config, Instant as _, SnapshotPolicy};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::node::address_changes::Moves;
 use crate::node::bootstrap;
-use crate::node::membership::{self, Change, Done, SILENCE_MAX, Turn};
+use crate::node::change::{Change, Done};
+use crate::node::membership::{self, Turn};
 use crate::node::outbox::Outbox;
+use crate::node::watcher::watch;
 use crate::state::leader_contact::Heard;
 use crate::state::leadership::{self, Leadership};
-use crate::state::stall::Stall;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::Here;
@@ -70,62 +67,11 @@ pub(crate) struct Parts {
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
 }
 
-/// openraft's configuration from ours.
-///
-/// # Errors
-/// The timings contradict each other.
-pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
-    let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let heartbeat_interval = milliseconds(options.heartbeat_interval);
-    let election_timeout_max = milliseconds(options.election_timeout_max);
-    let api_channel_size = u64::try_from(options.proposals_count_max)
-        .ok()
-        .and_then(|count| count.checked_add(API_CHANNEL_RESERVE))
-        .ok_or_else(|| RaftError::Options("proposals_count_max is too large".to_owned()))?;
-    let config = Config {
-        cluster_name: "holdfast".to_owned(),
-        heartbeat_interval,
-        heartbeat_min_interval: Some(heartbeat_interval / 2),
-        election_timeout_min: milliseconds(options.election_timeout_min),
-        election_timeout_max,
-        enable_pre_vote: Some(true),
-        // A leader that restarts in its old term after losing its unsynced tail would give the same (term, index) to other
-        // data, and its followers would believe it: acknowledged writes would be lost without an error.
-        enable_leader_restore: Some(has(Mutant::LeaderRestored)),
-        allow_log_reversion: None,
-        quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
-        max_payload_entries: 1024,
-        max_append_entries: Some(4096),
-        // The server decides when a snapshot is due and what may be purged; openraft is told.
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
-        purge_batch_size: 256,
-        api_channel_size: Some(api_channel_size),
-        api_batch_linger_ms: 0,
-        // openraft's core must never wait for the core thread (RULES.md 9); a command in this queue is a range of indexes.
-        state_machine_channel_size: Some(1 << 20),
-        install_snapshot_timeout: 60_000,
-        backoff: "20ms 50ms 100ms 200ms 500ms".to_owned(),
-        ..Config::default()
-    };
-    let config = config
-        .validate()
-        .map_err(|error| RaftError::Options(error.to_string()))?;
-    assert!(
-        config.enable_leader_restore == Some(false) || has(Mutant::LeaderRestored),
-        "a restarted leader must not continue in its old term"
-    );
-    Ok(Arc::new(config))
-}
-
 /// How often a member of a cluster looks whether its log has room.
 const SPACE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// For how long a node whose disk is full leaves the election to others.
 const FULL_CAMPAIGNS_AFTER: Duration = Duration::from_secs(3);
-
-/// Room in openraft's queue beside the proposals, for its own few messages.
-const API_CHANNEL_RESERVE: u64 = 1024;
 
 /// Builds openraft on the current runtime; nothing runs yet.
 ///
@@ -402,82 +348,4 @@ async fn tell_snapshot(
         Some(index) => raft.trigger().purge_log(index).await,
         None => Ok(()),
     }
-}
-
-/// Follows openraft's role and health until its core is gone.
-async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) {
-    let mut server = raft.server_metrics();
-    let mut data = raft.data_metrics();
-    let (mut has_news, mut stall) = (true, Stall::default());
-    loop {
-        if has_news {
-            observe(&server.borrow_watched(), &leadership, here.as_ref());
-        }
-        has_news = tokio::select! {
-            biased;
-            changed = server.changed() => match changed {
-                Ok(()) => true,
-                Err(_) => break,
-            },
-            // The answers that made this node the leader came before it was one here, and the next may be a heartbeat away.
-            () = leadership.changed.notified() => true,
-            // Changes several times with each entry, so it is watched only by those whose lease depends on it.
-            changed = next_answers(&mut data, &leadership), if leadership.needs_others() => match changed {
-                Ok(()) => false,
-                Err(_) => break,
-            },
-        };
-        note_answers(&data.borrow_watched(), &leadership, &mut stall);
-    }
-    let state = raft.metrics().borrow_watched().running_state.clone();
-    let error = state.err().map_or_else(
-        || RaftError::Fatal("openraft's core has gone".to_owned()),
-        fatal,
-    );
-    leadership.failed(error);
-}
-
-/// Passes on who has answered.
-fn note_answers(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
-    let heard = data.heartbeat.iter().flatten();
-    let silent = heard.filter(|(id, at)| {
-        **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= SILENCE_MAX)
-    });
-    leadership.rooms.note_silent(silent.map(|(id, _)| *id));
-    let [committed, last] = [data.cluster_committed, data.last_log].map(|at| at.map(|at| at.index));
-    let stands_still = stall.has_lasted(committed, last, tokio::time::Instant::now());
-    if let Some(acked) = data.last_quorum_acked.filter(|_| !stands_still) {
-        leadership.quorum_acked(acked.into_inner());
-    }
-}
-
-/// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.
-async fn next_answers(
-    data: &mut WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
-    leadership: &Leadership,
-) -> Result<(), RecvError> {
-    if let Some(pause) = leadership.lease_is_fresh_for() {
-        tokio::time::sleep(pause).await;
-    }
-    data.changed().await
-}
-
-/// Passes on who leads, and among whom.
-fn observe(metrics: &RaftServerMetrics<TypeConfig>, leadership: &Leadership, here: Option<&Here>) {
-    let members = &metrics.membership_config;
-    if let Some(here) = here {
-        let named_at = here.standing.named_at();
-        here.standing.learn(members, here.id, &here.dir_id);
-        let is_settled = members.membership().get_joint_config().len() == 1;
-        if is_settled && here.standing.named_at() != named_at {
-            bootstrap::warn_of_unlisted(here, members.membership());
-        }
-        here.whereabouts.learn(members);
-    }
-    leadership.observed(metrics.state, &metrics.vote);
-    let node = |id| members.membership().get_node(&id).cloned();
-    let leader = metrics
-        .current_leader
-        .map(|id| (id, node(id).unwrap_or_default()));
-    leadership.leader_known(metrics.vote.leader_id.term, leader);
 }

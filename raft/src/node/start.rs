@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
 use tokio::sync::mpsc;
 
+use crate::node::config::config;
 use crate::node::handle::Shared;
 use crate::node::outbox::Outbox;
 use crate::node::raft_thread::{self, Control, Parts};
@@ -133,7 +134,7 @@ pub(crate) fn prepare(
     if options.node_id == 0 {
         return Err(RaftError::Options("node ids start at 1".to_owned()));
     }
-    let config = raft_thread::config(&options)?;
+    let config = config(&options)?;
     let (queue, events) = queue::events(options.events_bytes_max);
     let lease = Lease::new();
     let leadership = Leadership::new(

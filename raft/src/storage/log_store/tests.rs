@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use futures_util::{Stream, TryStreamExt as _};
 use holdfast_wal::WalOptions;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
-use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::storage::{EntryResponder, RaftLogReader as _, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{RaftSnapshotBuilder, StorageError};
 use tempfile::TempDir;

@@ -1,0 +1,60 @@
+//! Translates [`Options`] into openraft's configuration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wal::mutants::{Mutant, has};
+use openraft::{Config, SnapshotPolicy};
+
+use crate::{Options, RaftError};
+
+/// Room in openraft's queue beside the proposals, for its own few messages.
+const API_CHANNEL_RESERVE: u64 = 1024;
+
+/// openraft's configuration from ours.
+///
+/// # Errors
+/// The timings contradict each other.
+pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
+    let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let heartbeat_interval = milliseconds(options.heartbeat_interval);
+    let election_timeout_max = milliseconds(options.election_timeout_max);
+    let api_channel_size = u64::try_from(options.proposals_count_max)
+        .ok()
+        .and_then(|count| count.checked_add(API_CHANNEL_RESERVE))
+        .ok_or_else(|| RaftError::Options("proposals_count_max is too large".to_owned()))?;
+    let config = Config {
+        cluster_name: "holdfast".to_owned(),
+        heartbeat_interval,
+        heartbeat_min_interval: Some(heartbeat_interval / 2),
+        election_timeout_min: milliseconds(options.election_timeout_min),
+        election_timeout_max,
+        enable_pre_vote: Some(true),
+        // A leader that restarts in its old term after losing its unsynced tail would give the same (term, index) to other
+        // data, and its followers would believe it: acknowledged writes would be lost without an error.
+        enable_leader_restore: Some(has(Mutant::LeaderRestored)),
+        allow_log_reversion: None,
+        quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
+        max_payload_entries: 1024,
+        max_append_entries: Some(4096),
+        // The server decides when a snapshot is due and what may be purged; openraft is told.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        purge_batch_size: 256,
+        api_channel_size: Some(api_channel_size),
+        api_batch_linger_ms: 0,
+        // openraft's core must never wait for the core thread (RULES.md 9); a command in this queue is a range of indexes.
+        state_machine_channel_size: Some(1 << 20),
+        install_snapshot_timeout: 60_000,
+        backoff: "20ms 50ms 100ms 200ms 500ms".to_owned(),
+        ..Config::default()
+    };
+    let config = config
+        .validate()
+        .map_err(|error| RaftError::Options(error.to_string()))?;
+    assert!(
+        config.enable_leader_restore == Some(false) || has(Mutant::LeaderRestored),
+        "a restarted leader must not continue in its old term"
+    );
+    Ok(Arc::new(config))
+}

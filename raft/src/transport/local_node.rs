@@ -1,0 +1,193 @@
+//! The local node as its peers see it: its identity, and how it connects to them.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::transport::address_book::Whereabouts;
+use crate::transport::frame::Link;
+use crate::transport::handshake::{self, About};
+use crate::transport::refusal_log::{Refusals, Side};
+use crate::transport::{CONNECT_MAX, Listed, PeerOptions, Purpose, Standing};
+use crate::types::queue::EventQueue;
+use crate::{ClusterId, Event, Node, RaftError, SnapshotPosition};
+
+/// A node that this one may not speak to is not called again for so long: each call costs both of them a greeting, over TLS
+/// with the work of a handshake.
+const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+
+/// This node among its peers: what it says of itself, and how it reaches others. Clones share everything.
+#[derive(Clone)]
+pub(crate) struct Here {
+    pub(crate) id: u64,
+    pub(crate) dir_id: [u8; 16],
+    pub(crate) options: PeerOptions,
+    pub(crate) queue: EventQueue,
+    pub(crate) standing: Standing,
+    pub(crate) whereabouts: Whereabouts,
+    /// Why nodes refuse each other, as the log was told.
+    pub(crate) refusals: Refusals,
+}
+
+impl std::fmt::Debug for Here {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("Here")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Here {
+    /// This node's own line of the list.
+    pub(crate) fn listed(&self, id: u64) -> Option<&Listed> {
+        self.options.list.iter().find(|listed| listed.id == id)
+    }
+
+    pub(super) fn about(&self, expected_dir_id: Option<[u8; 16]>) -> About {
+        let own = self.listed(self.id);
+        About {
+            dir_id: self.dir_id,
+            expected_dir_id,
+            confirmed: expected_dir_id.and_then(|expected| self.standing.confirmed_by(&expected)),
+            cluster: self.options.belonging.cluster(),
+            former_cluster: self.standing.former_cluster(),
+            rejoins: !self.options.may_form,
+            named_at: self.standing.named_at(),
+            list: self.list_checksum(),
+            client_address: own.map_or_else(String::new, |own| own.client_address.clone()),
+            peer_address: own.map_or_else(String::new, |own| own.peer_address.clone()),
+            members_at: self.whereabouts.told(),
+            wall_ms: self.options.clocks.own_ms(),
+        }
+    }
+
+    /// The same for nodes that were started with the same list, in whatever order. Each node may announce itself to clients
+    /// otherwise than the others' lists have it.
+    pub(crate) fn list_checksum(&self) -> u32 {
+        let mut lines: Vec<String> = self
+            .options
+            .list
+            .iter()
+            .map(|listed| format!("{}={}", listed.id, listed.peer_address))
+            .collect();
+        lines.sort_unstable();
+        crc32fast::hash(lines.join("\n").as_bytes())
+    }
+
+    /// Makes the data directory a part of `cluster`, and tells the core if that is new.
+    ///
+    /// # Errors
+    /// It is in another cluster, or cannot be written.
+    pub(crate) fn adopt(&self, cluster: ClusterId) -> io::Result<()> {
+        if self.options.belonging.adopt(cluster)? {
+            self.queue.push(Event::Joined(cluster));
+        }
+        Ok(())
+    }
+
+    /// The cluster of this directory; if it has none, a new one.
+    ///
+    /// # Errors
+    /// The directory cannot be written.
+    pub(crate) fn own_or_new_cluster(&self) -> Result<ClusterId, RaftError> {
+        if let Some(cluster) = self.options.belonging.cluster() {
+            return Ok(cluster);
+        }
+        let mut id = [0; 16];
+        let made = getrandom::fill(&mut id).map_err(io::Error::other);
+        let seed = self.options.seed;
+        let cluster = ClusterId { id, seed };
+        made.and_then(|()| self.adopt(cluster))
+            .map_err(|error| RaftError::Directory(Arc::new(error)))?;
+        Ok(cluster)
+    }
+
+    /// See [`SnapshotFiles::check_place`].
+    pub(super) async fn check_place(
+        &self,
+        path: PathBuf,
+        position: SnapshotPosition,
+    ) -> io::Result<()> {
+        let cluster = self.options.belonging.cluster();
+        let cluster = cluster.ok_or_else(|| io::Error::other("this node is in no cluster"))?;
+        let check_place = self.options.snapshots.check_place;
+        crate::types::runtime::beside(move || check_place(&path, cluster, &position)).await
+    }
+
+    /// Notes what another node has said of itself and of others.
+    pub(crate) fn hear(&self, id: u64, about: &About) {
+        self.options.clocks.heard(id, about.wall_ms);
+        self.whereabouts.heard(&about.dir_id, &about.peer_address);
+        for (dir_id, address) in &about.members_at {
+            self.whereabouts.heard(dir_id, address);
+        }
+    }
+
+    /// Connects to a member, wherever it is now.
+    ///
+    /// # Errors
+    /// It is nowhere to be reached, or refuses. The error is that of the likeliest place.
+    pub(crate) async fn connect_member(
+        &self,
+        id: u64,
+        node: &Node,
+        purpose: Purpose,
+    ) -> io::Result<(Link, About)> {
+        let listed = self.listed(id).map(|listed| listed.peer_address.as_str());
+        let mut failed = None;
+        for address in self.whereabouts.of(node, listed) {
+            match self.connect(id, &address, Some(node.dir_id), purpose).await {
+                Ok(connected) => {
+                    self.whereabouts.reached(&node.dir_id, &address);
+                    return Ok(connected);
+                }
+                Err(error) => drop(failed.get_or_insert(error)),
+            }
+        }
+        Err(failed.unwrap_or_else(|| io::ErrorKind::AddrNotAvailable.into()))
+    }
+
+    /// Connects to a node and greets it. Returns the link, and what the node says of itself.
+    ///
+    /// # Errors
+    /// It cannot be reached in time, or refuses, or is another than expected.
+    pub(crate) async fn connect(
+        &self,
+        to: u64,
+        address: &str,
+        expected_dir_id: Option<[u8; 16]>,
+        purpose: Purpose,
+    ) -> io::Result<(Link, About)> {
+        let connecting = async {
+            let mut link = Link::new(self.options.dial.dial(address).await?);
+            let secret = &self.options.secret;
+            let about = self.about(expected_dir_id);
+            let answerer =
+                handshake::call(&mut link, secret, (self.id, to), purpose, about).await?;
+            if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
+                let reason =
+                    "it runs on another data directory than the membership says".to_owned();
+                return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
+            }
+            self.hear(to, &answerer);
+            Ok((link, answerer))
+        };
+        let connected = tokio::time::timeout(CONNECT_MAX, connecting)
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        if let Err(error) = &connected {
+            let is_said =
+                error.kind() == io::ErrorKind::ConnectionRefused && error.raw_os_error().is_none();
+            let is_wrong = error.kind() == io::ErrorKind::PermissionDenied;
+            if (is_said || is_wrong) && purpose != Purpose::Probe {
+                self.refusals.tell(Side::There, to, &error.to_string());
+            }
+            if is_wrong {
+                tokio::time::sleep(REFUSED_PAUSE).await;
+            }
+        }
+        connected
+    }
+}
