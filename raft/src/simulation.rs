@@ -62,7 +62,7 @@ pub struct Started {
 /// As [`Raft::start`].
 pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, RaftError> {
     let mut opened = None;
-    let (prepared, rest) = start::prepare(options, |options| {
+    let (prepared, handle_parts) = start::prepare(options, |options| {
         let (wal, recovery, stepper) = Wal::open_stepped(options, disk)?;
         opened = Some((wal.clone(), stepper, promise_of(&wal)));
         Ok((wal, recovery))
@@ -77,7 +77,7 @@ pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, Raf
             tracing::debug!("the log is not closed: {error}");
         }
     });
-    let (raft, events) = rest.into_handle(openraft, None);
+    let (raft, events) = handle_parts.into_handle(openraft, None);
     Ok(Started {
         raft,
         events,

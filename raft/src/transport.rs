@@ -43,8 +43,8 @@ mod socket;
 pub use clocks::PeerClocks;
 pub use forwarding::ClientLink;
 pub use frame::PeerStream;
-pub(crate) use local_node::Here;
-pub(crate) use membership_status::Standing;
+pub(crate) use local_node::LocalNode;
+pub(crate) use membership_status::MembershipStatus;
 pub use options::{Listed, PeerOptions, SnapshotFiles};
 pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 

@@ -9,36 +9,36 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::Node;
-use crate::node::membership::{Turn, commit, member};
+use crate::node::membership::{ChangeLock, commit, member};
 use crate::node::outbox::Outbox;
-use crate::state::leader_contact::Heard;
+use crate::state::leader_contact::LeaderContact;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::handshake::Caller;
-use crate::transport::{Here, Purpose};
+use crate::transport::{LocalNode, Purpose};
 
 /// How often a node looks whether the others know where it is.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Who hears no leader for so long calls the others: it may be that they cannot find it, or that it is no member any more.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// So often it is said that the membership has a node elsewhere than the node itself; then the leader has seen that both are right.
-const TOLD_COUNT_MAX: u32 = 5;
+const ANNOUNCEMENTS_COUNT_MAX: u32 = 5;
 
 /// Where a member is, in its own words.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Addresses {
     pub(crate) id: u64,
     pub(crate) dir_id: [u8; 16],
     pub(crate) client_address: String,
     pub(crate) peer_address: String,
 }
 
-impl Place {
+impl Addresses {
     /// This node's own; `None` if its list of nodes does not have it.
-    fn own(here: &Here) -> Option<Self> {
-        let own = here.listed(here.id)?;
+    fn own(local: &LocalNode) -> Option<Self> {
+        let own = local.listed(local.id)?;
         Some(Self {
-            id: here.id,
-            dir_id: here.dir_id,
+            id: local.id,
+            dir_id: local.dir_id,
             client_address: own.client_address.clone(),
             peer_address: own.peer_address.clone(),
         })
@@ -48,9 +48,9 @@ impl Place {
     pub(crate) fn of(caller: &Caller) -> Self {
         Self {
             id: caller.id,
-            dir_id: caller.about.dir_id,
-            client_address: caller.about.client_address.clone(),
-            peer_address: caller.about.peer_address.clone(),
+            dir_id: caller.info.dir_id,
+            client_address: caller.info.client_address.clone(),
+            peer_address: caller.info.peer_address.clone(),
         }
     }
 
@@ -64,10 +64,11 @@ impl Place {
     /// The member as it is to be written. Who can still be reached where the membership says stays there: an address that an
     /// operator gave may be one that the node itself does not know. And who cannot be reached where it says that it is knows
     /// nothing of its other address, either.
-    async fn corrected(&self, here: &Here, known: &Node) -> Node {
+    async fn corrected(&self, local: &LocalNode, known: &Node) -> Node {
         let mut node = known.clone();
         if known.address != self.peer_address {
-            if self.is_at(here, &known.address).await || !self.is_at(here, &self.peer_address).await
+            if self.is_at(local, &known.address).await
+                || !self.is_at(local, &self.peer_address).await
             {
                 return node;
             }
@@ -77,66 +78,66 @@ impl Place {
         node
     }
 
-    async fn is_at(&self, here: &Here, address: &str) -> bool {
-        let called = here.connect(self.id, address, Some(self.dir_id), Purpose::Probe);
+    async fn is_at(&self, local: &LocalNode, address: &str) -> bool {
+        let called = local.connect(self.id, address, Some(self.dir_id), Purpose::Probe);
         called.await.is_ok()
     }
 }
 
 /// What a node needs to be found, and to write where others are. Clones share everything.
 #[derive(Clone)]
-pub(crate) struct Moves {
+pub(crate) struct AddressChanges {
     pub(crate) raft: OpenRaft,
-    pub(crate) here: Here,
+    pub(crate) local: LocalNode,
     pub(crate) outbox: Arc<Outbox>,
-    pub(crate) heard: Heard,
-    pub(crate) turn: Turn,
+    pub(crate) leader_contact: LeaderContact,
+    pub(crate) change_lock: ChangeLock,
 }
 
-impl Moves {
+impl AddressChanges {
     /// A member says where it is. If this node leads and the membership has it elsewhere, that is corrected.
-    pub(crate) fn hear(&self, caller: &Caller) {
-        let place = Place::of(caller);
+    pub(crate) fn note_peer(&self, caller: &Caller) {
+        let addresses = Addresses::of(caller);
         // Connections of clients come by the thousand, and tell nothing new.
         if caller.purpose != Purpose::Client
             && self.raft.is_leader()
-            && member(&self.raft, place.id).is_ok_and(|known| place.differs_from(&known))
+            && member(&self.raft, addresses.id).is_ok_and(|known| addresses.differs_from(&known))
         {
-            tokio::spawn(self.clone().correct(place));
+            tokio::spawn(self.clone().correct(addresses));
         }
     }
 
-    async fn correct(self, place: Place) {
-        let _turn = self.turn.lock().await;
-        let Ok(known) = member(&self.raft, place.id) else {
+    async fn correct(self, addresses: Addresses) {
+        let _guard = self.change_lock.lock().await;
+        let Ok(known) = member(&self.raft, addresses.id) else {
             return;
         };
-        let node = place.corrected(&self.here, &known).await;
+        let node = addresses.corrected(&self.local, &known).await;
         if node == known {
             return;
         }
-        let words = format!("{} (clients: {})", node.address, node.client_address);
+        let description = format!("{} (clients: {})", node.address, node.client_address);
         let pause = self.outbox.pause(&self.raft);
-        let moved = ChangeMembers::SetNodes(BTreeMap::from([(place.id, node)]));
+        let moved = ChangeMembers::SetNodes(BTreeMap::from([(addresses.id, node)]));
         match commit(&self.raft, moved, true).await {
-            Ok(()) => tracing::info!(node = place.id, "a member has moved to {words}"),
+            Ok(()) => tracing::info!(node = addresses.id, "a member has moved to {description}"),
             // It says so again.
-            Err(error) => tracing::debug!(node = place.id, "its move is not written: {error}"),
+            Err(error) => tracing::debug!(node = addresses.id, "its move is not written: {error}"),
         }
         drop(pause);
     }
 
     /// Sees to it that the others know where this node is, and that it learns if it is no member any more.
-    pub(crate) async fn keep_in_touch(self) {
-        let Some(own) = Place::own(&self.here) else {
+    pub(crate) async fn announce(self) {
+        let Some(own) = Addresses::own(&self.local) else {
             return;
         };
-        let mut told: (Option<Node>, u32) = (None, 0);
+        let mut announced: (Option<Node>, u32) = (None, 0);
         let mut has_warned = false;
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             let (nodes, is_leader) = self.members();
-            let is_lost = !is_leader && self.heard.silence() > SILENCE_MAX;
+            let is_lost = !is_leader && self.leader_contact.silence() > SILENCE_MAX;
             let known = nodes
                 .get(&own.id)
                 .filter(|known| known.dir_id == own.dir_id);
@@ -155,14 +156,14 @@ impl Moves {
                 }
                 continue;
             };
-            if told.0.as_ref() != Some(known) {
-                told = (Some(known.clone()), 0);
+            if announced.0.as_ref() != Some(known) {
+                announced = (Some(known.clone()), 0);
             }
-            let may_have_moved = own.differs_from(known) && told.1 < TOLD_COUNT_MAX;
+            let may_have_moved = own.differs_from(known) && announced.1 < ANNOUNCEMENTS_COUNT_MAX;
             if nodes.len() < 2 || !is_lost && !may_have_moved {
                 continue;
             }
-            told.1 += u32::from(!is_lost);
+            announced.1 += u32::from(!is_lost);
             if is_leader {
                 self.clone().correct(own.clone()).await;
             } else {
@@ -180,9 +181,9 @@ impl Moves {
     }
 
     /// Whoever leads learns by the greeting where this node is, and this node where the others are.
-    async fn call(&self, own: &Place, nodes: &BTreeMap<u64, Node>) {
+    async fn call(&self, own: &Addresses, nodes: &BTreeMap<u64, Node>) {
         for (id, node) in nodes.iter().filter(|(id, _)| **id != own.id) {
-            let called = self.here.connect_member(*id, node, Purpose::Control);
+            let called = self.local.connect_member(*id, node, Purpose::Control);
             if let Err(error) = called.await {
                 tracing::debug!(node = id, "not reached: {error}");
             }

@@ -13,10 +13,10 @@ use tokio::sync::mpsc;
 use crate::node::outbox::{Outbox, Request};
 use crate::node::raft_thread::Control;
 use crate::node::start;
-use crate::state::leader_contact::Heard;
+use crate::state::leader_contact::LeaderContact;
 use crate::state::lease::Lease;
-use crate::state::peer_disks::Rooms;
-use crate::state::quorum_followers::Front;
+use crate::state::peer_disks::PeerDisks;
+use crate::state::quorum_followers::QuorumFollowers;
 use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
@@ -42,11 +42,11 @@ pub(crate) struct Shared {
     pub(crate) delivered: Delivered,
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) outbox: Arc<Outbox>,
-    pub(crate) front: Front,
-    pub(crate) rooms: Rooms,
+    pub(crate) quorum_followers: QuorumFollowers,
+    pub(crate) peer_disks: PeerDisks,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
-    pub(crate) heard: Heard,
+    pub(crate) leader_contact: LeaderContact,
     /// One more than the last index that the core has executed; 0 if none.
     pub(crate) applied_end: AtomicU64,
     pub(crate) control: mpsc::UnboundedSender<Control>,
@@ -132,9 +132,9 @@ impl Raft {
     /// Somebody waits for the committed entries themselves, and not only for [`Event::Decided`](crate::Event::Decided): here, or at a
     /// follower.
     pub fn hurry(&self) {
-        self.shared.front.hurry();
+        self.shared.quorum_followers.expedite();
         // Whether openraft is there shows at the next proposal.
-        self.shared.outbox.tell(&self.shared.raft);
+        self.shared.outbox.submit(&self.shared.raft);
     }
 
     /// This node's id.
@@ -162,7 +162,7 @@ impl Raft {
             &metrics.borrow_watched(),
             applied,
             self.shared.wal.stats(),
-            &self.shared.rooms,
+            &self.shared.peer_disks,
         );
         Status {
             // openraft may not have heard of the last ones yet.
@@ -273,7 +273,7 @@ impl Raft {
 
     /// Whether the disks of so many other nodes are full that no majority is without one; as cheap. Only a leader knows.
     pub fn are_other_disks_full(&self) -> bool {
-        self.shared.rooms.is_lacking()
+        self.shared.peer_disks.lacks_quorum()
     }
 
     /// A snapshot lacked space on the disk: used files of the log make way, and are not kept any more.
@@ -319,7 +319,7 @@ impl Raft {
     /// For how long no leader has been heard. Says nothing on a node that leads.
     #[must_use]
     pub fn leader_silence(&self) -> std::time::Duration {
-        self.shared.heard.silence()
+        self.shared.leader_contact.silence()
     }
 
     /// The members as of the last entry of the log, and where they are.

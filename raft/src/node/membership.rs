@@ -16,7 +16,7 @@ use crate::node::bootstrap;
 use crate::node::change::{Change, ChangeError, Done, refused};
 use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
-use crate::transport::{Here, Purpose};
+use crate::transport::{LocalNode, Purpose};
 
 /// How long a hand-over may take before it is said to have failed.
 const TRANSFER_MAX: Duration = Duration::from_millis(1500);
@@ -26,7 +26,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// A newcomer that cannot be reached for so long is not waited for.
-const NEWCOMER_AWAY_MAX: Duration = Duration::from_secs(10);
+const UNREACHABLE_MAX: Duration = Duration::from_secs(10);
 /// Who waits for a change is told after so long without a majority; a hand-over has ended by then.
 const STALLED_MAX: Duration = Duration::from_secs(3);
 
@@ -35,19 +35,19 @@ const PROBE_MAX: Duration = Duration::from_millis(250);
 /// How long a change waits for another one to be committed.
 const OTHER_CHANGE_MAX: Duration = Duration::from_secs(10);
 /// How often a change looks for what it waits for.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Held while the members are changed: openraft makes one change at a time, and whether one is possible was found out for the
 /// members that there were.
-pub(crate) type Turn = Arc<tokio::sync::Mutex<()>>;
+pub(crate) type ChangeLock = Arc<tokio::sync::Mutex<()>>;
 
-async fn wait_for(turn: &Turn) -> Result<MutexGuard<'_, ()>, ChangeError> {
-    let waited = tokio::time::timeout(OTHER_CHANGE_MAX, turn.lock()).await;
+async fn wait_for(change_lock: &ChangeLock) -> Result<MutexGuard<'_, ()>, ChangeError> {
+    let waited = tokio::time::timeout(OTHER_CHANGE_MAX, change_lock.lock()).await;
     waited.map_err(|_| refused("another change of the cluster does not come to its end"))
 }
 
 /// Runs a change to its end, which a lost majority may put off for ever: `done` is called before that.
-pub(crate) async fn see_through(
+pub(crate) async fn run_to_completion(
     changing: impl Future<Output = Result<(), ChangeError>>,
     leadership: &Leadership,
     done: Done,
@@ -73,8 +73,8 @@ pub(crate) async fn see_through(
 pub(crate) async fn change(
     raft: OpenRaft,
     leadership: Arc<Leadership>,
-    here: Option<Here>,
-    turn: Turn,
+    local: Option<LocalNode>,
+    change_lock: ChangeLock,
     change: Change,
 ) -> Result<(), ChangeError> {
     if change != Change::Init && !raft.is_leader() {
@@ -85,12 +85,12 @@ pub(crate) async fn change(
         change,
         Change::Init | Change::Transfer { .. } | Change::TryTransfer { .. }
     ) {
-        guard = Some(wait_for(&turn).await?);
-        finish_begun(&raft).await?;
+        guard = Some(wait_for(&change_lock).await?);
+        finish_joint_change(&raft).await?;
     }
     match change {
-        Change::Init => init(&raft, &leadership, here).await,
-        Change::Add { id, peer_address } => add(&raft, here, id, peer_address).await,
+        Change::Init => init(&raft, &leadership, local).await,
+        Change::Add { id, peer_address } => add(&raft, local, id, peer_address).await,
         Change::Promote { id } => {
             member(&raft, id)?;
             ready(&raft, id, Duration::ZERO).await?;
@@ -103,16 +103,16 @@ pub(crate) async fn change(
         }
         Change::Remove { id } => remove(&raft, id).await,
         Change::Replace { id, peer_address } => {
-            let here = here.ok_or(ChangeError::Alone)?;
-            if replace(&raft, &here, id, peer_address).await? {
+            let local = local.ok_or(ChangeError::Alone)?;
+            if replace(&raft, &local, id, peer_address).await? {
                 drop(guard); // it may take long to catch up
-                vote_again(&raft, &here, &turn, id).await?;
+                promote_when_caught_up(&raft, &local, &change_lock, id).await?;
             }
             Ok(())
         }
-        Change::TryTransfer { to } => may_lead(&raft, &leadership, here, to).await,
+        Change::TryTransfer { to } => may_lead(&raft, &leadership, local, to).await,
         Change::Transfer { to } => {
-            may_lead(&raft, &leadership, here, to).await?;
+            may_lead(&raft, &leadership, local, to).await?;
             transfer(&raft, &leadership, to).await
         }
         #[cfg(test)]
@@ -124,20 +124,20 @@ pub(crate) async fn change(
 async fn init(
     raft: &OpenRaft,
     leadership: &Leadership,
-    here: Option<Here>,
+    local: Option<LocalNode>,
 ) -> Result<(), ChangeError> {
-    bootstrap::form_when_told(&here.ok_or(ChangeError::Alone)?, raft).await?;
+    bootstrap::run_on_request(&local.ok_or(ChangeError::Alone)?, raft).await?;
     let is_committed = || raft.with_raft_state(|state| state.local_committed().is_some());
     while !is_committed().await.map_err(refused)? || raft.is_leader() && !leadership.holds_lease() {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Finishes the change that a former leader has left half made. Fails where that, or a change before, has removed this node: it
 /// leads no longer, and openraft breaks off at a change that it takes from such a leader.
-async fn finish_begun(raft: &OpenRaft) -> Result<(), ChangeError> {
-    if is_half_changed(raft).await? {
+async fn finish_joint_change(raft: &OpenRaft) -> Result<(), ChangeError> {
+    if is_joint(raft).await? {
         // Who votes no longer was being removed: no other change takes a vote away.
         let nobody_else = ChangeMembers::AddVoterIds(BTreeSet::new());
         commit(raft, nobody_else, false).await?;
@@ -154,7 +154,7 @@ async fn finish_begun(raft: &OpenRaft) -> Result<(), ChangeError> {
     }
 }
 
-async fn is_half_changed(raft: &OpenRaft) -> Result<bool, ChangeError> {
+async fn is_joint(raft: &OpenRaft) -> Result<bool, ChangeError> {
     let sets_count = raft.with_raft_state(|state| {
         let effective = state.membership_state.effective().membership();
         effective.get_joint_config().len()
@@ -193,12 +193,12 @@ pub(crate) fn member(raft: &OpenRaft, id: u64) -> Result<Node, ChangeError> {
 
 async fn add(
     raft: &OpenRaft,
-    here: Option<Here>,
+    local: Option<LocalNode>,
     id: u64,
     address: String,
 ) -> Result<(), ChangeError> {
-    let here = here.ok_or(ChangeError::Alone)?;
-    let own = here.listed(here.id).ok_or(ChangeError::Alone)?;
+    let local = local.ok_or(ChangeError::Alone)?;
+    let own = local.listed(local.id).ok_or(ChangeError::Alone)?;
     let (_, nodes) = members(raft);
     if nodes.contains_key(&id) {
         return Err(ChangeError::IsMember(id));
@@ -208,9 +208,9 @@ async fn add(
         address: address.clone(),
         reason,
     };
-    let probed = here.connect(id, &address, None, Purpose::Probe).await;
-    let (_, about) = probed.map_err(|error| failed(error.to_string()))?;
-    if let Some(cluster) = about.cluster {
+    let probed = local.connect(id, &address, None, Purpose::Probe).await;
+    let (_, info) = probed.map_err(|error| failed(error.to_string()))?;
+    if let Some(cluster) = info.cluster {
         return Err(failed(format!(
             "its directory belongs to cluster {cluster}; give it an empty one"
         )));
@@ -219,20 +219,20 @@ async fn add(
     let itself = Node {
         address: own.peer_address.clone(),
         client_address: own.client_address.clone(),
-        dir_id: here.dir_id,
+        dir_id: local.dir_id,
     };
-    if nodes.get(&here.id) != Some(&itself) {
+    if nodes.get(&local.id) != Some(&itself) {
         commit(
             raft,
-            ChangeMembers::SetNodes(BTreeMap::from([(here.id, itself)])),
+            ChangeMembers::SetNodes(BTreeMap::from([(local.id, itself)])),
             true,
         )
         .await?;
     }
     let node = Node {
         address: address.clone(),
-        client_address: about.client_address,
-        dir_id: about.dir_id,
+        client_address: info.client_address,
+        dir_id: info.dir_id,
     };
     commit(
         raft,
@@ -287,7 +287,7 @@ async fn remove_half(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
 /// The old member leaves first, so that it never counts twice. Returns whether the new one is to vote once it has caught up.
 async fn replace(
     raft: &OpenRaft,
-    here: &Here,
+    local: &LocalNode,
     id: u64,
     address: String,
 ) -> Result<bool, ChangeError> {
@@ -299,15 +299,15 @@ async fn replace(
     let lost = member(raft, id)?;
     let (voters, _) = members(raft);
     let was_voter = voters.contains(&id);
-    let probed = here.connect(id, &address, None, Purpose::Probe).await;
+    let probed = local.connect(id, &address, None, Purpose::Probe).await;
     let reason = match probed {
-        Ok((_, about)) if about.dir_id == lost.dir_id && was_voter => {
+        Ok((_, info)) if info.dir_id == lost.dir_id && was_voter => {
             Some("it is that member, and votes".to_owned())
         }
-        Ok((_, about)) if about.dir_id == lost.dir_id => Some(format!(
+        Ok((_, info)) if info.dir_id == lost.dir_id => Some(format!(
             "it is that member; RAFT PROMOTE {id} gives it a vote"
         )),
-        Ok((_, about)) => about.cluster.map(|cluster| {
+        Ok((_, info)) => info.cluster.map(|cluster| {
             format!("its directory belongs to cluster {cluster}; start it with --rejoin")
         }),
         Err(error) => Some(error.to_string()),
@@ -320,19 +320,24 @@ async fn replace(
         });
     }
     remove(raft, id).await?;
-    add(raft, Some(here.clone()), id, address).await?;
+    add(raft, Some(local.clone()), id, address).await?;
     Ok(was_voter)
 }
 
-async fn vote_again(raft: &OpenRaft, here: &Here, turn: &Turn, id: u64) -> Result<(), ChangeError> {
+async fn promote_when_caught_up(
+    raft: &OpenRaft,
+    local: &LocalNode,
+    change_lock: &ChangeLock,
+    id: u64,
+) -> Result<(), ChangeError> {
     let votes = async {
         let address = member(raft, id)?.address;
         tokio::select! {
             biased;
             has_all = caught_up(raft, id) => has_all?,
-            () = goes_away(here, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
+            () = becomes_unreachable(local, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
         }
-        let _guard = wait_for(turn).await?;
+        let _guard = wait_for(change_lock).await?;
         commit(raft, ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
     };
     votes.await.map_err(|error| {
@@ -343,11 +348,11 @@ async fn vote_again(raft: &OpenRaft, here: &Here, turn: &Turn, id: u64) -> Resul
 }
 
 /// Returns once a node cannot be reached any more. Silence says nothing: one that loads a snapshot answers no heartbeat.
-async fn goes_away(here: &Here, address: &str) {
+async fn becomes_unreachable(local: &LocalNode, address: &str) {
     let mut reached_at = Instant::now();
-    while reached_at.elapsed() < NEWCOMER_AWAY_MAX {
+    while reached_at.elapsed() < UNREACHABLE_MAX {
         tokio::time::sleep(SILENCE_MAX).await;
-        let dialing = tokio::time::timeout(SILENCE_MAX, here.options.dial.dial(address));
+        let dialing = tokio::time::timeout(SILENCE_MAX, local.options.dial.dial(address));
         if matches!(dialing.await, Ok(Ok(_))) {
             reached_at = Instant::now();
         }
@@ -358,8 +363,8 @@ async fn goes_away(here: &Here, address: &str) {
 fn answers(raft: &OpenRaft, id: u64, within: Duration) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let heard = metrics.heartbeat.as_ref().and_then(|all| *all.get(&id)?);
-    id == metrics.id || heard.is_some_and(|at| at.into_inner().elapsed() < within)
+    let acked = metrics.heartbeat.as_ref().and_then(|all| *all.get(&id)?);
+    id == metrics.id || acked.is_some_and(|at| at.into_inner().elapsed() < within)
 }
 
 /// Waits until most of these nodes have answered anew: one may have died a moment ago. If they do not, fails with the number
@@ -375,7 +380,7 @@ async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> 
         if began.elapsed() >= CATCH_UP_MAX {
             return Err(count);
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -420,30 +425,30 @@ async fn caught_up(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
 async fn may_lead(
     raft: &OpenRaft,
     leadership: &Leadership,
-    here: Option<Here>,
+    local: Option<LocalNode>,
     to: u64,
 ) -> Result<(), ChangeError> {
     let (voters, _) = members(raft);
     if !voters.contains(&to) || *raft.node_id() == to {
         return Err(ChangeError::NoVoter(to));
     }
-    if let Some(here) = here {
+    if let Some(local) = local {
         // It may have died since it was heard last, and clients wait until this is over.
         let node = member(raft, to)?;
-        let probing = here.connect_member(to, &node, Purpose::Probe);
+        let probing = local.connect_member(to, &node, Purpose::Probe);
         let probed = tokio::time::timeout(PROBE_MAX, probing).await;
         if !matches!(probed, Ok(Ok(_))) {
             return Err(ChangeError::NotReady(to, "does not answer"));
         }
     }
-    if leadership.rooms.is_full(to) {
+    if leadership.peer_disks.is_full(to) {
         return Err(ChangeError::NotReady(to, "has a full disk"));
     }
     ready(raft, to, SILENCE_MAX).await
 }
 
 async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(), ChangeError> {
-    leadership.give_away();
+    leadership.begin_transfer();
     raft.trigger().transfer_leader(to).await.map_err(refused)?;
     let mut metrics = raft.server_metrics();
     let moved = async {

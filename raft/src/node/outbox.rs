@@ -1,6 +1,6 @@
 //! Proposals on their way to openraft, in order.
 //!
-//! What the log holds already ([`LogStore::append_ahead`]) is not urgent: openraft is told of it a little later, and of several
+//! What the log holds already ([`LogStore::append_early`]) is not urgent: openraft is told of it a little later, and of several
 //! at once, as each time costs its thread the same. Everything else it is told at once.
 
 use std::future::{Future as _, IntoFuture as _};
@@ -21,10 +21,10 @@ use crate::types::{Payload, TypeConfig};
 /// For how long openraft may not know of an entry that is in the log. Committed entries reach the core so much later; replies do
 /// not wait for that, and who does can ask for them ([`Raft::hurry`](crate::Raft::hurry)). At 2 ms a lone client met openraft's
 /// work with every tenth write.
-const TOLD_AFTER: Duration = Duration::from_millis(20);
+const SUBMIT_DELAY: Duration = Duration::from_millis(20);
 
 /// The most bytes of such entries: openraft reads them back, which is cheap as long as the log has them in memory.
-const UNTOLD_BYTES_MAX: usize = 1 << 20;
+const UNSUBMITTED_BYTES_MAX: usize = 1 << 20;
 
 /// One proposal.
 pub(crate) struct Request {
@@ -37,17 +37,17 @@ pub(crate) struct Request {
 pub(crate) struct Outbox {
     store: LogStore,
     proposals: Arc<Proposals>,
-    untold: Mutex<Untold>,
+    unsubmitted: Mutex<Unsubmitted>,
     /// There is something that openraft is to be told.
     filled: Notify,
 }
 
 #[derive(Default)]
-struct Untold {
+struct Unsubmitted {
     requests: Vec<Request>,
     bytes: usize,
     /// The log holds all that is proposed and not appended by openraft.
-    is_ahead: bool,
+    is_appending_early: bool,
     /// How many have a reason to let openraft append entries that are not proposals.
     pauses_count: usize,
 }
@@ -62,44 +62,47 @@ impl Outbox {
         Arc::new(Self {
             store,
             proposals,
-            untold: Mutex::default(),
+            unsubmitted: Mutex::default(),
             filled: Notify::new(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Untold> {
-        self.untold.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Unsubmitted> {
+        self.unsubmitted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes one proposal, and gives it to the log if that can be done now. False if openraft has gone.
     pub(crate) fn put(&self, raft: &OpenRaft, request: Request) -> bool {
-        let mut untold = self.lock();
+        let mut unsubmitted = self.lock();
         // What openraft was told of and has not appended yet would come before this one: then there must be nothing else.
-        let may_write = untold.pauses_count == 0
-            && (untold.is_ahead || self.proposals.outstanding_count() == 1);
-        untold.is_ahead = may_write && self.store.append_ahead(request.term, &request.payload);
-        untold.bytes += request.payload.len();
-        untold.requests.push(request);
-        if !untold.is_ahead || untold.bytes >= UNTOLD_BYTES_MAX {
-            return untold.tell(raft);
+        let may_append_early = unsubmitted.pauses_count == 0
+            && (unsubmitted.is_appending_early || self.proposals.outstanding_count() == 1);
+        unsubmitted.is_appending_early =
+            may_append_early && self.store.append_early(request.term, &request.payload);
+        unsubmitted.bytes += request.payload.len();
+        unsubmitted.requests.push(request);
+        if !unsubmitted.is_appending_early || unsubmitted.bytes >= UNSUBMITTED_BYTES_MAX {
+            return unsubmitted.submit(raft);
         }
-        if untold.requests.len() == 1 {
+        if unsubmitted.requests.len() == 1 {
             self.filled.notify_one();
         }
         true
     }
 
     /// Tells openraft of everything.
-    pub(crate) fn tell(&self, raft: &OpenRaft) -> bool {
-        self.lock().tell(raft)
+    pub(crate) fn submit(&self, raft: &OpenRaft) -> bool {
+        self.lock().submit(raft)
     }
 
     /// Tells openraft of what is in the log, again and again.
-    pub(crate) async fn tell_late(self: Arc<Self>, raft: OpenRaft) {
+    pub(crate) async fn submit_periodically(self: Arc<Self>, raft: OpenRaft) {
         loop {
             self.filled.notified().await;
-            tokio::time::sleep(TOLD_AFTER).await;
-            if !self.tell(&raft) {
+            tokio::time::sleep(SUBMIT_DELAY).await;
+            if !self.submit(&raft) {
                 return;
             }
         }
@@ -107,11 +110,11 @@ impl Outbox {
 
     /// openraft is about to append something else.
     pub(crate) fn pause(self: &Arc<Self>, raft: &OpenRaft) -> Pause {
-        let mut untold = self.lock();
-        untold.pauses_count += 1;
-        untold.is_ahead = false;
+        let mut unsubmitted = self.lock();
+        unsubmitted.pauses_count += 1;
+        unsubmitted.is_appending_early = false;
         // Whatever is given to openraft from now on comes behind these. If it has gone, so has the reason.
-        untold.tell(raft);
+        unsubmitted.submit(raft);
         Pause {
             outbox: Arc::clone(self),
         }
@@ -124,18 +127,22 @@ impl Drop for Pause {
     }
 }
 
-impl Untold {
-    fn tell(&mut self, raft: &OpenRaft) -> bool {
+impl Unsubmitted {
+    fn submit(&mut self, raft: &OpenRaft) -> bool {
         self.bytes = 0;
         // All are taken, also if openraft has gone: a request that is dropped says that its outcome is unknown.
-        let told: Vec<bool> = self.requests.drain(..).map(|it| it.hand_to(raft)).collect();
-        !told.contains(&false)
+        let submitted: Vec<bool> = self
+            .requests
+            .drain(..)
+            .map(|it| it.submit_to(raft))
+            .collect();
+        !submitted.contains(&false)
     }
 }
 
 impl Request {
     /// False if openraft has gone.
-    fn hand_to(self, raft: &OpenRaft) -> bool {
+    fn submit_to(self, raft: &OpenRaft) -> bool {
         let request = raft
             .write(Payload(self.payload))
             .with_leader(self.term)

@@ -17,21 +17,21 @@ use openraft::errors::Fatal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::node::address_changes::Moves;
+use crate::node::address_changes::AddressChanges;
 use crate::node::bootstrap;
 use crate::node::change::{Change, Done};
-use crate::node::membership::{self, Turn};
+use crate::node::membership::{self, ChangeLock};
 use crate::node::outbox::Outbox;
 use crate::node::watcher::watch;
-use crate::state::leader_contact::Heard;
+use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::{self, Leadership};
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
-use crate::transport::Here;
-use crate::transport::admission::Gate;
+use crate::transport::LocalNode;
+use crate::transport::admission::Admission;
 use crate::transport::client::Network;
 use crate::transport::forwarding::{self, Connected};
-use crate::transport::pending_handshakes::Greetings;
+use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::server::Service;
 use crate::types::error::{fatal, log_failed};
 use crate::types::{LogId, TypeConfig};
@@ -56,14 +56,14 @@ pub(crate) enum Control {
 /// What the raft thread is started with.
 pub(crate) struct Parts {
     /// `None` for a node without peers.
-    pub(crate) here: Option<Here>,
+    pub(crate) local: Option<LocalNode>,
     pub(crate) wal: Wal,
     pub(crate) store: LogStore,
     pub(crate) delivered: Delivered,
     pub(crate) leadership: Arc<Leadership>,
-    pub(crate) heard: Heard,
+    pub(crate) leader_contact: LeaderContact,
     pub(crate) outbox: Arc<Outbox>,
-    pub(crate) turn: Turn,
+    pub(crate) change_lock: ChangeLock,
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
 }
 
@@ -85,10 +85,10 @@ pub(crate) async fn build(
 ) -> Result<OpenRaft, RaftError> {
     let store = &parts.store;
     let network = Network {
-        here: parts.here.clone(),
-        untold: store.untold.clone(),
-        front: parts.leadership.front.clone(),
-        rooms: parts.leadership.rooms.clone(),
+        local: parts.local.clone(),
+        flush_notifier: store.flush_notifier.clone(),
+        quorum_followers: parts.leadership.quorum_followers.clone(),
+        peer_disks: parts.leadership.peer_disks.clone(),
         retention: store.retention.clone(),
     };
     store.start_building();
@@ -103,13 +103,14 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     let watching = tokio::spawn(watch(
         raft.clone(),
         Arc::clone(&parts.leadership),
-        parts.here.clone(),
+        parts.local.clone(),
     ));
-    let telling = tokio::spawn(Arc::clone(&parts.outbox).tell_late(raft.clone()));
+    let submitting = tokio::spawn(Arc::clone(&parts.outbox).submit_periodically(raft.clone()));
     let serving = listen(&raft, options, &parts);
-    let announcing = moves(&raft, &parts).map(|moves| tokio::spawn(moves.keep_in_touch()));
+    let announcing = address_changes(&raft, &parts)
+        .map(|address_changes| tokio::spawn(address_changes.announce()));
     let mut joining = None;
-    match bootstrap(&raft, options, &parts).await {
+    match start_campaigning(&raft, options, &parts).await {
         Ok(task) => joining = task,
         Err(error) => parts.leadership.failed(error),
     }
@@ -119,22 +120,22 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                 let changing = membership::change(
                     raft.clone(),
                     Arc::clone(&parts.leadership),
-                    parts.here.clone(),
-                    Arc::clone(&parts.turn),
+                    parts.local.clone(),
+                    Arc::clone(&parts.change_lock),
                     change,
                 );
                 let pause = parts.outbox.pause(&raft);
                 let leadership = Arc::clone(&parts.leadership);
                 tokio::spawn(async move {
-                    membership::see_through(changing, &leadership, done).await;
+                    membership::run_to_completion(changing, &leadership, done).await;
                     drop(pause);
                 });
             }
             Control::Connect(to, introduction, done) => {
-                let (raft, here) = (raft.clone(), parts.here.clone());
+                let (raft, local) = (raft.clone(), parts.local.clone());
                 tokio::spawn(async move {
                     let connecting = match membership::member(&raft, to) {
-                        Ok(node) => forwarding::call(here, to, &node, &introduction).await,
+                        Ok(node) => forwarding::call(local, to, &node, &introduction).await,
                         Err(error) => Err(io::Error::other(error)),
                     };
                     done(connecting);
@@ -155,8 +156,8 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
         }
     }
     parts.leadership.end();
-    telling.abort();
-    parts.outbox.tell(&raft);
+    submitting.abort();
+    parts.outbox.submit(&raft);
     for task in joining.iter().chain(&serving).chain(&announcing) {
         task.abort();
     }
@@ -167,41 +168,41 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
 }
 
 /// For how long after a start a node must not help another leader into being: the longest lease that it may have promised.
-fn promise(options: &Options) -> Duration {
+fn vote_delay(options: &Options) -> Duration {
     options.election_timeout_max.saturating_mul(6) / 5
 }
 
-fn moves(raft: &OpenRaft, parts: &Parts) -> Option<Moves> {
-    Some(Moves {
+fn address_changes(raft: &OpenRaft, parts: &Parts) -> Option<AddressChanges> {
+    Some(AddressChanges {
         raft: raft.clone(),
-        here: parts.here.clone()?,
+        local: parts.local.clone()?,
         outbox: Arc::clone(&parts.outbox),
-        heard: parts.heard.clone(),
-        turn: Arc::clone(&parts.turn),
+        leader_contact: parts.leader_contact.clone(),
+        change_lock: Arc::clone(&parts.change_lock),
     })
 }
 
 /// Serves other nodes, if there can be any.
 fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandle<()>> {
-    let here = parts.here.clone()?;
-    let accept = here.options.accept.clone()?;
-    let silence = if parts.store.is_pristine() || has(Mutant::VotesAtOnce) {
+    let local = parts.local.clone()?;
+    let accept = local.options.accept.clone()?;
+    let silence = if parts.store.is_uninitialized() || has(Mutant::VotesAtOnce) {
         Duration::ZERO
     } else {
-        promise(options)
+        vote_delay(options)
     };
-    let moves = moves(raft, parts)?;
+    let address_changes = address_changes(raft, parts)?;
     let service = Service {
-        gate: Gate::new(here.clone(), raft.clone(), parts.store.clone(), silence),
-        here,
+        admission: Admission::new(local.clone(), raft.clone(), parts.store.clone(), silence),
+        local,
         raft: raft.clone(),
         wal: parts.wal.clone(),
         receiving: Arc::default(),
-        greetings: Greetings::default(),
+        pending_handshakes: PendingHandshakes::default(),
         clients: options.clients.clone(),
-        heard: parts.heard.clone(),
+        leader_contact: parts.leader_contact.clone(),
         leadership: Arc::clone(&parts.leadership),
-        on_admitted: Arc::new(move |caller| moves.hear(caller)),
+        on_admitted: Arc::new(move |caller| address_changes.note_peer(caller)),
     };
     match accept.incoming() {
         Ok(incoming) => Some(tokio::spawn(service.listen(incoming))),
@@ -214,19 +215,19 @@ fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandl
 
 /// Gives a pristine directory its membership, and lets the node campaign. The task that is returned waits for a cluster, or
 /// for the time when this node may campaign, and then for the end.
-async fn bootstrap(
+async fn start_campaigning(
     raft: &OpenRaft,
     options: &Options,
     parts: &Parts,
 ) -> Result<Option<JoinHandle<()>>, RaftError> {
-    if parts.store.is_pristine() && parts.delivered.end() == 0 {
-        if let Some(here) = parts.here.clone() {
+    if parts.store.is_uninitialized() && parts.delivered.end() == 0 {
+        if let Some(local) = parts.local.clone() {
             let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
-            let (wal, heard) = (parts.wal.clone(), parts.heard.clone());
-            let listening = options.election_timeout_max.saturating_mul(2);
+            let (wal, leader_contact) = (parts.wal.clone(), parts.leader_contact.clone());
+            let grace_period = options.election_timeout_max.saturating_mul(2);
             let forming = async move {
-                match bootstrap::form(&here, &raft, listening).await {
-                    Ok(()) => campaign_while_there_is_room(&raft, &wal, &heard).await,
+                match bootstrap::run(&local, &raft, grace_period).await {
+                    Ok(()) => campaign_while_disk_has_space(&raft, &wal, &leader_contact).await,
                     Err(error) => leadership.failed(error),
                 }
             };
@@ -241,8 +242,8 @@ async fn bootstrap(
             .await
             .map_err(|error| RaftError::Fatal(error.to_string()))?;
     }
-    if let Some(here) = &parts.here {
-        here.own_or_new_cluster()?;
+    if let Some(local) = &parts.local {
+        local.own_or_new_cluster()?;
     }
     let stored = raft
         .with_raft_state(|state| state.membership_state.effective().membership().clone())
@@ -250,7 +251,7 @@ async fn bootstrap(
     let members = stored.map_err(fatal)?;
     parts.leadership.members_changed(&members);
     let members_count = members.nodes().count();
-    if parts.here.is_none() && members_count > 1 {
+    if parts.local.is_none() && members_count > 1 {
         return Err(RaftError::Options(format!(
             "this node is one of {members_count} members of a cluster: start it with --cluster and their addresses"
         )));
@@ -269,19 +270,24 @@ async fn bootstrap(
     }
     // openraft forgets at a restart whom it promised a lease. The transport drops vote requests for the same time.
     raft.runtime_config().elect(false);
-    let promise = promise(options);
-    let (raft, wal, heard) = (raft.clone(), parts.wal.clone(), parts.heard.clone());
+    let vote_delay = vote_delay(options);
+    let (raft, wal, leader_contact) = (
+        raft.clone(),
+        parts.wal.clone(),
+        parts.leader_contact.clone(),
+    );
     Ok(Some(tokio::spawn(async move {
-        tokio::time::sleep(promise).await;
-        campaign_while_there_is_room(&raft, &wal, &heard).await;
+        tokio::time::sleep(vote_delay).await;
+        campaign_while_disk_has_space(&raft, &wal, &leader_contact).await;
     })))
 }
 
 /// Lets the node campaign. With a full disk it could serve reads only, so it does when no other has; and not once it has drawn on
 /// its reserve, as it could be elected and not lead (RULES.md 17).
-async fn campaign_while_there_is_room(raft: &OpenRaft, wal: &Wal, heard: &Heard) {
+async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contact: &LeaderContact) {
     loop {
-        let is_last_resort = !wal.has_drawn_on_reserve() && heard.silence() >= FULL_CAMPAIGNS_AFTER;
+        let is_last_resort =
+            !wal.has_drawn_on_reserve() && leader_contact.silence() >= FULL_CAMPAIGNS_AFTER;
         raft.runtime_config()
             .elect(!wal.is_exhausted() || is_last_resort);
         tokio::time::sleep(SPACE_INTERVAL).await;
@@ -325,7 +331,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
         },
     };
     parts.delivered.set_snapshot(log_id);
-    if let Err(error) = tell_snapshot(raft, log_id, purge_through).await {
+    if let Err(error) = register_snapshot(raft, log_id, purge_through).await {
         // openraft is gone: the watching task says why.
         tracing::debug!("the log is not purged: {error}");
     } else if let Some(index) = purge_through {
@@ -333,7 +339,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     }
 }
 
-async fn tell_snapshot(
+async fn register_snapshot(
     raft: &OpenRaft,
     log_id: LogId,
     purge_through: Option<u64>,

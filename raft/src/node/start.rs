@@ -16,16 +16,16 @@ use crate::node::config::config;
 use crate::node::handle::Shared;
 use crate::node::outbox::Outbox;
 use crate::node::raft_thread::{self, Control, Parts};
-use crate::state::leader_contact::Heard;
+use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::Leadership;
 use crate::state::lease::Lease;
-use crate::state::peer_disks::Rooms;
-use crate::state::quorum_followers::Front;
+use crate::state::peer_disks::PeerDisks;
+use crate::state::quorum_followers::QuorumFollowers;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
-use crate::transport::address_book::Whereabouts;
-use crate::transport::refusal_log::Refusals;
-use crate::transport::{Here, Standing};
+use crate::transport::address_book::AddressBook;
+use crate::transport::refusal_log::RefusalLog;
+use crate::transport::{LocalNode, MembershipStatus};
 use crate::types::LogId;
 use crate::types::error::log_failed;
 use crate::types::proposal::Proposals;
@@ -37,7 +37,7 @@ pub(crate) fn start(
     options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
 ) -> Result<(Raft, Events), RaftError> {
-    let (prepared, rest) = prepare(options, open)?;
+    let (prepared, handle_parts) = prepare(options, open)?;
     let (built, is_built) = sync_channel(1);
     let thread = std::thread::Builder::new()
         .name("raft".to_owned())
@@ -48,7 +48,7 @@ pub(crate) fn start(
             "the raft thread died while starting".to_owned(),
         ))
     })?;
-    Ok(rest.into_handle(raft, Some(thread)))
+    Ok(handle_parts.into_handle(raft, Some(thread)))
 }
 
 /// What openraft is built of.
@@ -60,23 +60,23 @@ pub(crate) struct Prepared {
 }
 
 /// What the handle is made of once openraft is built.
-pub(crate) struct Rest {
+pub(crate) struct HandleParts {
     node_id: u64,
     wal: Wal,
     store: LogStore,
     delivered: Delivered,
     proposals: Arc<Proposals>,
     outbox: Arc<Outbox>,
-    front: Front,
-    rooms: Rooms,
+    quorum_followers: QuorumFollowers,
+    peer_disks: PeerDisks,
     proposals_count_max: usize,
     lease: Lease,
-    heard: Heard,
+    leader_contact: LeaderContact,
     control: mpsc::UnboundedSender<Control>,
     events: Events,
 }
 
-impl Rest {
+impl HandleParts {
     /// The handle, and the events. Without a thread nobody waits for the node's end.
     pub(crate) fn into_handle(
         self,
@@ -91,11 +91,11 @@ impl Rest {
             delivered: self.delivered,
             proposals: self.proposals,
             outbox: self.outbox,
-            front: self.front,
-            rooms: self.rooms,
+            quorum_followers: self.quorum_followers,
+            peer_disks: self.peer_disks,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
-            heard: self.heard,
+            leader_contact: self.leader_contact,
             applied_end: AtomicU64::new(0),
             control: self.control,
             stopped: AtomicBool::new(false),
@@ -130,7 +130,7 @@ impl Prepared {
 pub(crate) fn prepare(
     mut options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
-) -> Result<(Prepared, Rest), RaftError> {
+) -> Result<(Prepared, HandleParts), RaftError> {
     if options.node_id == 0 {
         return Err(RaftError::Options("node ids start at 1".to_owned()));
     }
@@ -144,7 +144,7 @@ pub(crate) fn prepare(
         queue.clone(),
     );
     prepare_loss(&mut options)?;
-    options.wal.failure = tell_core(options.wal.failure, &leadership);
+    options.wal.failure = report_failure(options.wal.failure, &leadership);
     let (wal, recovery) =
         open(options.wal.clone()).map_err(|error| log_failed("opening the log", error))?;
     tracing::info!(
@@ -160,35 +160,38 @@ pub(crate) fn prepare(
     let delivered = Delivered::from_snapshot(options.snapshot.as_ref())?;
     snapshot_boundary::check(&store, options.snapshot.as_ref())?;
     let machine = StateMachine::new(delivered.clone(), Arc::clone(&leadership), queue.clone());
-    let heard = Heard::new();
+    let leader_contact = LeaderContact::new();
     let proposals = Proposals::new(queue.clone());
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
     let (control, receiver) = mpsc::unbounded_channel();
-    let (front, rooms) = (leadership.front.clone(), leadership.rooms.clone());
+    let (quorum_followers, peer_disks) = (
+        leadership.quorum_followers.clone(),
+        leadership.peer_disks.clone(),
+    );
     let parts = Parts {
-        turn: Arc::default(),
-        here: here_of(&options, &queue),
+        change_lock: Arc::default(),
+        local: local_node_of(&options, &queue),
         wal: wal.clone(),
         store: store.clone(),
         delivered: delivered.clone(),
         leadership,
-        heard: heard.clone(),
+        leader_contact: leader_contact.clone(),
         outbox: Arc::clone(&outbox),
         control: receiver,
     };
 
-    let rest = Rest {
+    let handle_parts = HandleParts {
         node_id: options.node_id,
         wal,
         store,
         delivered,
         proposals,
         outbox,
-        front,
-        rooms,
+        quorum_followers,
+        peer_disks,
         proposals_count_max: options.proposals_count_max,
         lease,
-        heard,
+        leader_contact,
         control,
         events,
     };
@@ -198,7 +201,7 @@ pub(crate) fn prepare(
         machine,
         parts,
     };
-    Ok((prepared, rest))
+    Ok((prepared, handle_parts))
 }
 
 /// Puts the log aside, or lets it be cut, if the options say so.
@@ -246,7 +249,7 @@ fn force(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), R
     if may_lose {
         accept_loss(store, options, cut)?;
     }
-    if options.force_alone || may_lose && !store.is_pristine() {
+    if options.force_alone || may_lose && !store.is_uninitialized() {
         force_alone(store, options)?;
     }
     Ok(())
@@ -265,7 +268,7 @@ fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result
         Some(snapshot) if last.is_none_or(|last| last.index < snapshot.index) => {
             let log_id = LogId::new(snapshot.term.into(), snapshot.index);
             store
-                .skip_to(log_id)
+                .purge_through(log_id)
                 .map_err(|error| log_failed("going on behind the snapshot", error))
         }
         _ => Ok(()),
@@ -273,7 +276,7 @@ fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result
 }
 
 fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
-    if store.is_pristine() {
+    if store.is_uninitialized() {
         let reason = "there is nothing here to make a new cluster of: the log is empty";
         return Err(RaftError::Options(reason.to_owned()));
     }
@@ -301,20 +304,20 @@ fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
 }
 
 /// This node among its peers, if it can have any.
-fn here_of(options: &Options, queue: &EventQueue) -> Option<Here> {
-    options.peers.clone().map(|peers| Here {
-        whereabouts: Whereabouts::default(),
+fn local_node_of(options: &Options, queue: &EventQueue) -> Option<LocalNode> {
+    options.peers.clone().map(|peers| LocalNode {
+        address_book: AddressBook::default(),
         id: options.node_id,
         dir_id: options.wal.log_id,
         options: peers,
         queue: queue.clone(),
-        standing: Standing::default(),
-        refusals: Refusals::default(),
+        membership_status: MembershipStatus::default(),
+        refusal_log: RefusalLog::default(),
     })
 }
 
 /// A log that fails without ending the process ends this node: its callbacks never come, so openraft alone would not notice.
-fn tell_core(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
+fn report_failure(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
     match failure {
         Failure::Abort => Failure::Abort,
         Failure::Call(call) => {

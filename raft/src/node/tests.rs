@@ -21,7 +21,7 @@ mod forgeries;
 mod lost_disks;
 mod refusals;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Which nodes cannot reach each other.
 #[derive(Clone, Default)]
@@ -142,7 +142,7 @@ impl Node {
             .is_some_and(|term| self.raft.lease().is_valid_in(term))
     }
 
-    fn learn(&mut self) {
+    fn drain_events(&mut self) {
         let mut drained = Vec::new();
         self.events.drain(&mut drained);
         for event in drained {
@@ -343,9 +343,9 @@ impl Cluster {
     fn until(&mut self, what: &str, is_so: impl Fn(&BTreeMap<u64, Node>) -> bool) {
         let began = Instant::now();
         while !is_so(&self.nodes) {
-            assert!(began.elapsed() < PATIENCE, "in vain: {what}");
+            assert!(began.elapsed() < TIMEOUT, "in vain: {what}");
             for node in self.nodes.values_mut() {
-                node.learn();
+                node.drain_events();
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -391,9 +391,9 @@ impl Cluster {
             if let Ok(outcome) = receiver.try_recv() {
                 return outcome;
             }
-            assert!(began.elapsed() < PATIENCE, "the change has no outcome");
+            assert!(began.elapsed() < TIMEOUT, "the change has no outcome");
             for node in self.nodes.values_mut() {
-                node.learn();
+                node.drain_events();
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -479,7 +479,7 @@ fn nothing_is_formed_while_a_listed_node_is_missing() {
 }
 
 #[test]
-fn nodes_say_themselves_where_clients_find_them() {
+fn each_node_announces_its_own_client_address() {
     let mut cluster = Cluster::of(3);
     for id in 1..=3 {
         let mut list = cluster.list.clone();
@@ -574,12 +574,12 @@ fn two_leases_never_hold_at_once() {
             let holders = cluster.nodes.values().filter(|node| node.has_lease());
             assert!(holders.count() <= 1, "two nodes have a lease");
             for node in cluster.nodes.values_mut() {
-                node.learn();
+                node.drain_events();
             }
             if leader_of(&cluster.nodes).is_some_and(|leader| leader != old) {
                 break;
             }
-            assert!(began.elapsed() < PATIENCE, "nobody else leads");
+            assert!(began.elapsed() < TIMEOUT, "nobody else leads");
         }
         cluster.cuts.heal();
     }
@@ -639,7 +639,7 @@ fn a_node_that_was_away_follows_a_leader_that_was_replaced_meanwhile() {
 }
 
 #[test]
-fn a_leader_whose_removal_was_left_half_made_finishes_it_and_leaves() {
+fn a_leader_completes_its_own_interrupted_removal() {
     let mut cluster = Cluster::of(4);
     for id in 1..=4 {
         cluster.start(id);
@@ -686,7 +686,7 @@ fn a_node_joins_votes_leads_and_leaves() {
 }
 
 #[test]
-fn a_lone_node_takes_another_in_and_lets_it_go_while_it_is_written_to() {
+fn a_single_node_adds_and_removes_a_member_under_writes() {
     let mut cluster = Cluster::of(2);
     let alone = cluster.list[..1].to_vec();
     cluster.start_with(1, alone);

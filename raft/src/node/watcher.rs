@@ -14,20 +14,20 @@ use crate::node::membership::SILENCE_MAX;
 use crate::state::leadership::Leadership;
 use crate::state::stall::Stall;
 use crate::storage::state_machine::OpenRaft;
-use crate::transport::Here;
+use crate::transport::LocalNode;
 use crate::types::TypeConfig;
 use crate::types::error::fatal;
 
 /// Follows openraft's role and health until its core is gone.
-pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Option<Here>) {
+pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Option<LocalNode>) {
     let mut server = raft.server_metrics();
     let mut data = raft.data_metrics();
-    let (mut has_news, mut stall) = (true, Stall::default());
+    let (mut has_changed, mut stall) = (true, Stall::default());
     loop {
-        if has_news {
-            observe(&server.borrow_watched(), &leadership, here.as_ref());
+        if has_changed {
+            observe(&server.borrow_watched(), &leadership, local.as_ref());
         }
-        has_news = tokio::select! {
+        has_changed = tokio::select! {
             biased;
             changed = server.changed() => match changed {
                 Ok(()) => true,
@@ -36,12 +36,12 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Opt
             // The answers that made this node the leader came before it was one here, and the next may be a heartbeat away.
             () = leadership.changed.notified() => true,
             // Changes several times with each entry, so it is watched only by those whose lease depends on it.
-            changed = next_answers(&mut data, &leadership), if leadership.needs_others() => match changed {
+            changed = next_acks(&mut data, &leadership), if leadership.needs_others() => match changed {
                 Ok(()) => false,
                 Err(_) => break,
             },
         };
-        note_answers(&data.borrow_watched(), &leadership, &mut stall);
+        note_acks(&data.borrow_watched(), &leadership, &mut stall);
     }
     let state = raft.metrics().borrow_watched().running_state.clone();
     let error = state.err().map_or_else(
@@ -52,21 +52,21 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, here: Opt
 }
 
 /// Passes on who has answered.
-fn note_answers(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
-    let heard = data.heartbeat.iter().flatten();
-    let silent = heard.filter(|(id, at)| {
+fn note_acks(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
+    let acks = data.heartbeat.iter().flatten();
+    let silent = acks.filter(|(id, at)| {
         **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= SILENCE_MAX)
     });
-    leadership.rooms.note_silent(silent.map(|(id, _)| *id));
+    leadership.peer_disks.note_silent(silent.map(|(id, _)| *id));
     let [committed, last] = [data.cluster_committed, data.last_log].map(|at| at.map(|at| at.index));
-    let stands_still = stall.has_lasted(committed, last, tokio::time::Instant::now());
-    if let Some(acked) = data.last_quorum_acked.filter(|_| !stands_still) {
+    let is_stalled = stall.has_lasted(committed, last, tokio::time::Instant::now());
+    if let Some(acked) = data.last_quorum_acked.filter(|_| !is_stalled) {
         leadership.quorum_acked(acked.into_inner());
     }
 }
 
 /// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.
-async fn next_answers(
+async fn next_acks(
     data: &mut WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
     leadership: &Leadership,
 ) -> Result<(), RecvError> {
@@ -77,16 +77,22 @@ async fn next_answers(
 }
 
 /// Passes on who leads, and among whom.
-fn observe(metrics: &RaftServerMetrics<TypeConfig>, leadership: &Leadership, here: Option<&Here>) {
+fn observe(
+    metrics: &RaftServerMetrics<TypeConfig>,
+    leadership: &Leadership,
+    local: Option<&LocalNode>,
+) {
     let members = &metrics.membership_config;
-    if let Some(here) = here {
-        let named_at = here.standing.named_at();
-        here.standing.learn(members, here.id, &here.dir_id);
+    if let Some(local) = local {
+        let named_at = local.membership_status.named_at();
+        local
+            .membership_status
+            .members_changed(members, local.id, &local.dir_id);
         let is_settled = members.membership().get_joint_config().len() == 1;
-        if is_settled && here.standing.named_at() != named_at {
-            bootstrap::warn_of_unlisted(here, members.membership());
+        if is_settled && local.membership_status.named_at() != named_at {
+            bootstrap::warn_of_unlisted(local, members.membership());
         }
-        here.whereabouts.learn(members);
+        local.address_book.members_changed(members);
     }
     leadership.observed(metrics.state, &metrics.vote);
     let node = |id| members.membership().get_node(&id).cloned();

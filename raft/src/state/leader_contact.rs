@@ -8,13 +8,13 @@ use tokio::time::Instant;
 
 /// Clones see the same.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard {
+pub(crate) struct LeaderContact {
     origin: Instant,
     /// Milliseconds since `origin`.
     at_ms: Arc<AtomicU64>,
 }
 
-impl Heard {
+impl LeaderContact {
     pub(crate) fn new() -> Self {
         Self {
             origin: Instant::now(),

@@ -15,8 +15,8 @@ use openraft::alias::InstantOf;
 use tokio::sync::Notify;
 
 use crate::state::lease::{Awake, Lease};
-use crate::state::peer_disks::Rooms;
-use crate::state::quorum_followers::Front;
+use crate::state::peer_disks::PeerDisks;
+use crate::state::quorum_followers::QuorumFollowers;
 use crate::types::queue::EventQueue;
 use crate::types::{Members, TypeConfig, Vote};
 use crate::{Event, Node, RaftError};
@@ -34,7 +34,7 @@ struct State {
     /// The term in which the core was told that this node leads.
     leading: Option<u64>,
     /// The term whose leadership was offered to another node: that one may be elected whatever lease this one holds.
-    given_away: Option<u64>,
+    transferred: Option<u64>,
     sole_voter: bool,
     /// There are no learners, either.
     sole_member: bool,
@@ -58,8 +58,8 @@ pub(crate) struct Leadership {
     state: Mutex<State>,
     /// Wakes the watching task after leadership has started.
     pub(crate) changed: Notify,
-    pub(crate) front: Front,
-    pub(crate) rooms: Rooms,
+    pub(crate) quorum_followers: QuorumFollowers,
+    pub(crate) peer_disks: PeerDisks,
 }
 
 impl Leadership {
@@ -77,8 +77,8 @@ impl Leadership {
             queue,
             state: Mutex::default(),
             changed: Notify::new(),
-            front: Front::default(),
-            rooms: Rooms::default(),
+            quorum_followers: QuorumFollowers::default(),
+            peer_disks: PeerDisks::default(),
         })
     }
 
@@ -101,8 +101,8 @@ impl Leadership {
 
     /// A membership is in force from now on, committed or not.
     pub(crate) fn members_changed(&self, members: &Members) {
-        self.front.members_changed(members, self.node_id);
-        self.rooms.members_changed(members);
+        self.quorum_followers.members_changed(members, self.node_id);
+        self.peer_disks.members_changed(members);
         let mut state = self.lock();
         let was_sole = state.sole_voter;
         state.sole_voter = is_sole_voter(members, self.node_id);
@@ -169,12 +169,12 @@ impl Leadership {
 
     /// Another node is about to be told to lead. Voters elect it without waiting for this one's lease, so there is none from
     /// here on, and none again in this term: openraft never takes a hand-over back.
-    pub(crate) fn give_away(&self) {
+    pub(crate) fn begin_transfer(&self) {
         if has(Mutant::LeaseGivenAway) {
             return;
         }
         let mut state = self.lock();
-        state.given_away = state.campaigned;
+        state.transferred = state.campaigned;
         self.lease.end();
     }
 
@@ -182,7 +182,7 @@ impl Leadership {
     pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
-        if state.leading == state.given_away || state.sole_voter {
+        if state.leading == state.transferred || state.sole_voter {
             return;
         }
         let was_held = self.lease.is_valid_in(term);
@@ -206,7 +206,7 @@ impl Leadership {
 
     /// Whether what this node has on its disk is committed: entries that are appended now need nobody else, whatever the
     /// members will be by the time that they are durable (whoever is to be elected later needs this node's vote).
-    pub(crate) fn decides_alone(&self) -> bool {
+    pub(crate) fn commits_alone(&self) -> bool {
         let state = self.lock();
         state.sole_voter && state.leading.is_some()
     }
@@ -223,7 +223,7 @@ impl Leadership {
     }
 
     /// Whether this node leads in `term`, and no other one takes part in anything.
-    pub(crate) fn is_alone_in(&self, term: u64) -> bool {
+    pub(crate) fn is_single_node_leader(&self, term: u64) -> bool {
         let state = self.lock();
         state.sole_member && state.leading == Some(term)
     }
@@ -277,7 +277,7 @@ mod tests {
     use crate::types::LeaderId;
 
     #[test]
-    fn a_leadership_that_was_given_away_has_no_lease_until_the_next() {
+    fn a_leadership_transfer_ends_the_lease_for_the_term() {
         let (queue, _events) = crate::types::queue::events(1 << 20);
         let lease = Lease::new();
         let leadership = Leadership::new(1, lease.clone(), Duration::from_secs(60), queue);
@@ -291,7 +291,7 @@ mod tests {
         };
         lead(6);
         assert!(lease.is_valid_in(6));
-        leadership.give_away();
+        leadership.begin_transfer();
         assert!(!lease.is_valid_in(6));
         leadership.quorum_acked(InstantOf::<TypeConfig>::now());
         assert!(!lease.is_valid_in(6), "a late answer gives none");

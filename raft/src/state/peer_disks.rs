@@ -11,13 +11,13 @@ use crate::types::Members;
 
 /// See the module. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rooms(Arc<Shared>);
+pub(crate) struct PeerDisks(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// [`State::is_lacking`], for those who ask before each write.
-    is_lacking: AtomicBool,
+    /// [`State::lacks_quorum`], for those who ask before each write.
+    lacks_quorum: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -29,16 +29,16 @@ struct State {
 
 impl State {
     /// Whether a majority cannot be made without a node that is full.
-    fn is_lacking(&self) -> bool {
+    fn lacks_quorum(&self) -> bool {
         self.voter_sets.iter().any(|voters| {
-            let fit = voters.difference(&self.full);
-            let fit = fit.filter(|id| !self.silent.contains(id));
-            !voters.is_disjoint(&self.full) && fit.count() <= voters.len() / 2
+            let usable = voters.difference(&self.full);
+            let usable = usable.filter(|id| !self.silent.contains(id));
+            !voters.is_disjoint(&self.full) && usable.count() <= voters.len() / 2
         })
     }
 }
 
-impl Rooms {
+impl PeerDisks {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -47,8 +47,8 @@ impl Rooms {
         let mut state = self.lock();
         change(&mut state);
         self.0
-            .is_lacking
-            .store(state.is_lacking(), Ordering::Relaxed);
+            .lacks_quorum
+            .store(state.lacks_quorum(), Ordering::Relaxed);
     }
 
     /// A membership is in force from now on.
@@ -60,7 +60,7 @@ impl Rooms {
     }
 
     /// Another node has said this of itself.
-    pub(crate) fn hear(&self, id: u64, is_full: bool) {
+    pub(crate) fn note_report(&self, id: u64, is_full: bool) {
         self.change(|state| {
             state.full.remove(&id);
             state.full.extend(is_full.then_some(id));
@@ -78,8 +78,8 @@ impl Rooms {
     }
 
     /// Whether writes are to be refused for the sake of the others. Costs no lock.
-    pub(crate) fn is_lacking(&self) -> bool {
-        self.0.is_lacking.load(Ordering::Relaxed)
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.0.lacks_quorum.load(Ordering::Relaxed)
     }
 }
 
@@ -88,10 +88,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_lacking_where_a_majority_needs_one_that_is_full() {
-        let rooms = Rooms::default();
-        rooms.change(|state| state.voter_sets = vec![BTreeSet::from([1, 2, 3])]);
-        for (id, is_full, silent, is_lacking) in [
+    fn writes_stop_when_the_quorum_needs_a_full_disk() {
+        let peer_disks = PeerDisks::default();
+        peer_disks.change(|state| state.voter_sets = vec![BTreeSet::from([1, 2, 3])]);
+        for (id, is_full, silent, lacks_quorum) in [
             (4, true, &[2, 3][..], false),
             (2, true, &[], false),
             (3, true, &[], true),
@@ -99,9 +99,13 @@ mod tests {
             (3, false, &[3], true),
             (2, false, &[3], false),
         ] {
-            rooms.hear(id, is_full);
-            rooms.note_silent(silent.iter().copied());
-            assert_eq!(rooms.is_lacking(), is_lacking, "{id} {is_full} {silent:?}");
+            peer_disks.note_report(id, is_full);
+            peer_disks.note_silent(silent.iter().copied());
+            assert_eq!(
+                peer_disks.lacks_quorum(),
+                lacks_quorum,
+                "{id} {is_full} {silent:?}"
+            );
         }
     }
 }

@@ -12,33 +12,33 @@ use tokio::time::Instant;
 use crate::types::Members;
 
 /// Who owes an answer for twice as long as another usually takes does not keep its place; but no earlier and no later than this.
-const LATE_MIN: Duration = Duration::from_millis(1);
-const LATE_MAX: Duration = Duration::from_millis(4);
+const LAG_THRESHOLD_MIN: Duration = Duration::from_millis(1);
+const LAG_THRESHOLD_MAX: Duration = Duration::from_millis(4);
 
 /// For how long a follower waits for those in front before it takes a place, by how long it usually takes itself. Were it the same on
 /// all machines, followers of a slow one would take each other's place with every write, and all sync each entry.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct LagThreshold {
     usual: Duration,
 }
 
-impl Patience {
+impl LagThreshold {
     /// An answer to entries took so long.
     pub(crate) fn note(&mut self, took: Duration) {
-        self.usual = (self.usual * 7 + took.min(LATE_MAX)) / 8;
+        self.usual = (self.usual * 7 + took.min(LAG_THRESHOLD_MAX)) / 8;
     }
 
     pub(crate) fn duration(self) -> Duration {
-        (self.usual * 2).clamp(LATE_MIN, LATE_MAX)
+        (self.usual * 2).clamp(LAG_THRESHOLD_MIN, LAG_THRESHOLD_MAX)
     }
 }
 
 /// For how long all are sent everything at once after somebody has waited for a follower to have it.
-const HURRY: Duration = Duration::from_secs(1);
+const EXPEDITE_DURATION: Duration = Duration::from_secs(1);
 
 /// See the module. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Front(Arc<Mutex<State>>);
+pub(crate) struct QuorumFollowers(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -47,30 +47,31 @@ struct State {
     voters: BTreeSet<u64>,
     /// No more than are needed.
     members: Vec<Member>,
-    hurries_until: Option<Instant>,
+    expedited_until: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct Member {
     id: u64,
     /// When the oldest request was sent that it has not answered.
-    owes_since: Option<Instant>,
+    unacked_since: Option<Instant>,
 }
 
 impl State {
-    fn hurries(&self, at: Instant) -> bool {
-        self.hurries_until.is_some_and(|until| at < until)
+    fn is_expedited(&self, at: Instant) -> bool {
+        self.expedited_until.is_some_and(|until| at < until)
     }
 }
 
 impl Member {
-    fn is_late(&self, at: Instant, patience: Patience) -> bool {
-        let owes_since = self.owes_since;
-        owes_since.is_some_and(|since| at.saturating_duration_since(since) > patience.duration())
+    fn is_late(&self, at: Instant, lag_threshold: LagThreshold) -> bool {
+        let unacked_since = self.unacked_since;
+        unacked_since
+            .is_some_and(|since| at.saturating_duration_since(since) > lag_threshold.duration())
     }
 }
 
-impl Front {
+impl QuorumFollowers {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -90,62 +91,62 @@ impl Front {
 
     /// Entries were sent to this node. True if it is to have the next ones at once: it is in front, where it comes if there are too
     /// few, or if somebody is late.
-    pub(crate) fn sent(&self, id: u64, at: Instant, patience: Patience) -> bool {
+    pub(crate) fn sent(&self, id: u64, at: Instant, lag_threshold: LagThreshold) -> bool {
         let mut state = self.lock();
         let Some(needed_count) = state.needed_count else {
             return true;
         };
         if let Some(member) = state.members.iter_mut().find(|member| member.id == id) {
-            member.owes_since.get_or_insert(at);
+            member.unacked_since.get_or_insert(at);
             return true;
         }
         if !state.voters.contains(&id) {
-            return state.hurries(at);
+            return state.is_expedited(at);
         }
         if state.members.len() >= needed_count {
             let Some(late) = state
                 .members
                 .iter()
-                .position(|member| member.is_late(at, patience))
+                .position(|member| member.is_late(at, lag_threshold))
             else {
-                return state.hurries(at);
+                return state.is_expedited(at);
             };
             state.members.remove(late);
         }
-        let owes_since = Some(at);
-        state.members.push(Member { id, owes_since });
+        let unacked_since = Some(at);
+        state.members.push(Member { id, unacked_since });
         true
     }
 
     /// Whether those who rest should be sent what there is.
-    pub(crate) fn wants_help(&self, at: Instant, patience: Patience) -> bool {
+    pub(crate) fn needs_more_followers(&self, at: Instant, lag_threshold: LagThreshold) -> bool {
         let state = self.lock();
         let are_too_few = state
             .needed_count
             .is_none_or(|count| state.members.len() < count);
         are_too_few
-            || state.hurries(at)
+            || state.is_expedited(at)
             || state
                 .members
                 .iter()
-                .any(|member| member.is_late(at, patience))
+                .any(|member| member.is_late(at, lag_threshold))
     }
 
     /// Somebody waits until a follower has what is committed now, and others may, too.
-    pub(crate) fn hurry(&self) {
-        self.lock().hurries_until = Some(Instant::now() + HURRY);
+    pub(crate) fn expedite(&self) {
+        self.lock().expedited_until = Some(Instant::now() + EXPEDITE_DURATION);
     }
 
     /// Whether somebody has done so of late.
-    pub(crate) fn hurries(&self, at: Instant) -> bool {
-        self.lock().hurries(at)
+    pub(crate) fn is_expedited(&self, at: Instant) -> bool {
+        self.lock().is_expedited(at)
     }
 
     /// This node has answered; `oldest` is when that was sent which it still owes an answer.
     pub(crate) fn answered(&self, id: u64, oldest: Option<Instant>) {
         let mut state = self.lock();
         if let Some(member) = state.members.iter_mut().find(|member| member.id == id) {
-            member.owes_since = oldest;
+            member.unacked_since = oldest;
         }
     }
 
@@ -162,78 +163,93 @@ mod tests {
     use super::*;
     use crate::Node;
 
-    const QUICK: Patience = Patience {
+    const QUICK: LagThreshold = LagThreshold {
         usual: Duration::ZERO,
     };
 
-    fn front(sets: &[&[u64]], learners: &[u64]) -> Front {
+    fn followers_of(sets: &[&[u64]], learners: &[u64]) -> QuorumFollowers {
         let voters: Vec<BTreeSet<u64>> = sets
             .iter()
             .map(|voters| voters.iter().copied().collect())
             .collect();
         let ids = voters.iter().flatten().chain(learners);
         let nodes: BTreeMap<u64, Node> = ids.map(|id| (*id, Node::default())).collect();
-        let front = Front::default();
+        let quorum_followers = QuorumFollowers::default();
         let members = Members::new(voters, nodes).expect("voters with addresses");
-        front.members_changed(&members, 1);
-        front
+        quorum_followers.members_changed(&members, 1);
+        quorum_followers
     }
 
-    fn those_in(front: &Front, ids: &[u64]) -> Vec<u64> {
+    fn quorum_among(quorum_followers: &QuorumFollowers, ids: &[u64]) -> Vec<u64> {
         let now = Instant::now();
-        let is_in = |id: &u64| front.sent(*id, now, QUICK);
+        let is_in = |id: &u64| quorum_followers.sent(*id, now, QUICK);
         ids.iter().copied().filter(is_in).collect()
     }
 
     #[test]
-    fn as_many_as_a_majority_needs_are_in_front() {
-        assert_eq!(those_in(&front(&[&[1, 2]], &[]), &[2]), [2]);
-        assert_eq!(those_in(&front(&[&[1, 2, 3]], &[]), &[3, 2]), [3]);
-        let of_five = front(&[&[1, 2, 3, 4, 5]], &[6]);
-        assert_eq!(those_in(&of_five, &[6, 2, 3, 4, 5]), [2, 3]);
-        let removed = front(&[&[2, 3, 4]], &[]);
-        assert_eq!(those_in(&removed, &[2, 3, 4]), [2, 3]);
-        let changing = front(&[&[1, 2, 3], &[1, 3, 4]], &[]);
-        assert_eq!(those_in(&changing, &[2, 3, 4]), [2, 3, 4]);
-        assert_eq!(those_in(&front(&[&[1]], &[2]), &[2]), [0; 0]);
+    fn just_enough_followers_for_a_quorum_are_chosen() {
+        assert_eq!(quorum_among(&followers_of(&[&[1, 2]], &[]), &[2]), [2]);
+        assert_eq!(
+            quorum_among(&followers_of(&[&[1, 2, 3]], &[]), &[3, 2]),
+            [3]
+        );
+        let of_five = followers_of(&[&[1, 2, 3, 4, 5]], &[6]);
+        assert_eq!(quorum_among(&of_five, &[6, 2, 3, 4, 5]), [2, 3]);
+        let removed = followers_of(&[&[2, 3, 4]], &[]);
+        assert_eq!(quorum_among(&removed, &[2, 3, 4]), [2, 3]);
+        let changing = followers_of(&[&[1, 2, 3], &[1, 3, 4]], &[]);
+        assert_eq!(quorum_among(&changing, &[2, 3, 4]), [2, 3, 4]);
+        assert_eq!(quorum_among(&followers_of(&[&[1]], &[2]), &[2]), [0; 0]);
     }
 
     #[test]
-    fn a_follower_that_is_no_faster_takes_no_place() {
-        let front = front(&[&[1, 2, 3]], &[]);
+    fn an_equally_slow_follower_replaces_no_quorum_follower() {
+        let quorum_followers = followers_of(&[&[1, 2, 3]], &[]);
         let (began, mut slow) = (Instant::now(), QUICK);
         (0..50).for_each(|_| slow.note(Duration::from_millis(2)));
-        assert!(front.sent(2, began, slow));
+        assert!(quorum_followers.sent(2, began, slow));
         let usual = began + Duration::from_millis(2);
-        assert!(front.wants_help(usual, QUICK) && !front.wants_help(usual, slow));
-        assert!(!front.sent(3, usual, slow));
-        assert!(front.sent(3, usual + LATE_MAX, slow));
+        assert!(
+            quorum_followers.needs_more_followers(usual, QUICK)
+                && !quorum_followers.needs_more_followers(usual, slow)
+        );
+        assert!(!quorum_followers.sent(3, usual, slow));
+        assert!(quorum_followers.sent(3, usual + LAG_THRESHOLD_MAX, slow));
     }
 
     #[test]
-    fn who_is_late_loses_its_place() {
-        let front = front(&[&[1, 2, 3]], &[4]);
+    fn a_lagging_quorum_follower_is_replaced() {
+        let quorum_followers = followers_of(&[&[1, 2, 3]], &[4]);
         let began = Instant::now();
-        assert!(front.sent(2, began, QUICK));
-        let soon = began + LATE_MIN;
-        assert!(!front.sent(3, soon, QUICK));
-        front.answered(2, Some(soon));
-        let later = soon + LATE_MIN;
-        assert!(!front.sent(3, later, QUICK), "2 has answered in time");
-        let late = later + LATE_MIN;
-        assert!(!front.wants_help(later, QUICK) && front.wants_help(late, QUICK));
+        assert!(quorum_followers.sent(2, began, QUICK));
+        let soon = began + LAG_THRESHOLD_MIN;
+        assert!(!quorum_followers.sent(3, soon, QUICK));
+        quorum_followers.answered(2, Some(soon));
+        let later = soon + LAG_THRESHOLD_MIN;
         assert!(
-            !front.sent(4, late, QUICK),
+            !quorum_followers.sent(3, later, QUICK),
+            "2 has answered in time"
+        );
+        let late = later + LAG_THRESHOLD_MIN;
+        assert!(
+            !quorum_followers.needs_more_followers(later, QUICK)
+                && quorum_followers.needs_more_followers(late, QUICK)
+        );
+        assert!(
+            !quorum_followers.sent(4, late, QUICK),
             "a learner completes no majority"
         );
-        assert!(front.sent(3, late, QUICK));
-        assert!(!front.sent(2, late, QUICK));
-        assert!(!front.wants_help(late, QUICK));
-        front.leave(3);
-        assert!(front.wants_help(late, QUICK), "nobody is left in front");
-        assert!(front.sent(2, late, QUICK));
-        assert!(!front.sent(3, late, QUICK));
-        front.hurry();
-        assert!(front.sent(3, late, QUICK) && front.sent(4, late, QUICK));
+        assert!(quorum_followers.sent(3, late, QUICK));
+        assert!(!quorum_followers.sent(2, late, QUICK));
+        assert!(!quorum_followers.needs_more_followers(late, QUICK));
+        quorum_followers.leave(3);
+        assert!(
+            quorum_followers.needs_more_followers(late, QUICK),
+            "nobody is left in front"
+        );
+        assert!(quorum_followers.sent(2, late, QUICK));
+        assert!(!quorum_followers.sent(3, late, QUICK));
+        quorum_followers.expedite();
+        assert!(quorum_followers.sent(3, late, QUICK) && quorum_followers.sent(4, late, QUICK));
     }
 }

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neither_an_idle_log_nor_a_slow_one_stands_still() {
+    fn neither_an_idle_log_nor_a_slow_one_is_stalled() {
         let (mut stall, began) = (Stall::default(), Instant::now());
         let steps = [
             (5, 5, false),

@@ -6,7 +6,7 @@ use holdfast_wal::WalStats;
 use openraft::alias::LogIdOf;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 
-use crate::state::peer_disks::Rooms;
+use crate::state::peer_disks::PeerDisks;
 use crate::types::TypeConfig;
 
 /// The node's state at one moment.
@@ -76,7 +76,7 @@ pub(crate) fn status_of(
     metrics: &RaftMetrics<TypeConfig>,
     applied_index: Option<u64>,
     wal: WalStats,
-    rooms: &Rooms,
+    peer_disks: &PeerDisks,
 ) -> Status {
     let index = |log_id: Option<LogIdOf<TypeConfig>>| log_id.map(|log_id| log_id.index);
     let members = metrics.membership_config.membership();
@@ -113,7 +113,7 @@ pub(crate) fn status_of(
                     matched_index,
                     lag_entries: log_end.saturating_sub(matched_end),
                     silence: answered.map(|at| at.into_inner().elapsed()),
-                    is_full: rooms.is_full(*id),
+                    is_full: peer_disks.is_full(*id),
                 }
             })
             .collect(),

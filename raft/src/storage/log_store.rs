@@ -29,8 +29,8 @@ mod reader;
 mod truncation;
 
 pub(crate) use catch_up::Retention;
-use early_append::Ahead;
-pub(crate) use flush_notifier::Untold;
+use early_append::EarlyAppends;
+pub(crate) use flush_notifier::FlushNotifier;
 
 /// This crate's Raft group in the log. Shards get others.
 pub(crate) const GROUP: GroupId = GroupId(0);
@@ -44,7 +44,7 @@ pub(crate) struct LogStore {
     wal: Wal,
     leadership: Arc<Leadership>,
     state: Arc<Mutex<State>>,
-    pub(crate) untold: Untold,
+    pub(crate) flush_notifier: FlushNotifier,
     pub(crate) retention: Retention,
     /// The index behind what this reader last read from the log's files.
     read_end: Option<u64>,
@@ -61,7 +61,7 @@ struct State {
     first: u64,
     /// The last entry that openraft has appended.
     last: Option<LogId>,
-    ahead: Ahead,
+    early_appends: EarlyAppends,
     reading: Reading,
     /// When the commit index last moved.
     committed_at: Option<Instant>,
@@ -95,7 +95,7 @@ impl LogStore {
             purged,
             first: after(purged),
             last,
-            ahead: Ahead::default(),
+            early_appends: EarlyAppends::default(),
             reading: Reading::Entries,
             committed_at: None,
         };
@@ -103,7 +103,7 @@ impl LogStore {
             wal,
             leadership,
             state: Arc::new(Mutex::new(state)),
-            untold: Untold::default(),
+            flush_notifier: FlushNotifier::default(),
             retention: Retention::default(),
             read_end: None,
         })
@@ -125,13 +125,13 @@ impl LogStore {
     }
 
     /// The newest term that this node has voted in or followed a leader of; 0 before the first.
-    pub(crate) fn voted_in(&self) -> u64 {
+    pub(crate) fn current_term(&self) -> u64 {
         let vote = self.lock().record.vote;
         vote.map_or(0, |vote| vote.leader_id.term)
     }
 
     /// True if nothing was ever stored.
-    pub(crate) fn is_pristine(&self) -> bool {
+    pub(crate) fn is_uninitialized(&self) -> bool {
         let state = self.lock();
         state.record.vote.is_none() && state.last.is_none()
     }
@@ -272,8 +272,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         self.leadership.voted(vote);
-        self.lock().ahead.refuse_to("vote")?;
-        self.untold.tell_before_vote();
+        self.lock().early_appends.ensure_none_pending("vote")?;
+        self.flush_notifier.notify_before_vote();
         if has(Mutant::VoteNotPersisted) {
             self.lock().record.vote = Some(*vote);
             return Ok(());
@@ -334,7 +334,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     assert!(index == due, "entry {index} is appended where {due} is due");
                 }
                 state.last = Some(entry.log_id);
-                if state.ahead.holds(&entry) {
+                if state.early_appends.take_matching(&entry) {
                     continue;
                 }
                 self.complete(&mut entry, state.record.vote.as_ref());
@@ -349,7 +349,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             last_index = state.last.map_or(0, |last| last.index);
             if records.is_empty() {
-                let synced = state.ahead.owe(last_index, callback);
+                let synced = state.early_appends.wait_for_sync(last_index, callback);
                 drop(state);
                 if let Some(callback) = synced {
                     callback.io_completed(Ok(()));
@@ -357,7 +357,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Ok(());
             }
         }
-        let is_decided = new_record.is_none() && self.leadership.decides_alone();
+        let is_decided = new_record.is_none() && self.leadership.commits_alone();
         let decided = last_proposal.filter(|_| is_decided);
         if let Some(record) = new_record {
             // Before the entry, in the same stream: no crash can leave a membership that is not listed.
@@ -372,12 +372,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        self.lock().ahead.refuse_to("truncate the log")?;
-        self.cut_behind(last)
+        self.lock()
+            .early_appends
+            .ensure_none_pending("truncate the log")?;
+        self.truncate_suffix(last)
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        self.skip_to(upto)
+        self.purge_through(upto)
     }
 }
 
@@ -403,14 +405,14 @@ impl LogStore {
     ) -> Synced {
         // Not the log itself: it cannot be closed from within a callback.
         let (state, leadership) = (Arc::clone(&self.state), Arc::clone(&self.leadership));
-        let untold = self.untold.clone();
+        let flush_notifier = self.flush_notifier.clone();
         Box::new(move || {
             if let Some(payload) = decided {
                 leadership.decided(payload);
             }
-            let mut callbacks = lock(&state).ahead.synced(last_index);
+            let mut callbacks = lock(&state).early_appends.synced(last_index);
             callbacks.extend(callback);
-            untold.synced(last_index, callbacks, || leadership.needs_others());
+            flush_notifier.synced(last_index, callbacks, || leadership.needs_others());
         })
     }
 

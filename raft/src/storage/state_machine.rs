@@ -210,7 +210,7 @@ impl StateMachine {
     }
 
     async fn deliver(&self, chunk: &mut Chunk) {
-        self.queue.room().await;
+        self.queue.capacity().await;
         self.queue.push_all(chunk.events.drain(..));
         chunk.bytes = 0;
     }

@@ -9,15 +9,15 @@ use crate::Node;
 use crate::types::StoredMembers;
 
 /// Addresses that are kept of hearsay for one directory.
-const HEARD_COUNT_MAX: usize = 3;
+const REPORTED_COUNT_MAX: usize = 3;
 /// Bytes of addresses that one greeting tells, at most: a greeting is bounded itself.
-const TOLD_BYTES_MAX: usize = 1 << 10;
+const ADVERTISED_BYTES_MAX: usize = 1 << 10;
 /// What a directory's id takes beside its address.
 const DIRECTORY_BYTES: usize = 70;
 
 /// By data directory. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Whereabouts(Arc<Mutex<BTreeMap<[u8; 16], Known>>>);
+pub(crate) struct AddressBook(Arc<Mutex<BTreeMap<[u8; 16], Known>>>);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -26,16 +26,16 @@ struct Known {
     /// By the newest membership.
     member_at: String,
     /// Newest first.
-    heard: Vec<String>,
+    reported: Vec<String>,
 }
 
-impl Whereabouts {
+impl AddressBook {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<[u8; 16], Known>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The newest membership in this node's log. Who is no member is forgotten.
-    pub(crate) fn learn(&self, stored: &StoredMembers) {
+    pub(crate) fn members_changed(&self, stored: &StoredMembers) {
         let mut all = self.lock();
         let mut known = std::mem::take(&mut *all);
         for (_, node) in stored.membership().nodes() {
@@ -53,13 +53,13 @@ impl Whereabouts {
     }
 
     /// Someone says that a member is there.
-    pub(crate) fn heard(&self, dir_id: &[u8; 16], address: &str) {
+    pub(crate) fn reported(&self, dir_id: &[u8; 16], address: &str) {
         if let Some(known) = self.lock().get_mut(dir_id)
             && !address.is_empty()
-            && !known.heard.iter().any(|heard| heard == address)
+            && !known.reported.iter().any(|reported| reported == address)
         {
-            known.heard.insert(0, address.to_owned());
-            known.heard.truncate(HEARD_COUNT_MAX);
+            known.reported.insert(0, address.to_owned());
+            known.reported.truncate(REPORTED_COUNT_MAX);
         }
     }
 
@@ -69,32 +69,32 @@ impl Whereabouts {
         let known = all.get(&node.dir_id);
         let of_known = known.into_iter().flat_map(|known| {
             let reached = known.reached.iter();
-            reached.chain([&known.member_at]).chain(&known.heard)
+            reached.chain([&known.member_at]).chain(&known.reported)
         });
-        let mut places: Vec<String> = Vec::new();
-        for place in of_known
+        let mut addresses: Vec<String> = Vec::new();
+        for address in of_known
             .map(String::as_str)
             .chain([node.address.as_str()])
             .chain(listed)
         {
-            if !place.is_empty() && !places.iter().any(|known| known == place) {
-                places.push(place.to_owned());
+            if !address.is_empty() && !addresses.iter().any(|known| known == address) {
+                addresses.push(address.to_owned());
             }
         }
-        places
+        addresses
     }
 
     /// Where this node reaches the members, for others who may have lost them.
-    pub(crate) fn told(&self) -> Vec<([u8; 16], String)> {
+    pub(crate) fn advertised(&self) -> Vec<([u8; 16], String)> {
         let all = self.lock();
-        let places = all.iter().map(|(dir_id, known)| {
-            let place = known.reached.as_ref().unwrap_or(&known.member_at);
-            (*dir_id, place.clone())
+        let addresses = all.iter().map(|(dir_id, known)| {
+            let address = known.reached.as_ref().unwrap_or(&known.member_at);
+            (*dir_id, address.clone())
         });
-        let mut left = TOLD_BYTES_MAX;
-        places
-            .take_while(|(_, place)| {
-                let bytes = place.len() + DIRECTORY_BYTES;
+        let mut left = ADVERTISED_BYTES_MAX;
+        addresses
+            .take_while(|(_, address)| {
+                let bytes = address.len() + DIRECTORY_BYTES;
                 let has_room = bytes <= left;
                 left = left.saturating_sub(bytes);
                 has_room
@@ -109,25 +109,25 @@ mod tests {
     use crate::types::Members;
 
     #[test]
-    fn the_place_where_a_member_was_reached_comes_first_and_strangers_are_not_kept() {
+    fn the_last_working_address_comes_first_and_non_members_are_ignored() {
         let node = Node {
             address: "member".to_owned(),
             dir_id: [1; 16],
             ..Node::default()
         };
         let members = Members::new(vec![[1].into()], BTreeMap::from([(1, node.clone())]));
-        let whereabouts = Whereabouts::default();
-        whereabouts.learn(&StoredMembers::new(None, members.expect("one voter")));
-        assert_eq!(whereabouts.of(&node, Some("listed")), ["member", "listed"]);
+        let address_book = AddressBook::default();
+        address_book.members_changed(&StoredMembers::new(None, members.expect("one voter")));
+        assert_eq!(address_book.of(&node, Some("listed")), ["member", "listed"]);
         for number in 0..9 {
-            whereabouts.heard(&[1; 16], &format!("heard{number}"));
-            whereabouts.heard(&[2; 16], "elsewhere");
+            address_book.reported(&[1; 16], &format!("heard{number}"));
+            address_book.reported(&[2; 16], "elsewhere");
         }
-        whereabouts.reached(&[1; 16], "heard7");
+        address_book.reached(&[1; 16], "heard7");
         assert_eq!(
-            whereabouts.of(&node, None),
+            address_book.of(&node, None),
             ["heard7", "member", "heard8", "heard6"]
         );
-        assert_eq!(whereabouts.told(), [([1; 16], "heard7".to_owned())]);
+        assert_eq!(address_book.advertised(), [([1; 16], "heard7".to_owned())]);
     }
 }

@@ -14,30 +14,35 @@ use crate::storage::state_machine::OpenRaft;
 use crate::transport::frame::malformed;
 use crate::transport::handshake::Caller;
 use crate::transport::membership_status::MembershipAt;
-use crate::transport::position_check::Claims;
-use crate::transport::{Here, Purpose, message};
+use crate::transport::position_check::PositionCheck;
+use crate::transport::{LocalNode, Purpose, message};
 use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
 
 /// See the module.
 #[derive(Clone)]
-pub(crate) struct Gate {
-    here: Here,
+pub(crate) struct Admission {
+    local: LocalNode,
     raft: OpenRaft,
     store: LogStore,
     /// A node forgets at a restart whom it promised a lease: until the longest such promise is over it grants no vote.
     votes_from: Instant,
-    claims: Arc<Mutex<Claims>>,
+    position_check: Arc<Mutex<PositionCheck>>,
 }
 
-impl Gate {
+impl Admission {
     /// A gate that grants votes after `silence`.
-    pub(crate) fn new(here: Here, raft: OpenRaft, store: LogStore, silence: Duration) -> Self {
+    pub(crate) fn new(
+        local: LocalNode,
+        raft: OpenRaft,
+        store: LogStore,
+        silence: Duration,
+    ) -> Self {
         Self {
-            here,
+            local,
             raft,
             store,
             votes_from: Instant::now() + silence,
-            claims: Arc::default(),
+            position_check: Arc::default(),
         }
     }
 
@@ -49,15 +54,15 @@ impl Gate {
     /// A caller speaks for itself only, and in a term that a cluster can have come to.
     pub(crate) fn check_vote(&self, caller: &Caller, vote: &Vote) -> io::Result<()> {
         let named = vote.leader_id.voted_for;
-        if named != caller.id || named == self.here.id {
+        if named != caller.id || named == self.local.id {
             return Err(malformed(format!("it speaks as node {named}")));
         }
-        message::check_leap(self.store.voted_in(), vote)
+        message::check_leap(self.store.current_term(), vote)
     }
 
     /// Whether this node has not voted in a later term.
     pub(crate) fn is_current(&self, vote: &Vote) -> bool {
-        vote.leader_id.term >= self.store.voted_in()
+        vote.leader_id.term >= self.store.current_term()
     }
 
     /// Refuses entries that could not be applied, or contradict what is known. Then the request must go to openraft.
@@ -69,7 +74,7 @@ impl Gate {
         self.check_vote(caller, &request.vote)?;
         for entry in &request.entries {
             if let EntryPayload::Normal(Payload(payload)) = &entry.payload {
-                let checked = (self.here.options.check_payload)(payload);
+                let checked = (self.local.options.check_payload)(payload);
                 let index = entry.log_id.index;
                 checked.map_err(|error| malformed(format!("entry {index}: {error}")))?;
             }
@@ -77,7 +82,7 @@ impl Gate {
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let positions = request.prev_log_id.into_iter().chain(entries);
         let positions = positions.chain(request.leader_commit);
-        if !self.check_claims(&request.vote, positions).await? {
+        if !self.check_positions(&request.vote, positions).await? {
             // openraft tells it of the newer term, but would believe this all the same.
             request.leader_commit = None;
         }
@@ -85,31 +90,33 @@ impl Gate {
     }
 
     /// Refuses positions that cannot be in this leader's log. Returns whether it is the newest leader: of others nothing is known.
-    pub(crate) async fn check_claims(
+    pub(crate) async fn check_positions(
         &self,
         vote: &Vote,
         positions: impl Iterator<Item = LogId>,
     ) -> io::Result<bool> {
-        let is_new = vote.leader_id.term > self.claims().term();
+        let is_new = vote.leader_id.term > self.position_check().term();
         let committed = if is_new {
             self.committed().await?
         } else {
             None
         };
-        let mut claims = self.claims();
-        if vote.leader_id.term < claims.term().max(self.store.voted_in()) {
+        let mut position_check = self.position_check();
+        if vote.leader_id.term < position_check.term().max(self.store.current_term()) {
             return Ok(false);
         }
         // A log that cannot be read ends the node elsewhere.
         let logged = |index| self.store.term_at(index).ok().flatten();
         let positions = committed.into_iter().chain(positions);
-        claims
-            .hear(vote.leader_id, positions, logged)
+        position_check
+            .check(vote.leader_id, positions, logged)
             .map(|()| true)
     }
 
-    fn claims(&self) -> MutexGuard<'_, Claims> {
-        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    fn position_check(&self) -> MutexGuard<'_, PositionCheck> {
+        self.position_check
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The last entry that this node knows to be committed. A membership is, once another follows it.
@@ -135,7 +142,7 @@ impl Gate {
         if request.last_log_id >= last {
             return Ok(());
         }
-        let (id, theirs) = (self.here.id, caller.about.named_at);
+        let (id, theirs) = (self.local.id, caller.info.named_at);
         let is_promoted_there_only = self.raft.with_raft_state(move |state| {
             let members = &state.membership_state;
             let mut voters = [members.committed(), members.effective()]
@@ -153,37 +160,37 @@ impl Gate {
 
     /// Lets a caller in, or says why not. May make the directory a part of the caller's cluster.
     pub(crate) fn admit(&self, caller: &Caller) -> Result<(), String> {
-        let here = &self.here;
-        if caller.to != here.id {
-            return Err(format!("this is node {}, not node {}", here.id, caller.to));
+        let local = &self.local;
+        if caller.to != local.id {
+            return Err(format!("this is node {}, not node {}", local.id, caller.to));
         }
-        if let (Some(theirs), Some(ours)) = (caller.about.cluster, here.options.belonging.cluster())
+        if let (Some(theirs), Some(ours)) = (caller.info.cluster, local.options.belonging.cluster())
             && theirs != ours
         {
             return Err(format!(
                 "node {} belongs to cluster {theirs}, node {} to cluster {ours}",
-                caller.id, here.id
+                caller.id, local.id
             ));
         }
-        if let Some(expected) = caller.about.expected_dir_id
-            && expected != here.dir_id
+        if let Some(expected) = caller.info.expected_dir_id
+            && expected != local.dir_id
         {
-            if let Some(theirs) = caller.about.cluster {
-                here.standing.sought_by(theirs);
+            if let Some(theirs) = caller.info.cluster {
+                local.membership_status.note_former_cluster(theirs);
             }
             return Err(format!(
                 "node {} runs on another data directory than the membership says: it was wiped or replaced; \
                  see RAFT REPLACE and --rejoin",
-                here.id
+                local.id
             ));
         }
         self.check_membership(caller)?;
-        match (caller.about.cluster, here.options.belonging.cluster()) {
+        match (caller.info.cluster, local.options.belonging.cluster()) {
             (Some(_), Some(_)) => Ok(()),
             _ if caller.purpose == Purpose::Probe => Ok(()),
             // Who names this very directory has it in its membership: pristine, this node joins.
-            (Some(theirs), None) if caller.about.expected_dir_id.is_some() => {
-                here.adopt(theirs).map_err(|error| error.to_string())
+            (Some(theirs), None) if caller.info.expected_dir_id.is_some() => {
+                local.adopt(theirs).map_err(|error| error.to_string())
             }
             _ => Err(format!("node {} is in no cluster", caller.id)),
         }
@@ -192,7 +199,7 @@ impl Gate {
     /// Refuses who was a member, and has not heard that it is none any more. A change that may still be undone does not count:
     /// whoever it would remove may lead yet.
     pub(crate) async fn check_removal(&self, caller: &Caller) -> Result<(), String> {
-        let (id, Some(named_at)) = (caller.id, caller.about.named_at) else {
+        let (id, Some(named_at)) = (caller.id, caller.info.named_at) else {
             return Ok(());
         };
         let removed = self.raft.with_raft_state(move |state| {
@@ -212,17 +219,17 @@ impl Gate {
     ///
     /// # Errors
     /// It does not, and must stop: with its vote, entries could be lost that were acknowledged with its help.
-    pub(crate) fn check_memory(&self, caller: &Caller) -> Result<(), RaftError> {
-        let Some(confirmed) = caller.about.confirmed else {
+    pub(crate) fn check_confirmed_entries(&self, caller: &Caller) -> Result<(), RaftError> {
+        let Some(confirmed) = caller.info.confirmed else {
             return Ok(());
         };
         // A later leader may have made void what was not committed; before that, this node has noted its term.
         let is_there = self.store.end() > confirmed.index;
-        if is_there || self.store.voted_in() > confirmed.term {
+        if is_there || self.store.current_term() > confirmed.term {
             return Ok(());
         }
         Err(RaftError::Forgotten {
-            node: self.here.id,
+            node: self.local.id,
             leader: caller.id,
             confirmed: confirmed.index,
         })
@@ -232,17 +239,17 @@ impl Gate {
     ///
     /// # Errors
     /// It was not, and must stop: another cluster looks here for the directory that it had before.
-    pub(crate) fn check_founding(&self, caller: &Caller) -> Result<(), RaftError> {
-        let (here, about) = (&self.here, &caller.about);
+    pub(crate) fn check_single_node_bootstrap(&self, caller: &Caller) -> Result<(), RaftError> {
+        let (local, info) = (&self.local, &caller.info);
         let metrics = self.raft.metrics();
         let members = &metrics.borrow_watched().membership_config;
         let was_always_alone = members.log_id().is_some_and(|at| at.index == 0)
             && members.membership().nodes().count() == 1;
-        let is_sought = caller.to == here.id
-            && about.cluster.is_some()
-            && about.expected_dir_id.is_some_and(|id| id != here.dir_id);
+        let is_sought = caller.to == local.id
+            && info.cluster.is_some()
+            && info.expected_dir_id.is_some_and(|id| id != local.dir_id);
         match was_always_alone && is_sought {
-            true => Err(RaftError::Wiped { node: here.id }),
+            true => Err(RaftError::Wiped { node: local.id }),
             false => Ok(()),
         }
     }
@@ -257,8 +264,8 @@ impl Gate {
         let Some(known) = members.membership().get_node(&caller.id) else {
             return Ok(());
         };
-        let is_successor = caller.about.named_at > MembershipAt::of(members);
-        if known.dir_id == caller.about.dir_id || is_successor {
+        let is_successor = caller.info.named_at > MembershipAt::of(members);
+        if known.dir_id == caller.info.dir_id || is_successor {
             return Ok(());
         }
         Err(format!(

@@ -22,13 +22,13 @@ use openraft::{AnyError, OptionalSend};
 use tokio::task::JoinHandle;
 
 use crate::Node;
-use crate::state::peer_disks::Rooms;
-use crate::state::quorum_followers::Front;
-use crate::storage::log_store::{Retention, Untold};
+use crate::state::peer_disks::PeerDisks;
+use crate::state::quorum_followers::QuorumFollowers;
+use crate::storage::log_store::{FlushNotifier, Retention};
 use crate::storage::state_machine::SnapshotFile;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::message::{self, kind};
-use crate::transport::{Here, Purpose, snapshot};
+use crate::transport::{LocalNode, Purpose, snapshot};
 use crate::types::TypeConfig;
 
 mod appends;
@@ -42,20 +42,20 @@ type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
 #[derive(Clone)]
 pub(crate) struct Network {
     /// `None` for a node that was started without peers.
-    pub(crate) here: Option<Here>,
+    pub(crate) local: Option<LocalNode>,
     /// Waits for answers.
-    pub(crate) untold: Untold,
-    pub(crate) front: Front,
-    pub(crate) rooms: Rooms,
+    pub(crate) flush_notifier: FlushNotifier,
+    pub(crate) quorum_followers: QuorumFollowers,
+    pub(crate) peer_disks: PeerDisks,
     pub(crate) retention: Retention,
 }
 
 /// A client of one peer, for one purpose.
 pub(crate) struct Peer {
-    here: Option<Here>,
-    untold: Untold,
-    front: Front,
-    rooms: Rooms,
+    local: Option<LocalNode>,
+    flush_notifier: FlushNotifier,
+    quorum_followers: QuorumFollowers,
+    peer_disks: PeerDisks,
     retention: Retention,
     target: u64,
     node: Node,
@@ -77,10 +77,10 @@ impl Drop for Peer {
 impl Peer {
     fn new(network: &Network, target: u64, node: &Node, purpose: Purpose) -> Self {
         Self {
-            here: network.here.clone(),
-            untold: network.untold.clone(),
-            front: network.front.clone(),
-            rooms: network.rooms.clone(),
+            local: network.local.clone(),
+            flush_notifier: network.flush_notifier.clone(),
+            quorum_followers: network.quorum_followers.clone(),
+            peer_disks: network.peer_disks.clone(),
             retention: network.retention.clone(),
             target,
             node: node.clone(),
@@ -106,13 +106,13 @@ impl Peer {
         let connecting = match &mut self.connecting {
             Some(connecting) => connecting,
             none => {
-                let Some(here) = self.here.clone() else {
+                let Some(local) = self.local.clone() else {
                     let reason = "this node was started without peers (--cluster)";
                     return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
                 };
                 let (target, node, purpose) = (self.target, self.node.clone(), self.purpose);
                 none.insert(tokio::spawn(async move {
-                    let connected = here.connect_member(target, &node, purpose).await;
+                    let connected = local.connect_member(target, &node, purpose).await;
                     connected.map(|(link, _)| link)
                 }))
             }
@@ -123,7 +123,7 @@ impl Peer {
     }
 
     /// The link is of no use any more; what became of requests on it is not known.
-    fn lost(&mut self, error: &io::Error) -> RPCError<TypeConfig> {
+    fn drop_link(&mut self, error: &io::Error) -> RPCError<TypeConfig> {
         self.link = None;
         if error.kind() == io::ErrorKind::ConnectionRefused {
             tracing::debug!(node = self.target, purpose = ?self.purpose, "refused: {error}");
@@ -135,24 +135,24 @@ impl Peer {
         RPCError::Unreachable(Unreachable::new(&named))
     }
 
-    fn number(&mut self) -> u64 {
+    fn take_seq(&mut self) -> u64 {
         let seq = self.next_seq;
         self.next_seq += 1;
         seq
     }
 
     /// One request and its answer.
-    async fn ask(
+    async fn request_once(
         &mut self,
-        ask_kind: u8,
+        request_kind: u8,
         answer_kind: u8,
         wait: Duration,
         write: impl FnOnce(&mut bytes::BytesMut),
     ) -> Rpc<Frame> {
-        let seq = self.number();
-        let asking = async {
+        let seq = self.take_seq();
+        let exchange = async {
             let link = self.link().await?;
-            link.push(ask_kind, seq, write)?;
+            link.push(request_kind, seq, write)?;
             loop {
                 let frame = link.exchange().await?;
                 if frame.seq == seq {
@@ -160,11 +160,11 @@ impl Peer {
                 }
             }
         };
-        match tokio::time::timeout(wait, asking).await {
+        match tokio::time::timeout(wait, exchange).await {
             Ok(Ok(frame)) => Ok(frame),
-            Ok(Err(error)) => Err(self.lost(&error)),
+            Ok(Err(error)) => Err(self.drop_link(&error)),
             // The answer may still come, and will be passed over; but another request should not wait behind it.
-            Err(_) => Err(self.lost(&io::ErrorKind::TimedOut.into())),
+            Err(_) => Err(self.drop_link(&io::ErrorKind::TimedOut.into())),
         }
     }
 }
@@ -235,7 +235,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     {
         Box::pin(async move {
             if let Err(error) = self.link().await {
-                return Err(self.lost(&error));
+                return Err(self.drop_link(&error));
             }
             let appends = Appends::new(self, input);
             let answers = futures_util::stream::unfold(appends, |mut appends| async move {
@@ -252,7 +252,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask_for_vote(kind::VOTE, &request, &option).await
+        self.request_vote(kind::VOTE, &request, &option).await
     }
 
     async fn pre_vote(
@@ -260,7 +260,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask_for_vote(kind::PRE_VOTE, &request, &option).await
+        self.request_vote(kind::PRE_VOTE, &request, &option).await
     }
 
     async fn full_snapshot(
@@ -270,16 +270,16 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let Some(here) = self.here.clone() else {
+        let Some(local) = self.local.clone() else {
             let error = io::Error::new(
                 io::ErrorKind::Unsupported,
                 "this node was started without peers",
             );
-            return Err(self.lost(&error).into());
+            return Err(self.drop_link(&error).into());
         };
         let sending = async {
             let link = self.link().await?;
-            snapshot::send(link, &here, vote, &snapshot).await
+            snapshot::send(link, &local, vote, &snapshot).await
         };
         let sent = tokio::select! {
             biased;
@@ -296,7 +296,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 if error.kind() != io::ErrorKind::ConnectionRefused {
                     tracing::warn!(node = self.target, "the snapshot was not sent: {error}");
                 }
-                Err(self.lost(&error).into())
+                Err(self.drop_link(&error).into())
             }
         }
     }
@@ -308,24 +308,25 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
         let write = |out: &mut bytes::BytesMut| message::put_transfer(out, &request);
         let answered = self
-            .ask(kind::TRANSFER, kind::TRANSFERRED, option.hard_ttl(), write)
+            .request_once(kind::TRANSFER, kind::TRANSFERRED, option.hard_ttl(), write)
             .await;
         answered.map(|_| Ok(()))
     }
 }
 
 impl Peer {
-    async fn ask_for_vote(
+    async fn request_vote(
         &mut self,
-        ask_kind: u8,
+        request_kind: u8,
         request: &VoteRequest<TypeConfig>,
         option: &RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let write = |out: &mut bytes::BytesMut| message::put_vote_request(out, request);
         let frame = self
-            .ask(ask_kind, kind::VOTED, option.hard_ttl(), write)
+            .request_once(request_kind, kind::VOTED, option.hard_ttl(), write)
             .await?;
-        message::take_vote_response(frame.body, &request.vote).map_err(|error| self.lost(&error))
+        message::take_vote_response(frame.body, &request.vote)
+            .map_err(|error| self.drop_link(&error))
     }
 }
 

@@ -9,11 +9,11 @@ use std::time::Instant;
 #[derive(Clone, Debug)]
 pub struct PeerClocks {
     own_ms: fn() -> i64,
-    told: Arc<Mutex<BTreeMap<u64, Told>>>,
+    readings: Arc<Mutex<BTreeMap<u64, Reading>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Told {
+struct Reading {
     wall_ms: i64,
     at: Instant,
 }
@@ -24,16 +24,16 @@ impl PeerClocks {
     pub fn new(own_ms: fn() -> i64) -> Self {
         Self {
             own_ms,
-            told: Arc::default(),
+            readings: Arc::default(),
         }
     }
 
     /// What the clocks of the others say now, in milliseconds since 1970.
     #[must_use]
     pub fn others_ms(&self) -> Vec<i64> {
-        let now_of = |told: &Told| {
-            let since = i64::try_from(told.at.elapsed().as_millis()).unwrap_or(i64::MAX);
-            told.wall_ms.saturating_add(since)
+        let now_of = |reading: &Reading| {
+            let since = i64::try_from(reading.at.elapsed().as_millis()).unwrap_or(i64::MAX);
+            reading.wall_ms.saturating_add(since)
         };
         self.lock().values().map(now_of).collect()
     }
@@ -45,10 +45,10 @@ impl PeerClocks {
     /// Node `id` has just said that its clock shows `wall_ms`.
     pub fn heard(&self, id: u64, wall_ms: i64) {
         let at = Instant::now();
-        self.lock().insert(id, Told { wall_ms, at });
+        self.lock().insert(id, Reading { wall_ms, at });
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Told>> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Reading>> {
+        self.readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -8,7 +8,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use crate::Node;
 use crate::transport::frame::{Link, PeerStream, malformed};
 use crate::transport::message::kind;
-use crate::transport::{Here, Purpose};
+use crate::transport::{LocalNode, Purpose};
 
 /// A client's commands come in here from another node, which has proved that it is one.
 #[derive(Debug)]
@@ -31,13 +31,13 @@ pub(crate) type Connected = Box<dyn FnOnce(io::Result<Box<dyn PeerStream>>) + Se
 /// # Errors
 /// It cannot be reached in time, or refuses.
 pub(crate) async fn call(
-    here: Option<Here>,
+    local: Option<LocalNode>,
     to: u64,
     node: &Node,
     introduction: &[u8],
 ) -> io::Result<Box<dyn PeerStream>> {
-    let here = here.ok_or(io::ErrorKind::Unsupported)?;
-    let connecting = here.connect_member(to, node, Purpose::Client);
+    let local = local.ok_or(io::ErrorKind::Unsupported)?;
+    let connecting = local.connect_member(to, node, Purpose::Client);
     let (mut link, _) = connecting.await?;
     link.push(kind::CLIENT, 0, |out| out.put_slice(introduction))?;
     link.flush().await?;

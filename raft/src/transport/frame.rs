@@ -15,7 +15,7 @@ use tokio::io::{
 /// A frame's bytes after its checksum, at most. Entries are at most about a mebibyte each (RULES.md 8).
 pub(crate) const FRAME_BYTES_MAX: usize = 64 << 20;
 /// The same before the other end has proved who it is.
-pub(crate) const GREETING_BYTES_MAX: usize = 4 << 10;
+pub(crate) const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
 /// What is sent but not yet taken by the socket, at most: beyond it a sender waits.
 const OUT_BYTES_MAX: usize = 4 << 20;
 
@@ -76,7 +76,7 @@ impl Link {
             writer,
             input: BytesMut::new(),
             output: BytesMut::new(),
-            frame_bytes_max: GREETING_BYTES_MAX,
+            frame_bytes_max: HANDSHAKE_BYTES_MAX,
         }
     }
 
@@ -171,7 +171,7 @@ impl Link {
     }
 
     /// Whether another frame may be pushed without holding too much.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.output.len() < OUT_BYTES_MAX
     }
 
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dropped_future_loses_no_place() {
+    async fn reads_and_writes_are_cancel_safe() {
         let (mut sender, mut receiver) = pair(64);
         receiver.trust();
         sender
@@ -295,11 +295,11 @@ mod tests {
                 link.next().await.is_err(),
                 "bit {bit} was flipped and the frame was taken"
             );
-            assert!(link.input.capacity() <= 2 * READ_BYTES + GREETING_BYTES_MAX);
+            assert!(link.input.capacity() <= 2 * READ_BYTES + HANDSHAKE_BYTES_MAX);
         }
         let (mut sender, mut receiver) = pair(1 << 16);
         sender
-            .push(1, 1, |body| body.put_bytes(0, GREETING_BYTES_MAX))
+            .push(1, 1, |body| body.put_bytes(0, HANDSHAKE_BYTES_MAX))
             .expect("a small frame");
         sender.flush().await.expect("room");
         let refused = receiver

@@ -38,13 +38,14 @@ struct Challenge {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Introduction {
-    about: About,
+    #[serde(rename = "about")]
+    info: NodeInfo,
     proof: Proof,
 }
 
 /// What a node says of itself once the other has proved that it knows the secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct About {
+pub(crate) struct NodeInfo {
     /// Its data directory.
     pub(crate) dir_id: [u8; 16],
     /// The directory that it wants to speak to, if it knows.
@@ -79,7 +80,7 @@ pub(crate) struct Caller {
     /// Whom it wants to reach.
     pub(crate) to: u64,
     pub(crate) purpose: Purpose,
-    pub(crate) about: About,
+    pub(crate) info: NodeInfo,
 }
 
 /// Everything that both sides have said so far, under the secret.
@@ -91,9 +92,9 @@ impl Transcript {
         Self(Hmac::new_from_slice(secret).expect("HMAC takes keys of any length"))
     }
 
-    fn add(&mut self, said: &[u8]) {
-        self.0.update(&(said.len() as u64).to_le_bytes());
-        self.0.update(said);
+    fn add(&mut self, bytes: &[u8]) {
+        self.0.update(&(bytes.len() as u64).to_le_bytes());
+        self.0.update(bytes);
     }
 
     fn proof(&self, whose: &[u8]) -> Proof {
@@ -124,16 +125,16 @@ fn nonce() -> io::Result<Nonce> {
     Ok(nonce)
 }
 
-fn text_of(value: &impl Serialize) -> Vec<u8> {
+fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("numbers and strings always have a text")
 }
 
-async fn say(link: &mut Link, said_kind: u8, text: &[u8]) -> io::Result<()> {
-    link.push(said_kind, 0, |out| out.put_slice(text))?;
+async fn send(link: &mut Link, frame_kind: u8, text: &[u8]) -> io::Result<()> {
+    link.push(frame_kind, 0, |out| out.put_slice(text))?;
     link.flush().await
 }
 
-async fn hear<T: for<'de> Deserialize<'de>>(
+async fn receive<T: for<'de> Deserialize<'de>>(
     link: &mut Link,
     expected: u8,
 ) -> io::Result<(T, Frame)> {
@@ -162,9 +163,9 @@ pub(crate) async fn call(
     secret: &[u8],
     (from, to): (u64, u64),
     purpose: Purpose,
-    about: About,
-) -> io::Result<About> {
-    let hello = text_of(&Hello {
+    info: NodeInfo,
+) -> io::Result<NodeInfo> {
+    let hello = to_json(&Hello {
         version: PROTOCOL_VERSION,
         purpose,
         from,
@@ -173,21 +174,21 @@ pub(crate) async fn call(
     });
     let mut transcript = Transcript::new(secret);
     transcript.add(&hello);
-    say(link, kind::HELLO, &hello).await?;
+    send(link, kind::HELLO, &hello).await?;
 
-    let (challenge, _) = hear::<Challenge>(link, kind::CHALLENGE).await?;
+    let (challenge, _) = receive::<Challenge>(link, kind::CHALLENGE).await?;
     transcript.add(&challenge.nonce);
     transcript.check(OF_ANSWERER, &challenge.proof)?;
 
-    transcript.add(&text_of(&about));
+    transcript.add(&to_json(&info));
     let proof = transcript.proof(OF_CALLER);
-    say(link, kind::PROOF, &text_of(&Introduction { about, proof })).await?;
+    send(link, kind::PROOF, &to_json(&Introduction { info, proof })).await?;
 
-    let (welcome, _) = hear::<Introduction>(link, kind::WELCOME).await?;
-    transcript.add(&text_of(&welcome.about));
+    let (welcome, _) = receive::<Introduction>(link, kind::WELCOME).await?;
+    transcript.add(&to_json(&welcome.info));
     transcript.check(OF_WELCOME, &welcome.proof)?;
     link.trust();
-    Ok(welcome.about)
+    Ok(welcome.info)
 }
 
 /// Greets as the answerer, up to the caller's proof; [`Answer::welcome`] or [`Answer::refuse`] ends it.
@@ -195,13 +196,13 @@ pub(crate) async fn call(
 /// # Errors
 /// The caller has another secret or version, or speaks something else, or the connection breaks.
 pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller, Answer)> {
-    let (hello, frame) = hear::<Hello>(link, kind::HELLO).await?;
+    let (hello, frame) = receive::<Hello>(link, kind::HELLO).await?;
     if hello.version != PROTOCOL_VERSION {
         let reason = format!(
             "this node speaks version {PROTOCOL_VERSION} of the peers' protocol, node {} version {}",
             hello.from, hello.version
         );
-        say(link, kind::REFUSED, reason.as_bytes()).await?;
+        send(link, kind::REFUSED, reason.as_bytes()).await?;
         return Err(malformed(reason));
     }
     let mut transcript = Transcript::new(secret);
@@ -209,19 +210,19 @@ pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller
     let nonce = nonce()?;
     transcript.add(&nonce);
     let proof = transcript.proof(OF_ANSWERER);
-    say(link, kind::CHALLENGE, &text_of(&Challenge { nonce, proof })).await?;
+    send(link, kind::CHALLENGE, &to_json(&Challenge { nonce, proof })).await?;
 
-    let (introduction, _) = hear::<Introduction>(link, kind::PROOF).await?;
-    transcript.add(&text_of(&introduction.about));
+    let (introduction, _) = receive::<Introduction>(link, kind::PROOF).await?;
+    transcript.add(&to_json(&introduction.info));
     if let Err(error) = transcript.check(OF_CALLER, &introduction.proof) {
-        say(link, kind::REFUSED, b"another cluster secret").await?;
+        send(link, kind::REFUSED, b"another cluster secret").await?;
         return Err(error);
     }
     let caller = Caller {
         id: hello.from,
         to: hello.to,
         purpose: hello.purpose,
-        about: introduction.about,
+        info: introduction.info,
     };
     Ok((caller, Answer { transcript }))
 }
@@ -236,15 +237,10 @@ impl Answer {
     ///
     /// # Errors
     /// The connection breaks.
-    pub(crate) async fn welcome(mut self, link: &mut Link, about: About) -> io::Result<()> {
-        self.transcript.add(&text_of(&about));
+    pub(crate) async fn welcome(mut self, link: &mut Link, info: NodeInfo) -> io::Result<()> {
+        self.transcript.add(&to_json(&info));
         let proof = self.transcript.proof(OF_WELCOME);
-        say(
-            link,
-            kind::WELCOME,
-            &text_of(&Introduction { about, proof }),
-        )
-        .await?;
+        send(link, kind::WELCOME, &to_json(&Introduction { info, proof })).await?;
         link.trust();
         Ok(())
     }
@@ -254,7 +250,7 @@ impl Answer {
     /// # Errors
     /// The connection breaks.
     pub(crate) async fn refuse(self, link: &mut Link, reason: &str) -> io::Result<()> {
-        say(link, kind::REFUSED, reason.as_bytes()).await
+        send(link, kind::REFUSED, reason.as_bytes()).await
     }
 }
 
@@ -262,8 +258,8 @@ impl Answer {
 mod tests {
     use super::*;
 
-    fn about(dir: u8) -> About {
-        About {
+    fn info(dir: u8) -> NodeInfo {
+        NodeInfo {
             dir_id: [dir; 16],
             expected_dir_id: None,
             confirmed: None,
@@ -279,18 +275,18 @@ mod tests {
         }
     }
 
-    async fn greet(
+    async fn handshake(
         caller: &'static [u8],
         answerer: &'static [u8],
-    ) -> (io::Result<About>, io::Result<Caller>) {
+    ) -> (io::Result<NodeInfo>, io::Result<Caller>) {
         let (one, other) = tokio::io::duplex(1 << 16);
         let calling = tokio::spawn(async move {
             let mut link = Link::new(Box::new(one));
-            call(&mut link, caller, (1, 2), Purpose::Append, about(1)).await
+            call(&mut link, caller, (1, 2), Purpose::Append, info(1)).await
         });
         let mut link = Link::new(Box::new(other));
         let answered = match answer(&mut link, answerer).await {
-            Ok((caller, answer)) => answer.welcome(&mut link, about(2)).await.map(|()| caller),
+            Ok((caller, answer)) => answer.welcome(&mut link, info(2)).await.map(|()| caller),
             Err(error) => Err(error),
         };
         drop(link);
@@ -298,16 +294,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_share_a_secret_learn_of_each_other() {
-        let (called, answered) = greet(b"secret", b"secret").await;
-        assert_eq!(called.expect("welcome"), about(2));
+    async fn nodes_with_the_same_secret_exchange_their_info() {
+        let (called, answered) = handshake(b"secret", b"secret").await;
+        assert_eq!(called.expect("welcome"), info(2));
         let caller = answered.expect("a caller");
-        assert_eq!((caller.id, caller.to, caller.about), (1, 2, about(1)));
+        assert_eq!((caller.id, caller.to, caller.info), (1, 2, info(1)));
     }
 
     #[tokio::test]
-    async fn another_secret_learns_nothing() {
-        let (called, answered) = greet(b"secret", b"other").await;
+    async fn a_wrong_secret_fails_the_handshake() {
+        let (called, answered) = handshake(b"secret", b"other").await;
         let refused = called.expect_err("another secret");
         assert!(
             refused.to_string().contains("another cluster secret"),
@@ -317,7 +313,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_version_is_refused_by_name() {
+    async fn a_version_mismatch_is_named_in_the_refusal() {
         let (one, other) = tokio::io::duplex(1 << 16);
         let mut calling = Link::new(Box::new(one));
         let hello = Hello {
@@ -327,25 +323,25 @@ mod tests {
             to: 2,
             nonce: nonce().expect("randomness"),
         };
-        say(&mut calling, kind::HELLO, &text_of(&hello))
+        send(&mut calling, kind::HELLO, &to_json(&hello))
             .await
             .expect("room");
         assert!(answer(&mut Link::new(Box::new(other)), b"").await.is_err());
-        let refused = hear::<Challenge>(&mut calling, kind::CHALLENGE).await;
-        let words = refused.map(drop).expect_err("another version").to_string();
-        assert!(words.contains("node 1 version 999"), "{words}");
+        let refused = receive::<Challenge>(&mut calling, kind::CHALLENGE).await;
+        let message = refused.map(drop).expect_err("another version").to_string();
+        assert!(message.contains("node 1 version 999"), "{message}");
     }
 
     #[tokio::test]
-    async fn strangers_are_refused_whatever_they_send() {
-        for said in [
+    async fn other_protocols_are_refused() {
+        for bytes in [
             &b"*1\r\n$4\r\nPING\r\n"[..],
             b"GET / HTTP/1.1\r\n\r\n",
             &[0; 64],
             &[0xff; 64],
         ] {
             let (mut raw, other) = tokio::io::duplex(1 << 16);
-            tokio::io::AsyncWriteExt::write_all(&mut raw, said)
+            tokio::io::AsyncWriteExt::write_all(&mut raw, bytes)
                 .await
                 .expect("room");
             drop(raw);

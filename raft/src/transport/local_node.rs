@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::transport::address_book::Whereabouts;
+use crate::transport::address_book::AddressBook;
 use crate::transport::frame::Link;
-use crate::transport::handshake::{self, About};
-use crate::transport::refusal_log::{Refusals, Side};
-use crate::transport::{CONNECT_MAX, Listed, PeerOptions, Purpose, Standing};
+use crate::transport::handshake::{self, NodeInfo};
+use crate::transport::refusal_log::{RefusalLog, Side};
+use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
 use crate::types::queue::EventQueue;
 use crate::{ClusterId, Event, Node, RaftError, SnapshotPosition};
 
@@ -19,46 +19,47 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
 /// This node among its peers: what it says of itself, and how it reaches others. Clones share everything.
 #[derive(Clone)]
-pub(crate) struct Here {
+pub(crate) struct LocalNode {
     pub(crate) id: u64,
     pub(crate) dir_id: [u8; 16],
     pub(crate) options: PeerOptions,
     pub(crate) queue: EventQueue,
-    pub(crate) standing: Standing,
-    pub(crate) whereabouts: Whereabouts,
+    pub(crate) membership_status: MembershipStatus,
+    pub(crate) address_book: AddressBook,
     /// Why nodes refuse each other, as the log was told.
-    pub(crate) refusals: Refusals,
+    pub(crate) refusal_log: RefusalLog,
 }
 
-impl std::fmt::Debug for Here {
+impl std::fmt::Debug for LocalNode {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
-            .debug_struct("Here")
+            .debug_struct("LocalNode")
             .field("id", &self.id)
             .finish_non_exhaustive()
     }
 }
 
-impl Here {
+impl LocalNode {
     /// This node's own line of the list.
     pub(crate) fn listed(&self, id: u64) -> Option<&Listed> {
         self.options.list.iter().find(|listed| listed.id == id)
     }
 
-    pub(super) fn about(&self, expected_dir_id: Option<[u8; 16]>) -> About {
+    pub(super) fn info(&self, expected_dir_id: Option<[u8; 16]>) -> NodeInfo {
         let own = self.listed(self.id);
-        About {
+        NodeInfo {
             dir_id: self.dir_id,
             expected_dir_id,
-            confirmed: expected_dir_id.and_then(|expected| self.standing.confirmed_by(&expected)),
+            confirmed: expected_dir_id
+                .and_then(|expected| self.membership_status.confirmed_by(&expected)),
             cluster: self.options.belonging.cluster(),
-            former_cluster: self.standing.former_cluster(),
+            former_cluster: self.membership_status.former_cluster(),
             rejoins: !self.options.may_form,
-            named_at: self.standing.named_at(),
+            named_at: self.membership_status.named_at(),
             list: self.list_checksum(),
             client_address: own.map_or_else(String::new, |own| own.client_address.clone()),
             peer_address: own.map_or_else(String::new, |own| own.peer_address.clone()),
-            members_at: self.whereabouts.told(),
+            members_at: self.address_book.advertised(),
             wall_ms: self.options.clocks.own_ms(),
         }
     }
@@ -105,7 +106,7 @@ impl Here {
     }
 
     /// See [`SnapshotFiles::check_place`].
-    pub(super) async fn check_place(
+    pub(super) async fn check_snapshot_position(
         &self,
         path: PathBuf,
         position: SnapshotPosition,
@@ -113,15 +114,15 @@ impl Here {
         let cluster = self.options.belonging.cluster();
         let cluster = cluster.ok_or_else(|| io::Error::other("this node is in no cluster"))?;
         let check_place = self.options.snapshots.check_place;
-        crate::types::runtime::beside(move || check_place(&path, cluster, &position)).await
+        crate::types::runtime::run_blocking(move || check_place(&path, cluster, &position)).await
     }
 
     /// Notes what another node has said of itself and of others.
-    pub(crate) fn hear(&self, id: u64, about: &About) {
-        self.options.clocks.heard(id, about.wall_ms);
-        self.whereabouts.heard(&about.dir_id, &about.peer_address);
-        for (dir_id, address) in &about.members_at {
-            self.whereabouts.heard(dir_id, address);
+    pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
+        self.options.clocks.heard(id, info.wall_ms);
+        self.address_book.reported(&info.dir_id, &info.peer_address);
+        for (dir_id, address) in &info.members_at {
+            self.address_book.reported(dir_id, address);
         }
     }
 
@@ -134,13 +135,13 @@ impl Here {
         id: u64,
         node: &Node,
         purpose: Purpose,
-    ) -> io::Result<(Link, About)> {
+    ) -> io::Result<(Link, NodeInfo)> {
         let listed = self.listed(id).map(|listed| listed.peer_address.as_str());
         let mut failed = None;
-        for address in self.whereabouts.of(node, listed) {
+        for address in self.address_book.of(node, listed) {
             match self.connect(id, &address, Some(node.dir_id), purpose).await {
                 Ok(connected) => {
-                    self.whereabouts.reached(&node.dir_id, &address);
+                    self.address_book.reached(&node.dir_id, &address);
                     return Ok(connected);
                 }
                 Err(error) => drop(failed.get_or_insert(error)),
@@ -159,32 +160,31 @@ impl Here {
         address: &str,
         expected_dir_id: Option<[u8; 16]>,
         purpose: Purpose,
-    ) -> io::Result<(Link, About)> {
+    ) -> io::Result<(Link, NodeInfo)> {
         let connecting = async {
             let mut link = Link::new(self.options.dial.dial(address).await?);
             let secret = &self.options.secret;
-            let about = self.about(expected_dir_id);
-            let answerer =
-                handshake::call(&mut link, secret, (self.id, to), purpose, about).await?;
+            let info = self.info(expected_dir_id);
+            let answerer = handshake::call(&mut link, secret, (self.id, to), purpose, info).await?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =
                     "it runs on another data directory than the membership says".to_owned();
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
-            self.hear(to, &answerer);
+            self.note_peer(to, &answerer);
             Ok((link, answerer))
         };
         let connected = tokio::time::timeout(CONNECT_MAX, connecting)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         if let Err(error) = &connected {
-            let is_said =
+            let is_refused =
                 error.kind() == io::ErrorKind::ConnectionRefused && error.raw_os_error().is_none();
-            let is_wrong = error.kind() == io::ErrorKind::PermissionDenied;
-            if (is_said || is_wrong) && purpose != Purpose::Probe {
-                self.refusals.tell(Side::There, to, &error.to_string());
+            let is_unauthorized = error.kind() == io::ErrorKind::PermissionDenied;
+            if (is_refused || is_unauthorized) && purpose != Purpose::Probe {
+                self.refusal_log.log(Side::Remote, to, &error.to_string());
             }
-            if is_wrong {
+            if is_unauthorized {
                 tokio::time::sleep(REFUSED_PAUSE).await;
             }
         }

@@ -43,23 +43,23 @@ pub(crate) struct Confirmed {
 
 /// See the module. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Standing(Arc<Mutex<State>>);
+pub(crate) struct MembershipStatus(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     named_at: Option<MembershipAt>,
-    sought_by: Option<ClusterId>,
+    former_cluster: Option<ClusterId>,
     /// By data directory.
     confirmed: BTreeMap<[u8; 16], Confirmed>,
 }
 
-impl Standing {
+impl MembershipStatus {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The newest membership in this node's log, which is `id` with the directory `dir_id`.
-    pub(crate) fn learn(&self, stored: &StoredMembers, id: u64, dir_id: &[u8; 16]) {
+    pub(crate) fn members_changed(&self, stored: &StoredMembers, id: u64, dir_id: &[u8; 16]) {
         let own = stored.membership().get_node(&id);
         let is_named = own.is_some_and(|own| own.dir_id == *dir_id);
         self.lock().named_at = MembershipAt::of(stored).filter(|_| is_named);
@@ -84,12 +84,12 @@ impl Standing {
     }
 
     /// A member of this cluster looked here for the directory that this node had before.
-    pub(crate) fn sought_by(&self, cluster: ClusterId) {
-        self.lock().sought_by = Some(cluster);
+    pub(crate) fn note_former_cluster(&self, cluster: ClusterId) {
+        self.lock().former_cluster = Some(cluster);
     }
 
     /// The cluster that knows this node by another directory: then it is not as pristine as its disk.
     pub(crate) fn former_cluster(&self) -> Option<ClusterId> {
-        self.lock().sought_by
+        self.lock().former_cluster
     }
 }

@@ -31,8 +31,8 @@ pub(crate) mod kind {
     /// The follower knows a newer vote.
     pub(crate) const HIGHER_VOTE: u8 = 13;
     /// Before an answer, unasked: the follower has room, or is full; see `peer/rooms.rs`.
-    pub(crate) const ROOM: u8 = 14;
-    pub(crate) const FULL: u8 = 15;
+    pub(crate) const DISK_OK: u8 = 14;
+    pub(crate) const DISK_FULL: u8 = 15;
     pub(crate) const VOTE: u8 = 20;
     pub(crate) const PRE_VOTE: u8 = 21;
     pub(crate) const VOTED: u8 = 22;
@@ -264,7 +264,7 @@ pub(crate) fn append_result_kind(result: &StreamAppendResult<TypeConfig>) -> u8 
 
 /// What an append allows for an answer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct SentAppend {
     pub(crate) vote: Vote,
     /// Where the logs may differ.
     previous: Option<LogId>,
@@ -272,7 +272,7 @@ pub(crate) struct Asked {
     last: Option<LogId>,
 }
 
-impl Asked {
+impl SentAppend {
     pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
         let last = request.entries.last().map(|entry| entry.log_id);
         Self {
@@ -290,7 +290,7 @@ impl Asked {
 pub(crate) fn take_append_result(
     result_kind: u8,
     body: Bytes,
-    asked: &Asked,
+    asked: &SentAppend,
 ) -> io::Result<StreamAppendResult<TypeConfig>> {
     let mut fields = Fields(body);
     let result = match result_kind {

@@ -11,19 +11,19 @@ const COUNT_MAX: usize = 256;
 
 /// Those that are under way, oldest first. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Greetings(Arc<Mutex<VecDeque<oneshot::Sender<()>>>>);
+pub(crate) struct PendingHandshakes(Arc<Mutex<VecDeque<oneshot::Sender<()>>>>);
 
-impl Greetings {
+impl PendingHandshakes {
     /// Takes one more in. It is to give way once what is returned is ready, and is over when that is dropped.
     pub(crate) fn begin(&self) -> oneshot::Receiver<()> {
-        let (stays, gives_way) = oneshot::channel();
+        let (slot, evicted) = oneshot::channel();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|greeting| !greeting.is_closed());
+        all.retain(|handshake| !handshake.is_closed());
         if all.len() >= COUNT_MAX {
             all.pop_front();
         }
-        all.push_back(stays);
-        gives_way
+        all.push_back(slot);
+        evicted
     }
 }
 
@@ -32,16 +32,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_gives_way() {
-        let greetings = Greetings::default();
-        let mut silent: Vec<_> = (0..COUNT_MAX).map(|_| greetings.begin()).collect();
+    fn the_oldest_handshake_is_evicted() {
+        let pending_handshakes = PendingHandshakes::default();
+        let mut silent: Vec<_> = (0..COUNT_MAX).map(|_| pending_handshakes.begin()).collect();
         drop(silent.pop());
-        let mut one = greetings.begin();
+        let mut one = pending_handshakes.begin();
         assert!(silent.iter_mut().all(|one| {
             one.try_recv()
                 .is_err_and(|e| e == oneshot::error::TryRecvError::Empty)
         }));
-        let _another = greetings.begin();
+        let _another = pending_handshakes.begin();
         assert_eq!(
             silent[0].try_recv(),
             Err(oneshot::error::TryRecvError::Closed)

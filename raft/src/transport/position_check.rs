@@ -15,24 +15,24 @@ use crate::types::{LeaderId, LogId};
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Claims {
+pub(super) struct PositionCheck {
     leader: Option<LeaderId>,
     /// For each term, indexes at which that leader's log has entries of it. The ranges rise with the terms.
     outline: BTreeMap<u64, RangeInclusive<u64>>,
 }
 
-impl Claims {
+impl PositionCheck {
     /// The newest term that a leader has spoken in.
     pub(super) fn term(&self) -> u64 {
         self.leader.map_or(0, |leader| leader.term)
     }
 
-    /// Notes that these positions are in the log of a leader of [`Claims::term`] or later. `logged` gives the term that this node's log
+    /// Notes that these positions are in the log of a leader of [`PositionCheck::term`] or later. `logged` gives the term that this node's log
     /// has at an index.
     ///
     /// # Errors
     /// They cannot be, or the term has another leader.
-    pub(super) fn hear(
+    pub(super) fn check(
         &mut self,
         leader: LeaderId,
         positions: impl Iterator<Item = LogId>,
@@ -68,7 +68,7 @@ impl Claims {
             if known.is_some_and(|known| known.contains(&index)) {
                 continue;
             }
-            if !self.has_room_for(term, index) || self.contradicts_log(term, index, &logged) {
+            if !self.keeps_terms_sorted(term, index) || self.contradicts_log(term, index, &logged) {
                 return Err(malformed(format!(
                     "entry {index} of term {term} cannot be in the log of this leader"
                 )));
@@ -80,24 +80,24 @@ impl Claims {
     }
 
     /// Terms never fall along a log.
-    fn has_room_for(&self, term: u64, index: u64) -> bool {
+    fn keeps_terms_sorted(&self, term: u64, index: u64) -> bool {
         let before = self.outline.range(..term).next_back();
-        let behind = self.outline.range((Excluded(term), Unbounded)).next();
+        let after = self.outline.range((Excluded(term), Unbounded)).next();
         before.is_none_or(|(_, before)| *before.end() < index)
-            && behind.is_none_or(|(_, behind)| index < *behind.start())
+            && after.is_none_or(|(_, after)| index < *after.start())
     }
 
     /// Two logs that share an entry are the same up to it (Raft's log matching).
     fn contradicts_log(&self, term: u64, index: u64, logged: impl Fn(u64) -> Option<u64>) -> bool {
-        let Some(here) = logged(index) else {
+        let Some(local) = logged(index) else {
             return false;
         };
-        let mut said = (self.outline.iter())
+        let mut claimed = (self.outline.iter())
             .flat_map(|(term, range)| [(*term, *range.start()), (*term, *range.end())]);
-        if here == term {
-            said.any(|(term, at)| at < index && logged(at).is_some_and(|here| here != term))
+        if local == term {
+            claimed.any(|(term, at)| at < index && logged(at).is_some_and(|local| local != term))
         } else {
-            said.any(|(term, at)| at > index && logged(at) == Some(term))
+            claimed.any(|(term, at)| at > index && logged(at) == Some(term))
         }
     }
 }
@@ -107,36 +107,54 @@ mod tests {
     use super::*;
 
     /// Whether a node whose entries 0 to 9 are of term 2, and 10 to 19 of term 4, believes these positions of a leader.
-    fn believes(claims: &mut Claims, leader: (u64, u64), positions: &[(u64, u64)]) -> bool {
+    fn accepts(
+        position_check: &mut PositionCheck,
+        leader: (u64, u64),
+        positions: &[(u64, u64)],
+    ) -> bool {
         let (term, voted_for) = leader;
         let positions = positions.iter().map(|at| LogId::new(at.0.into(), at.1));
         let logged = |index| (index < 20).then_some(2 + index / 10 * 2);
         let leader = LeaderId { term, voted_for };
-        claims.hear(leader, positions, logged).is_ok()
+        position_check.check(leader, positions, logged).is_ok()
     }
 
     #[test]
-    fn all_that_a_leader_says_is_of_one_log() {
-        let claims = &mut Claims::default();
-        assert!(believes(claims, (6, 1), &[(6, 30), (6, 40), (5, 25)]));
+    fn a_leaders_positions_must_fit_one_log() {
+        let position_check = &mut PositionCheck::default();
+        assert!(accepts(
+            position_check,
+            (6, 1),
+            &[(6, 30), (6, 40), (5, 25)]
+        ));
         for impossible in [(5, 30), (5, 500), (6, 25), (6, 3)] {
-            assert!(!believes(claims, (6, 1), &[impossible]), "{impossible:?}");
+            assert!(
+                !accepts(position_check, (6, 1), &[impossible]),
+                "{impossible:?}"
+            );
         }
-        assert!(believes(claims, (6, 1), &[(5, 29), (6, 35), (6, 41)]));
-        assert!(!believes(claims, (6, 2), &[]), "a second leader");
-        assert!(!believes(claims, (8, 2), &[(5, 9), (6, 9)]));
-        assert_eq!(claims.term(), 6, "who is refused does not count");
-        assert!(believes(claims, (7, 2), &[(5, 500)]), "the next one");
+        assert!(accepts(
+            position_check,
+            (6, 1),
+            &[(5, 29), (6, 35), (6, 41)]
+        ));
+        assert!(!accepts(position_check, (6, 2), &[]), "a second leader");
+        assert!(!accepts(position_check, (8, 2), &[(5, 9), (6, 9)]));
+        assert_eq!(position_check.term(), 6, "who is refused does not count");
+        assert!(accepts(position_check, (7, 2), &[(5, 500)]), "the next one");
     }
 
     #[test]
-    fn what_lies_before_an_entry_that_both_have_is_as_it_is_here() {
-        let claims = &mut Claims::default();
-        assert!(believes(claims, (6, 1), &[(4, 15)]));
-        assert!(!believes(claims, (6, 1), &[(3, 12)]));
-        assert!(!believes(claims, (6, 1), &[(4, 9)]));
-        assert!(!believes(claims, (7, 1), &[(3, 12), (4, 15)]));
-        assert!(believes(claims, (6, 1), &[(2, 9), (4, 10), (5, 16)]));
-        assert!(believes(claims, (7, 1), &[(5, 15), (3, 12)]), "they differ");
+    fn positions_before_a_shared_entry_must_match_the_local_log() {
+        let position_check = &mut PositionCheck::default();
+        assert!(accepts(position_check, (6, 1), &[(4, 15)]));
+        assert!(!accepts(position_check, (6, 1), &[(3, 12)]));
+        assert!(!accepts(position_check, (6, 1), &[(4, 9)]));
+        assert!(!accepts(position_check, (7, 1), &[(3, 12), (4, 15)]));
+        assert!(accepts(position_check, (6, 1), &[(2, 9), (4, 10), (5, 16)]));
+        assert!(
+            accepts(position_check, (7, 1), &[(5, 15), (3, 12)]),
+            "they differ"
+        );
     }
 }

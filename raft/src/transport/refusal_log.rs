@@ -7,58 +7,59 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often the log repeats a reason.
-const TELL_INTERVAL: Duration = Duration::from_secs(30);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// Who has not proved to be a node; those are counted from 1.
-pub(crate) const STRANGER: u64 = 0;
+pub(crate) const UNAUTHENTICATED: u64 = 0;
 /// Of so many nodes at most: ids are what callers say.
-const NODES_TOLD_MAX: usize = 1024;
+const NODES_TRACKED_MAX: usize = 1024;
 
 /// Which side refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Side {
     /// This node refuses the other.
-    Here,
+    Local,
     /// The other refuses this node, or is not whom this node looks for.
-    There,
+    Remote,
 }
 
 /// What was told. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Refusals(Arc<Mutex<BTreeMap<(Side, u64), Told>>>);
+pub(crate) struct RefusalLog(Arc<Mutex<BTreeMap<(Side, u64), Logged>>>);
 
 #[derive(Debug)]
-struct Told {
+struct Logged {
     reason: String,
     at: Instant,
 }
 
-impl Refusals {
+impl RefusalLog {
     /// Tells it, unless that was done a moment ago.
-    pub(crate) fn tell(&self, side: Side, node: u64, reason: &str) {
-        if !self.is_news(side, node, reason) {
+    pub(crate) fn log(&self, side: Side, node: u64, reason: &str) {
+        if !self.should_log(side, node, reason) {
             return;
         }
         // Strangers have a say in it, and a line end would begin a line of theirs.
         let reason = reason.replace(char::is_control, " ");
         match side {
-            Side::Here => tracing::warn!(node, "refused a peer: {reason}"),
-            Side::There => tracing::warn!(node, "a peer does not take this node in: {reason}"),
+            Side::Local => tracing::warn!(node, "refused a peer: {reason}"),
+            Side::Remote => tracing::warn!(node, "a peer does not take this node in: {reason}"),
         }
     }
 
-    fn is_news(&self, side: Side, node: u64, reason: &str) -> bool {
+    fn should_log(&self, side: Side, node: u64, reason: &str) -> bool {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let known = all.get(&(side, node));
         // A stranger can think of as many reasons as it likes.
-        let is_same = |told: &Told| node == STRANGER || told.reason == reason;
-        let is_old =
-            known.is_some_and(|told| is_same(told) && now.duration_since(told.at) < TELL_INTERVAL);
-        if is_old || known.is_none() && all.len() >= NODES_TOLD_MAX {
+        let is_same = |logged: &Logged| node == UNAUTHENTICATED || logged.reason == reason;
+        let is_repeat = known.is_some_and(|logged| {
+            is_same(logged) && now.duration_since(logged.at) < REPEAT_INTERVAL
+        });
+        if is_repeat || known.is_none() && all.len() >= NODES_TRACKED_MAX {
             return false;
         }
         let reason = reason.to_owned();
-        all.insert((side, node), Told { reason, at: now });
+        all.insert((side, node), Logged { reason, at: now });
         true
     }
 }
@@ -68,21 +69,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_is_told_once_and_strangers_are_heard_once_in_a_while() {
-        let refusals = Refusals::default();
-        assert!(refusals.is_news(Side::Here, 1, "wiped"));
-        assert!(!refusals.is_news(Side::Here, 1, "wiped"));
-        assert!(refusals.is_news(Side::There, 1, "wiped"));
-        assert!(refusals.is_news(Side::Here, 1, "another cluster"));
-        assert!(refusals.is_news(Side::Here, STRANGER, "kind 7 asks nothing"));
-        assert!(!refusals.is_news(Side::Here, STRANGER, "kind 8 asks nothing"));
-        for id in 2..2 * NODES_TOLD_MAX as u64 {
-            refusals.is_news(Side::Here, id, "wiped");
+    fn repeated_reasons_and_unauthenticated_peers_are_rate_limited() {
+        let refusal_log = RefusalLog::default();
+        assert!(refusal_log.should_log(Side::Local, 1, "wiped"));
+        assert!(!refusal_log.should_log(Side::Local, 1, "wiped"));
+        assert!(refusal_log.should_log(Side::Remote, 1, "wiped"));
+        assert!(refusal_log.should_log(Side::Local, 1, "another cluster"));
+        assert!(refusal_log.should_log(Side::Local, UNAUTHENTICATED, "kind 7 asks nothing"));
+        assert!(!refusal_log.should_log(Side::Local, UNAUTHENTICATED, "kind 8 asks nothing"));
+        for id in 2..2 * NODES_TRACKED_MAX as u64 {
+            refusal_log.should_log(Side::Local, id, "wiped");
         }
         assert!(
-            !refusals.is_news(Side::Here, u64::MAX, "wiped"),
+            !refusal_log.should_log(Side::Local, u64::MAX, "wiped"),
             "ids are no bound"
         );
-        assert!(refusals.is_news(Side::Here, 1, "something new of a node that is known"));
+        assert!(refusal_log.should_log(Side::Local, 1, "something new of a node that is known"));
     }
 }

@@ -12,17 +12,17 @@ use holdfast_wal::Wal;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc;
 
-use crate::state::leader_contact::Heard;
+use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
-use crate::transport::admission::Gate;
+use crate::transport::admission::Admission;
 use crate::transport::frame::{Frame, Link, PeerStream, malformed};
 use crate::transport::handshake::Caller;
 use crate::transport::message::{self, kind};
-use crate::transport::pending_handshakes::Greetings;
-use crate::transport::refusal_log::{STRANGER, Side};
+use crate::transport::pending_handshakes::PendingHandshakes;
+use crate::transport::refusal_log::{Side, UNAUTHENTICATED};
 use crate::transport::{
-    CONNECT_MAX, ClientLink, Here, Incoming, Purpose, forwarding, handshake, snapshot,
+    CONNECT_MAX, ClientLink, Incoming, LocalNode, Purpose, forwarding, handshake, snapshot,
 };
 use crate::types::TypeConfig;
 
@@ -32,17 +32,17 @@ const PENDING_COUNT_MAX: usize = 64;
 /// What a connection's task works with. Clones share everything.
 #[derive(Clone)]
 pub(crate) struct Service {
-    pub(crate) here: Here,
-    pub(crate) gate: Gate,
+    pub(crate) local: LocalNode,
+    pub(crate) admission: Admission,
     pub(crate) raft: OpenRaft,
     pub(crate) wal: Wal,
     /// Held while a snapshot is received.
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     /// Bounds the connections of strangers.
-    pub(crate) greetings: Greetings,
+    pub(crate) pending_handshakes: PendingHandshakes,
     /// Who serves the clients that other nodes pass on.
     pub(crate) clients: Option<mpsc::UnboundedSender<ClientLink>>,
-    pub(crate) heard: Heard,
+    pub(crate) leader_contact: LeaderContact,
     /// Told if this node must stop.
     pub(crate) leadership: Arc<Leadership>,
     /// Called for each admitted peer, so that the leader can record a changed address.
@@ -54,9 +54,9 @@ impl Service {
     pub(crate) async fn listen(self, mut incoming: Incoming) {
         while let Some(stream) = incoming.next().await {
             match stream {
-                Ok(stream) => drop(tokio::spawn(self.clone().attend(stream))),
+                Ok(stream) => drop(tokio::spawn(self.clone().run_connection(stream))),
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    self.tell_refusal(STRANGER, &error.to_string());
+                    self.log_refusal(UNAUTHENTICATED, &error.to_string());
                 }
                 Err(error) => {
                     tracing::warn!("cannot accept a peer: {error}");
@@ -67,7 +67,7 @@ impl Service {
     }
 
     /// Serves one connection to its end.
-    pub(crate) async fn attend(self, stream: Box<dyn PeerStream>) {
+    pub(crate) async fn run_connection(self, stream: Box<dyn PeerStream>) {
         if let Err(error) = self.serve(stream).await {
             match error.kind() {
                 io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
@@ -76,21 +76,26 @@ impl Service {
                 // The log itself has said so, and the peer comes again and again.
                 io::ErrorKind::StorageFull => tracing::debug!("a peer was sent away: {error}"),
                 // It has another secret, or no valid certificate.
-                io::ErrorKind::PermissionDenied => self.tell_refusal(STRANGER, &error.to_string()),
-                _ => self.tell_refusal(STRANGER, &format!("its connection was closed: {error}")),
+                io::ErrorKind::PermissionDenied => {
+                    self.log_refusal(UNAUTHENTICATED, &error.to_string())
+                }
+                _ => self.log_refusal(
+                    UNAUTHENTICATED,
+                    &format!("its connection was closed: {error}"),
+                ),
             }
         }
     }
 
     async fn serve(&self, stream: Box<dyn PeerStream>) -> io::Result<()> {
-        let gives_way = self.greetings.begin();
+        let evicted = self.pending_handshakes.begin();
         let mut link = Link::new(stream);
-        let greeted = tokio::select! {
+        let admitted = tokio::select! {
             biased;
-            greeted = tokio::time::timeout(CONNECT_MAX, self.greet(&mut link)) => greeted,
-            _ = gives_way => return Err(io::Error::other("too many others came while it said nothing")),
+            admitted = tokio::time::timeout(CONNECT_MAX, self.handshake(&mut link)) => admitted,
+            _ = evicted => return Err(io::Error::other("too many others came while it said nothing")),
         };
-        let Some(caller) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? else {
+        let Some(caller) = admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? else {
             return Ok(());
         };
         match caller.purpose {
@@ -110,33 +115,33 @@ impl Service {
     }
 
     /// Greets a caller. `None` if it was refused, which it and the log were told.
-    async fn greet(&self, link: &mut Link) -> io::Result<Option<Caller>> {
-        let (caller, answer) = handshake::answer(link, &self.here.options.secret).await?;
-        let admitted = match self.gate.admit(&caller) {
-            Ok(()) => self.gate.check_removal(&caller).await,
+    async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
+        let (caller, answer) = handshake::answer(link, &self.local.options.secret).await?;
+        let admitted = match self.admission.admit(&caller) {
+            Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,
         };
         if let Err(reason) = admitted {
-            self.tell_refusal(caller.id, &reason);
-            if let Err(error) = self.gate.check_founding(&caller) {
+            self.log_refusal(caller.id, &reason);
+            if let Err(error) = self.admission.check_single_node_bootstrap(&caller) {
                 self.leadership.failed(error);
             }
             answer.refuse(link, &reason).await?;
             return Ok(None);
         }
-        if let Err(error) = self.gate.check_memory(&caller) {
+        if let Err(error) = self.admission.check_confirmed_entries(&caller) {
             let refused = answer.refuse(link, &error.to_string()).await;
             self.leadership.failed(error);
             return refused.map(|()| None);
         }
-        answer.welcome(link, self.here.about(None)).await?;
-        self.here.hear(caller.id, &caller.about);
+        answer.welcome(link, self.local.info(None)).await?;
+        self.local.note_peer(caller.id, &caller.info);
         (self.on_admitted)(&caller);
         Ok(Some(caller))
     }
 
-    fn tell_refusal(&self, node: u64, reason: &str) {
-        self.here.refusals.tell(Side::Here, node, reason);
+    fn log_refusal(&self, node: u64, reason: &str) {
+        self.local.refusal_log.log(Side::Local, node, reason);
     }
 
     /// One snapshot at a time: two would write one file.
@@ -144,11 +149,16 @@ impl Service {
         loop {
             // A sender that has nothing to send keeps its connection, but no turn.
             let offered = link.next().await?;
-            let Ok(_turn) = self.receiving.try_lock() else {
+            let Ok(_guard) = self.receiving.try_lock() else {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
             };
             let received = snapshot::receive(
-                &mut link, offered, &self.here, &self.raft, &self.gate, caller,
+                &mut link,
+                offered,
+                &self.local,
+                &self.raft,
+                &self.admission,
+                caller,
             )
             .await;
             if let Err(error) = received {
@@ -165,7 +175,7 @@ impl Service {
         });
         let mut answers = pin!(self.raft.stream_append(input));
         let mut pending = VecDeque::new();
-        let mut told_full = None;
+        let mut reported_full = None;
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
             if !may_take && caller.purpose == Purpose::Control {
@@ -182,8 +192,8 @@ impl Service {
                     };
                     let seq = pending.pop_front().unwrap_or_default();
                     let is_full = self.wal.is_exhausted();
-                    if told_full.replace(is_full) != Some(is_full) {
-                        link.push(if is_full { kind::FULL } else { kind::ROOM }, 0, |_| {})?;
+                    if reported_full.replace(is_full) != Some(is_full) {
+                        link.push(if is_full { kind::DISK_FULL } else { kind::DISK_OK }, 0, |_| {})?;
                     }
                     answer_append(&mut link, seq, &result)?;
                     if result.is_err() {
@@ -216,12 +226,12 @@ impl Service {
                 if !request.entries.is_empty() && self.wal.has_drawn_on_reserve() {
                     return Err(full(link, frame.seq).await);
                 }
-                if let Err(error) = self.gate.check_append(caller, &mut request).await {
+                if let Err(error) = self.admission.check_append(caller, &mut request).await {
                     return Err(unavailable(link, frame.seq, &error.to_string()).await);
                 }
                 // The answer waits for the disk, and clients need not.
-                if self.gate.is_current(&request.vote) {
-                    self.heard.note();
+                if self.admission.is_current(&request.vote) {
+                    self.leader_contact.note();
                 }
                 pending.push_back(frame.seq);
                 return Ok(Some(request));
@@ -232,7 +242,7 @@ impl Service {
             }
             kind::TRANSFER => {
                 let request = message::take_transfer(frame.body)?;
-                self.gate.check_vote(caller, request.from_leader())?;
+                self.admission.check_vote(caller, request.from_leader())?;
                 let handled = self.raft.handle_transfer_leader(request).await;
                 match handled.map_err(io::Error::other)? {
                     Ok(()) => link.push(kind::TRANSFERRED, frame.seq, |_| {})?,
@@ -249,12 +259,14 @@ impl Service {
 
     async fn vote(&self, link: &mut Link, caller: &Caller, frame: Frame) -> io::Result<()> {
         let mut request = message::take_vote_request(frame.body)?;
-        self.gate.check_vote(caller, &request.vote)?;
-        if !self.gate.may_vote() {
+        self.admission.check_vote(caller, &request.vote)?;
+        if !self.admission.may_vote() {
             let reason = b"this node has just started and may have promised its vote";
             return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));
         }
-        self.gate.waive_learners_log(caller, &mut request).await?;
+        self.admission
+            .waive_learners_log(caller, &mut request)
+            .await?;
         let response = match frame.kind {
             kind::VOTE => self.raft.vote(request).await,
             _ => self.raft.pre_vote(request).await,
@@ -285,13 +297,13 @@ async fn full(link: &mut Link, seq: u64) -> io::Error {
 
 /// Tells the caller that nothing can be done now; the connection ends with the error that is returned.
 async fn unavailable(link: &mut Link, seq: u64, reason: &str) -> io::Error {
-    let told = async {
+    let sent = async {
         link.push(kind::UNAVAILABLE, seq, |out| {
             out.put_slice(reason.as_bytes());
         })?;
         link.flush().await
     };
-    match told.await {
+    match sent.await {
         Ok(()) => io::Error::other(reason.to_owned()),
         Err(error) => error,
     }

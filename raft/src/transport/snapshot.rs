@@ -17,12 +17,12 @@ use tokio::time::Instant;
 
 use crate::SnapshotPosition;
 use crate::storage::state_machine::{self, OpenRaft, SnapshotFile};
-use crate::transport::admission::Gate;
+use crate::transport::admission::Admission;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::handshake::Caller;
 use crate::transport::message::{self, kind};
-use crate::transport::{Here, SILENCE_MAX};
-use crate::types::runtime::beside;
+use crate::transport::{LocalNode, SILENCE_MAX};
+use crate::types::runtime::run_blocking;
 use crate::types::{LogId, TypeConfig, Vote};
 
 /// Bytes of a part; fewer where less than that may be sent in a second.
@@ -90,15 +90,17 @@ impl Offer {
 /// The file cannot be read, the receiver cannot take it, or the connection breaks.
 pub(crate) async fn send(
     link: &mut Link,
-    here: &Here,
+    local: &LocalNode,
     vote: Vote,
     snapshot: &SnapshotOf<TypeConfig, SnapshotFile>,
 ) -> io::Result<Vote> {
     let position = state_machine::position_of(&snapshot.meta)
         .ok_or_else(|| malformed("a snapshot without a position"))?;
-    let path = (here.options.snapshots.path)(&here.options.dir, position.index);
-    here.check_place(path.clone(), position.clone()).await?;
-    let (mut file, size, written_ns) = beside(move || open(&path)).await?;
+    let path = (local.options.snapshots.path)(&local.options.dir, position.index);
+    local
+        .check_snapshot_position(path.clone(), position.clone())
+        .await?;
+    let (mut file, size, written_ns) = run_blocking(move || open(&path)).await?;
     let offer = Offer {
         term: vote.leader_id.term,
         leader: vote.leader_id.voted_for,
@@ -121,14 +123,14 @@ pub(crate) async fn send(
         "sending a snapshot"
     );
     let (began, first) = (Instant::now(), at);
-    let rate = here.options.transfer_bytes_per_second;
+    let rate = local.options.transfer_bytes_per_second;
     let part_bytes = if rate == 0 {
         PART_BYTES
     } else {
         rate.min(PART_BYTES)
     };
     while at < size {
-        let (part, back) = beside(move || read_part(file, at, part_bytes)).await?;
+        let (part, back) = run_blocking(move || read_part(file, at, part_bytes)).await?;
         file = back;
         if part.is_empty() {
             return Err(io::Error::new(
@@ -277,9 +279,9 @@ fn remove_others(dir: &Path, name: &str) -> io::Result<()> {
 pub(crate) async fn receive(
     link: &mut Link,
     offered: Frame,
-    here: &Here,
+    local: &LocalNode,
     raft: &OpenRaft,
-    gate: &Gate,
+    admission: &Admission,
     caller: &Caller,
 ) -> io::Result<()> {
     if offered.kind != kind::SNAPSHOT_OFFER {
@@ -290,11 +292,11 @@ pub(crate) async fn receive(
     }
     let offer: Offer =
         serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))?;
-    gate.check_vote(caller, &offer.vote())?;
+    admission.check_vote(caller, &offer.vote())?;
     offer.check()?;
-    let name = offer.file_name(&caller.about.dir_id);
-    let (dir, size) = (here.options.dir.clone(), offer.size);
-    let mut incoming = beside(move || Incoming::open(&dir, &name, size)).await?;
+    let name = offer.file_name(&caller.info.dir_id);
+    let (dir, size) = (local.options.dir.clone(), offer.size);
+    let mut incoming = run_blocking(move || Incoming::open(&dir, &name, size)).await?;
     let there = incoming.length;
     tracing::info!(
         size,
@@ -317,7 +319,7 @@ pub(crate) async fn receive(
                         frame.seq
                     )));
                 }
-                incoming = beside(move || incoming.append(&frame.body)).await?;
+                incoming = run_blocking(move || incoming.append(&frame.body)).await?;
             }
             kind::SNAPSHOT_END if incoming.length == size => break,
             other => {
@@ -328,13 +330,16 @@ pub(crate) async fn receive(
             }
         }
     }
-    let path = beside(move || incoming.finish()).await?;
-    let (check, received) = (here.options.snapshots.check, path.clone());
+    let path = run_blocking(move || incoming.finish()).await?;
+    let (check, received) = (local.options.snapshots.check, path.clone());
     let installed = while_busy(link, async {
-        beside(move || check(&received)).await.map_err(damaged)?;
-        here.check_place(path.clone(), offer.position.clone())
+        run_blocking(move || check(&received))
+            .await
+            .map_err(damaged)?;
+        local
+            .check_snapshot_position(path.clone(), offer.position.clone())
             .await?;
-        install(raft, gate, &offer, path.clone()).await
+        install(raft, admission, &offer, path.clone()).await
     });
     let installed = installed.await;
     if path.exists() {
@@ -359,7 +364,12 @@ fn damaged(error: io::Error) -> io::Error {
     )
 }
 
-async fn install(raft: &OpenRaft, gate: &Gate, offer: &Offer, path: PathBuf) -> io::Result<Vote> {
+async fn install(
+    raft: &OpenRaft,
+    admission: &Admission,
+    offer: &Offer,
+    path: PathBuf,
+) -> io::Result<Vote> {
     let meta = state_machine::meta_of(&offer.position).map_err(io::Error::other)?;
     let snapshot = SnapshotOf::<TypeConfig, SnapshotFile> {
         meta,
@@ -368,7 +378,8 @@ async fn install(raft: &OpenRaft, gate: &Gate, offer: &Offer, path: PathBuf) -> 
         },
     };
     let last = LogId::new(offer.position.term.into(), offer.position.index);
-    gate.check_claims(&offer.vote(), std::iter::once(last))
+    admission
+        .check_positions(&offer.vote(), std::iter::once(last))
         .await?;
     let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
     installed

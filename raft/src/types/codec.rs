@@ -180,7 +180,7 @@ mod tests {
     use crate::Node;
 
     #[test]
-    fn the_state_survives_its_bytes_and_nothing_else_decodes() {
+    fn the_state_record_round_trips_and_other_bytes_are_refused() {
         let vote = |committed| {
             Some(Vote {
                 leader_id: LeaderId {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_entry_survives_its_bytes() {
+    fn each_kind_of_entry_round_trips() {
         let membership = Membership {
             voters: vec![BTreeSet::from([1, 2])],
             nodes: BTreeMap::from([

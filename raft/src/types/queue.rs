@@ -1,7 +1,7 @@
 //! The one queue from the raft thread to the core, bounded in bytes for committed payloads.
 //!
 //! A lock around a vector, because the core takes all that is queued in one swap: one lock and one wake-up per batch of
-//! events, however many there are. Only the state-machine worker waits for room ([`EventQueue::room`]); everything else that
+//! events, however many there are. Only the state-machine worker waits for room ([`EventQueue::capacity`]); everything else that
 //! is queued is small and bounded by the number of proposals.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -27,7 +27,7 @@ struct Shared {
     /// Wakes its thread from a [`nap`](Events::nap).
     arrived: Condvar,
     /// Wakes the state-machine worker.
-    room: Notify,
+    capacity: Notify,
     /// The core has gone: nothing is queued any more, and nobody waits for room.
     closed: AtomicBool,
 }
@@ -53,7 +53,7 @@ pub(crate) fn events(bytes_max: usize) -> (EventQueue, Events) {
         bytes_max,
         ready: Notify::new(),
         arrived: Condvar::new(),
-        room: Notify::new(),
+        capacity: Notify::new(),
         closed: AtomicBool::new(false),
     });
     (
@@ -104,17 +104,17 @@ impl EventQueue {
     }
 
     /// Returns when less than the bound is queued, so that the next chunk of committed entries may be pushed.
-    pub(crate) async fn room(&self) {
+    pub(crate) async fn capacity(&self) {
         loop {
-            if self.has_room() {
+            if self.has_capacity() {
                 return;
             }
             // `drain` stores a permit if it comes between the check and the wait.
-            self.shared.room.notified().await;
+            self.shared.capacity.notified().await;
         }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.shared.queued_bytes.load(Ordering::Acquire) < self.shared.bytes_max
             || self.shared.closed.load(Ordering::Acquire)
     }
@@ -156,14 +156,14 @@ impl Events {
             self.shared.filled.store(false, Ordering::Release);
             self.shared.queued_bytes.store(0, Ordering::Release);
         }
-        self.shared.room.notify_one();
+        self.shared.capacity.notify_one();
     }
 }
 
 impl Drop for Events {
     fn drop(&mut self) {
         self.shared.closed.store(true, Ordering::Release);
-        self.shared.room.notify_one();
+        self.shared.capacity.notify_one();
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn events_come_out_in_order_and_behind_what_is_there() {
+    fn events_are_appended_in_order() {
         let (queue, mut events) = events(1 << 20);
         assert!(!is_ready(events.ready()));
         queue.push_all((0..3).map(|token| Event::Unknown { token }));
@@ -217,24 +217,24 @@ mod tests {
     }
 
     #[test]
-    fn there_is_room_until_the_bound_and_again_after_a_drain() {
+    fn a_full_queue_has_capacity_again_after_a_drain() {
         let (queue, mut events) = events(EVENT_BYTES * 2);
         queue.push(Event::Unknown { token: 0 });
-        assert!(is_ready(queue.room()));
+        assert!(is_ready(queue.capacity()));
         queue.push(Event::Unknown { token: 1 });
-        assert!(!is_ready(queue.room()), "the bound is met");
+        assert!(!is_ready(queue.capacity()), "the bound is met");
         events.drain(&mut Vec::new());
-        assert!(is_ready(queue.room()));
+        assert!(is_ready(queue.capacity()));
         queue.push_all((0..9).map(|token| Event::Unknown { token }));
         drop(events);
         assert!(
-            is_ready(queue.room()),
+            is_ready(queue.capacity()),
             "nobody waits for a core that has gone"
         );
     }
 
     #[test]
-    fn a_nap_ends_with_the_first_event_and_does_not_begin_with_one_there() {
+    fn a_timed_wait_ends_as_soon_as_an_event_is_queued() {
         let (queue, mut events) = events(1 << 20);
         let long = Duration::from_secs(600);
         let began = std::time::Instant::now();

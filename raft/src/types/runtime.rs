@@ -26,7 +26,7 @@ type Tokio = openraft::impls::TokioRuntime;
 
 /// Pauses below this are a turn of the scheduler. Longer ones are left to the timer: openraft's clock, woken a little early by
 /// a turn, would tick again and again until its time has come.
-const TURN_MAX: Duration = Duration::from_micros(10);
+const YIELD_MAX: Duration = Duration::from_micros(10);
 
 /// tokio with short sleeps that are short.
 #[derive(Debug)]
@@ -37,26 +37,26 @@ pub(crate) struct RaftRuntime {
 /// A sleep, or one turn of the scheduler.
 pub(crate) enum Sleep {
     /// Not polled yet.
-    Turn,
+    Yield,
     /// Polled once.
-    TurnTaken,
+    Yielded,
     /// Long enough for the timer.
     Timer(Pin<Box<tokio::time::Sleep>>),
 }
 
 /// In a simulation no time goes by in a turn, so that only no time at all may be one.
-fn is_turn(duration: Duration) -> bool {
+fn is_yield(duration: Duration) -> bool {
     #[cfg(feature = "simulation")]
     if seeded::is_running() {
         return duration.is_zero();
     }
-    duration < TURN_MAX
+    duration < YIELD_MAX
 }
 
 impl Sleep {
     fn new(duration: Duration, timer: impl FnOnce() -> tokio::time::Sleep) -> Self {
-        if is_turn(duration) {
-            Self::Turn
+        if is_yield(duration) {
+            Self::Yield
         } else {
             Self::Timer(Box::pin(timer()))
         }
@@ -68,12 +68,12 @@ impl Future for Sleep {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match &mut *self {
-            Self::Turn => {
-                *self = Self::TurnTaken;
+            Self::Yield => {
+                *self = Self::Yielded;
                 context.waker().wake_by_ref();
                 Poll::Pending
             }
-            Self::TurnTaken => Poll::Ready(()),
+            Self::Yielded => Poll::Ready(()),
             Self::Timer(sleep) => sleep.as_mut().poll(context),
         }
     }
@@ -158,7 +158,7 @@ impl AsyncRuntime for RaftRuntime {
 }
 
 /// Runs something that may wait for the disk beside the raft thread.
-pub(crate) async fn beside<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     #[cfg(feature = "simulation")]

@@ -15,7 +15,7 @@ use crate::{
 };
 
 const LOG_ID: [u8; 16] = *b"raft-node-tests!";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn options(dir: &Path) -> Options {
     let mut options = Options::new(1, dir.to_owned(), LOG_ID);
@@ -61,12 +61,12 @@ impl Client {
             }
             looked_at = self.seen.len();
             assert!(
-                before.elapsed() < PATIENCE,
+                before.elapsed() < TIMEOUT,
                 "the event does not come after {:?}",
                 self.seen.last()
             );
             let events = &self.events;
-            let ready = async { tokio::time::timeout(PATIENCE, events.ready()).await };
+            let ready = async { tokio::time::timeout(TIMEOUT, events.ready()).await };
             let came = self.runtime.block_on(ready);
             assert!(came.is_ok(), "no event comes after {:?}", self.seen);
             let mut drained = Vec::new();
@@ -125,7 +125,7 @@ fn payload(number: u64) -> Bytes {
 }
 
 #[test]
-fn a_pristine_directory_becomes_a_cluster_of_one_that_leads() {
+fn an_empty_directory_becomes_a_single_node_leader() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut client = Client::start(options(dir.path()));
     let lease = client.raft.lease();
@@ -180,7 +180,7 @@ fn entries_are_committed_in_the_order_of_the_calls_and_survive_restarts() {
 }
 
 #[test]
-fn a_lone_node_hears_from_the_log_itself_what_is_decided() {
+fn a_single_node_reports_decided_before_committed() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut client = Client::start(options(dir.path()));
     let term = client.until_leading();
@@ -192,16 +192,16 @@ fn a_lone_node_hears_from_the_log_itself_what_is_decided() {
             .propose(term, number, payload)
             .expect("there is room");
         client.until_committed(&wanted);
-        let is_word =
+        let is_decided =
             |event: &&Event| matches!(event, Event::Decided { payload } if *payload == wanted);
-        let words = client.seen.iter().filter(is_word).count();
-        assert_eq!(words, 1, "it comes before the entry");
+        let decided_count = client.seen.iter().filter(is_decided).count();
+        assert_eq!(decided_count, 1, "it comes before the entry");
     }
     client.stop();
 }
 
 #[test]
-fn a_lone_node_leads_soon_after_a_restart() {
+fn a_single_node_leads_soon_after_a_restart() {
     let dir = tempfile::tempdir().expect("a directory");
     Client::start(options(dir.path())).until_leading();
     // The first node is dropped, not shut down; its thread ends by itself and frees the directory.
@@ -356,7 +356,7 @@ fn purge(client: &Client, upto: u64) {
     let before = Instant::now();
     while client.raft.status().purged_index != Some(upto) {
         assert!(
-            before.elapsed() < PATIENCE,
+            before.elapsed() < TIMEOUT,
             "the purge does not come: {:?}",
             client.raft.status()
         );
@@ -405,7 +405,7 @@ fn the_log_may_reach_further_back_than_the_newest_snapshot() {
     client.raft.snapshot_taken(60, Some(20));
     let before = Instant::now();
     while client.raft.status().purged_index != Some(20) {
-        assert!(before.elapsed() < PATIENCE, "{:?}", client.raft.status());
+        assert!(before.elapsed() < TIMEOUT, "{:?}", client.raft.status());
         std::thread::yield_now();
     }
     assert_eq!(
@@ -487,7 +487,7 @@ fn a_slow_core_holds_back_delivery_but_not_the_log() {
     // Nobody drains: the log goes on without the core.
     let before = Instant::now();
     while client.raft.status().committed_index < Some(100) {
-        assert!(before.elapsed() < PATIENCE, "{:?}", client.raft.status());
+        assert!(before.elapsed() < TIMEOUT, "{:?}", client.raft.status());
         std::thread::yield_now();
     }
     client
@@ -514,11 +514,11 @@ fn a_shutdown_does_not_wait_for_a_core_that_takes_nothing() {
     }
     let before = Instant::now();
     while client.raft.status().committed_index < Some(50) {
-        assert!(before.elapsed() < PATIENCE, "{:?}", client.raft.status());
+        assert!(before.elapsed() < TIMEOUT, "{:?}", client.raft.status());
         std::thread::yield_now();
     }
     client.stop();
-    assert!(before.elapsed() < PATIENCE);
+    assert!(before.elapsed() < TIMEOUT);
 }
 
 #[test]
@@ -629,22 +629,22 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
     options.wal.seal_after = Duration::from_millis(1);
 
     // How many payloads the client had been told of when power went, and the disk that was found then.
-    let told = Arc::new(AtomicUsize::new(0));
+    let acked = Arc::new(AtomicUsize::new(0));
     let images: Arc<Mutex<Vec<(usize, SimulatedDisk)>>> = Arc::default();
-    let (seen_told, seen_images) = (Arc::clone(&told), Arc::clone(&images));
+    let (seen_acked, seen_images) = (Arc::clone(&acked), Arc::clone(&images));
     let changes = AtomicU64::new(0);
     disk.observe(Arc::new(move |disk| {
         let change = changes.fetch_add(1, Ordering::AcqRel);
         let mut images = seen_images.lock().expect("not poisoned");
         if images.len() < IMAGES_COUNT_MAX && (change < 40 || change.is_multiple_of(5)) {
             // The client's count is read first: it may only be too small for the image.
-            let told = seen_told.load(Ordering::Acquire);
+            let acked = seen_acked.load(Ordering::Acquire);
             let crash = if change.is_multiple_of(2) {
                 Crash::Random(change)
             } else {
                 Crash::LosesAll
             };
-            images.push((told, disk.after_crash(crash)));
+            images.push((acked, disk.after_crash(crash)));
         }
     }));
 
@@ -661,7 +661,7 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
         let last = payload(round * 3 + 2);
         client.until(|event| matches!(event, Event::Decided { payload } if *payload == last));
         let count = usize::try_from(round * 3 + 3).expect("a few");
-        told.store(count, Ordering::Release);
+        acked.store(count, Ordering::Release);
     }
     client.until_committed(&payload(299));
     let all = client.payloads();
@@ -669,16 +669,16 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
 
     let images = std::mem::take(&mut *images.lock().expect("not poisoned"));
     assert!(
-        images.iter().any(|(told, _)| *told > 50),
+        images.iter().any(|(acked, _)| *acked > 50),
         "some images are taken late"
     );
-    for (told, image) in images {
+    for (acked, image) in images {
         let mut client = start_on(&image, options.clone());
         client.until_leading();
         let found = client.payloads();
         assert!(
-            found.len() >= told,
-            "{told} payloads were told of, {} are found",
+            found.len() >= acked,
+            "{acked} payloads were told of, {} are found",
             found.len()
         );
         assert_eq!(

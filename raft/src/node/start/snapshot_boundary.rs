@@ -19,8 +19,8 @@ pub(super) fn catch_up(
     // A vote is synced before any entry of its term is taken: who lacks it has lost more than a power cut takes.
     let may_be_ahead = |snapshot: &&SnapshotPosition| {
         snapshot.membership.nodes.len() > 1
-            && !store.is_pristine()
-            && store.voted_in() >= snapshot.term
+            && !store.is_uninitialized()
+            && store.current_term() >= snapshot.term
     };
     let Some(snapshot) = snapshot.filter(may_be_ahead) else {
         return Ok(());
@@ -36,7 +36,7 @@ pub(super) fn catch_up(
         "the snapshot is newer than the log, which goes on behind it"
     );
     store
-        .begin_behind(LogId::new(snapshot.term.into(), snapshot.index))
+        .reset_to(LogId::new(snapshot.term.into(), snapshot.index))
         .map_err(|error| log_failed("going on behind the snapshot", error))
 }
 
@@ -57,7 +57,7 @@ pub(super) fn check(
             ))
         };
     };
-    if store.is_pristine() {
+    if store.is_uninitialized() {
         return refuse(format!(
             "the log is gone: there is a snapshot up to entry {}, and nothing behind it",
             snapshot.index
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_gives_way_only_to_a_snapshot_that_can_have_overtaken_it() {
+    fn the_log_is_reset_only_for_a_snapshot_that_can_be_ahead_of_it() {
         for (nodes_count, term, index, end, why) in [
             (3, 3, 5, Some(10), "they agree"),
             (3, 4, 5, Some(6), "a truncation was not synced"),

@@ -15,7 +15,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_node_that_has_moved_is_found_again_whatever_it_was() {
+fn an_address_change_of_a_follower_or_leader_is_recorded() {
     let mut cluster = Cluster::started(3);
     cluster.write("before", &[1, 2, 3]);
     let leader = cluster.leader();
@@ -59,7 +59,7 @@ fn nodes_that_have_all_moved_find_each_other_by_their_lists() {
 }
 
 #[test]
-fn a_node_that_does_not_know_where_it_is_changes_nothing() {
+fn an_unreachable_announced_address_is_ignored() {
     let mut cluster = Cluster::started(2);
     cluster.change_at(1, Change::Init).expect("it is formed");
     cluster.write("before", &[1, 2]);

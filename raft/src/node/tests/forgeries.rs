@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
-use super::refusals::{Stranger, named_at};
+use super::refusals::{FakePeer, named_at};
 use super::*;
 use crate::transport::Purpose;
 use crate::transport::frame::{Frame, Link};
@@ -12,7 +12,7 @@ use crate::types::{EntryPayload, LogEntry, LogId, Members, Payload, TypeConfig, 
 
 /// Speaks as node 2, which does not run.
 struct Forger {
-    stranger: Stranger,
+    fake_peer: FakePeer,
     to: u64,
     purpose: Purpose,
     runtime: tokio::runtime::Runtime,
@@ -23,7 +23,7 @@ impl Forger {
     fn of(cluster: &Cluster, to: u64) -> Self {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         Self {
-            stranger: Stranger::second_of(cluster),
+            fake_peer: FakePeer::second_of(cluster),
             to,
             purpose: Purpose::Append,
             runtime: builder.enable_all().build().expect("a runtime"),
@@ -38,16 +38,16 @@ impl Forger {
             let mut link = match self.link.take() {
                 Some(link) => link,
                 None => (self
-                    .stranger
+                    .fake_peer
                     .connect(cluster, self.to, self.to, dir_id, self.purpose)
                     .await)
                     .expect("the node is there"),
             };
             link.push(kind, 1, put).expect("room");
             let frame = loop {
-                let answer = tokio::time::timeout(PATIENCE, link.exchange()).await;
+                let answer = tokio::time::timeout(TIMEOUT, link.exchange()).await;
                 let frame = answer.expect("the node hangs").ok()?;
-                if frame.kind != kind::ROOM {
+                if frame.kind != kind::DISK_OK {
                     break frame;
                 }
             };
@@ -106,7 +106,7 @@ fn append_of(
 }
 
 #[test]
-fn what_would_stop_a_node_is_refused_by_name_and_the_cluster_goes_on() {
+fn invalid_appends_are_refused_and_the_cluster_continues() {
     let (mut cluster, last) = left_alone();
     let (term, index) = (last.leader_id.term + 5, last.index);
     let vote = Vote::new_committed;
@@ -135,7 +135,7 @@ fn what_would_stop_a_node_is_refused_by_name_and_the_cluster_goes_on() {
 }
 
 #[test]
-fn a_sender_of_a_snapshot_that_has_died_does_not_keep_the_next_one_out() {
+fn a_dead_snapshot_sender_does_not_block_the_next() {
     let (cluster, last) = left_alone();
     let offer = serde_json::json!({
         "term": last.leader_id.term + 5,
@@ -157,7 +157,7 @@ fn a_sender_of_a_snapshot_that_has_died_does_not_keep_the_next_one_out() {
     assert!(!is_accepted(&mut next), "two would write one file");
     let began = Instant::now();
     while !is_accepted(&mut next) {
-        assert!(began.elapsed() < PATIENCE, "the dead one keeps its turn");
+        assert!(began.elapsed() < TIMEOUT, "the dead one keeps its turn");
         std::thread::sleep(Duration::from_millis(200));
     }
 }
@@ -224,7 +224,7 @@ impl Dice {
 }
 
 #[test]
-fn no_series_of_likely_requests_ends_a_node() {
+fn random_plausible_requests_never_stop_a_node() {
     let (mut cluster, last) = left_alone();
     let members =
         crate::types::codec::members_of(&cluster.nodes[&1].raft.membership()).expect("three");
@@ -259,7 +259,7 @@ fn no_series_of_likely_requests_ends_a_node() {
                 }
             }
         }
-        cluster.nodes.values_mut().for_each(Node::learn);
+        cluster.nodes.values_mut().for_each(Node::drain_events);
     }
     let applied_count = cluster.nodes[&1].payloads.len();
     assert!(applied_count > 50, "only {applied_count} were believed");
@@ -270,7 +270,7 @@ fn no_series_of_likely_requests_ends_a_node() {
 }
 
 #[test]
-fn a_learner_votes_for_who_has_promoted_it_whatever_its_own_log_holds() {
+fn a_learner_votes_for_a_candidate_that_promoted_it_despite_a_newer_log() {
     let mut cluster = Cluster::with_learner();
     let added = applied_at(&cluster.nodes[&4]);
     cluster.stop(2);
@@ -280,7 +280,7 @@ fn a_learner_votes_for_who_has_promoted_it_whatever_its_own_log_holds() {
     let grants = |to, membership_index| {
         let mut forger = Forger::of(&cluster, to);
         let membership_at = at(added.membership_term, membership_index);
-        forger.stranger.standing = named_at(membership_at, 2, [2; 16]);
+        forger.fake_peer.membership_status = named_at(membership_at, 2, [2; 16]);
         let request = VoteRequest::new(Vote::new(added.term + 9, 2), Some(at(0, 0)));
         let put = |out: &mut BytesMut| message::put_vote_request(out, &request);
         let answer = forger

@@ -80,7 +80,7 @@ fn voters_that_lost_their_disks_never_elect_an_empty_cluster() {
         cluster.start(id);
     }
     std::thread::sleep(Duration::from_millis(2500));
-    cluster.nodes.get_mut(&3).expect("it runs").learn();
+    cluster.nodes.get_mut(&3).expect("it runs").drain_events();
     for id in [1, 2] {
         assert!(matches!(cluster.failure_of(id), RaftError::Wiped { .. }));
         assert!(
@@ -99,7 +99,7 @@ fn voters_that_lost_their_disks_never_elect_an_empty_cluster() {
 }
 
 #[test]
-fn a_node_that_lists_only_itself_forms_a_cluster_when_it_is_told_to_and_only_once() {
+fn a_single_listed_node_bootstraps_only_on_request_and_only_once() {
     let mut cluster = Cluster::started(1);
     cluster.assert_that_nothing_is_formed();
     cluster.change_at(1, Change::Init).expect("it is formed");
@@ -112,7 +112,7 @@ fn a_node_that_lists_only_itself_forms_a_cluster_when_it_is_told_to_and_only_onc
 }
 
 #[test]
-fn a_node_that_lists_three_or_is_to_rejoin_cannot_be_told_to_form() {
+fn init_is_refused_with_three_listed_nodes_or_when_rejoining() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
     assert!(cluster.refusal_to_form(1).contains("by themselves"));
@@ -123,7 +123,7 @@ fn a_node_that_lists_three_or_is_to_rejoin_cannot_be_told_to_form() {
 }
 
 #[test]
-fn nodes_that_are_to_rejoin_are_not_taken_for_pristine() {
+fn rejoining_nodes_do_not_count_as_uninitialized() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
     cluster.may_form = false;
@@ -165,7 +165,7 @@ fn two_wiped_founders_of_three_voters_form_nothing_while_the_third_is_down() {
 }
 
 #[test]
-fn wiped_founders_hear_a_member_that_they_do_not_list() {
+fn wiped_founders_stop_when_an_unlisted_member_connects() {
     let (mut cluster, founders) = with_wiped_founders(3);
     (1..=3).for_each(|id| cluster.start_with(id, founders.clone()));
     for id in 1..=3 {
@@ -184,10 +184,10 @@ impl Cluster {
         let began = Instant::now();
         let node = self.nodes.get_mut(&id).expect("it runs");
         loop {
-            assert!(began.elapsed() < PATIENCE, "it goes on");
-            let mut learned = Vec::new();
-            node.events.drain(&mut learned);
-            for event in learned {
+            assert!(began.elapsed() < TIMEOUT, "it goes on");
+            let mut events = Vec::new();
+            node.events.drain(&mut events);
+            for event in events {
                 if let Event::Failed(error) = event {
                     return error;
                 }

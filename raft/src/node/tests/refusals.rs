@@ -1,23 +1,23 @@
 //! Who is refused, and in which words: what an operator sees who has mixed something up.
 
 use super::*;
-use crate::transport::address_book::Whereabouts;
+use crate::transport::address_book::AddressBook;
 use crate::transport::frame::Link;
-use crate::transport::refusal_log::Refusals;
-use crate::transport::{Here, Purpose, Standing};
+use crate::transport::refusal_log::RefusalLog;
+use crate::transport::{LocalNode, MembershipStatus, Purpose};
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
 
 /// A caller that a running cluster does not know, or knows otherwise.
-pub(super) struct Stranger {
+pub(super) struct FakePeer {
     id: u64,
     dir_id: [u8; 16],
     secret: &'static [u8],
     cluster: Option<ClusterId>,
-    pub(super) standing: Standing,
+    pub(super) membership_status: MembershipStatus,
 }
 
-impl Stranger {
+impl FakePeer {
     /// Says all that node 2 would.
     pub(super) fn second_of(cluster: &Cluster) -> Self {
         Self {
@@ -25,7 +25,7 @@ impl Stranger {
             dir_id: [2; 16],
             secret: b"secret",
             cluster: *cluster.disks[&1].cluster.lock().expect("no panic"),
-            standing: Standing::default(),
+            membership_status: MembershipStatus::default(),
         }
     }
 
@@ -65,41 +65,41 @@ impl Stranger {
             clocks: PeerClocks::new(|| 0),
         };
         let (queue, _events) = queue::events(1 << 20);
-        let here = Here {
+        let local = LocalNode {
             id: self.id,
             dir_id: self.dir_id,
             options,
             queue,
-            standing: self.standing.clone(),
-            whereabouts: Whereabouts::default(),
-            refusals: Refusals::default(),
+            membership_status: self.membership_status.clone(),
+            address_book: AddressBook::default(),
+            refusal_log: RefusalLog::default(),
         };
-        let address = &here.listed(called).expect("a listed node").peer_address;
-        let connecting = here.connect(to, address, Some(expected), purpose);
+        let address = &local.listed(called).expect("a listed node").peer_address;
+        let connecting = local.connect(to, address, Some(expected), purpose);
         connecting.await.map(|(link, _)| link)
     }
 }
 
 /// What a node knows that was a member when the cluster was formed, and has heard nothing since.
-fn member_of_old(id: u64, dir_id: [u8; 16]) -> Standing {
+fn member_of_old(id: u64, dir_id: [u8; 16]) -> MembershipStatus {
     named_at(LogId::new(0.into(), 0), id, dir_id)
 }
 
 /// What a node knows whose newest membership stands here, and names it.
-pub(super) fn named_at(log_id: LogId, id: u64, dir_id: [u8; 16]) -> Standing {
+pub(super) fn named_at(log_id: LogId, id: u64, dir_id: [u8; 16]) -> MembershipStatus {
     let node = crate::Node {
         dir_id,
         ..crate::Node::default()
     };
     let ids = std::collections::BTreeSet::from([id]);
     let members = Members::new(vec![ids], BTreeMap::from([(id, node)])).expect("one voter");
-    let standing = Standing::default();
-    standing.learn(&StoredMembers::new(Some(log_id), members), id, &dir_id);
-    standing
+    let membership_status = MembershipStatus::default();
+    membership_status.members_changed(&StoredMembers::new(Some(log_id), members), id, &dir_id);
+    membership_status
 }
 
 #[test]
-fn whoever_does_not_belong_is_refused_by_name() {
+fn each_kind_of_invalid_peer_is_refused_with_its_reason() {
     let mut cluster = Cluster::started(3);
     cluster.write("before", &[1, 2, 3]);
     cluster.change(Change::Remove { id: 3 }).expect("removed");
@@ -109,32 +109,32 @@ fn whoever_does_not_belong_is_refused_by_name() {
         id: [0xee; 16],
         ..ours
     });
-    let member = || Stranger::second_of(&cluster);
-    let guessing = Stranger {
+    let member = || FakePeer::second_of(&cluster);
+    let guessing = FakePeer {
         secret: b"guessed",
         ..member()
     };
-    let of_another = Stranger {
+    let of_another = FakePeer {
         cluster: foreign,
         ..member()
     };
-    let wiped = Stranger {
+    let wiped = FakePeer {
         dir_id: [9; 16],
         ..member()
     };
-    let pristine = Stranger {
+    let uninitialized = FakePeer {
         id: 4,
         dir_id: [4; 16],
         cluster: None,
         ..member()
     };
-    let removed = Stranger {
+    let removed = FakePeer {
         id: 3,
         dir_id: [3; 16],
-        standing: member_of_old(3, [3; 16]),
+        membership_status: member_of_old(3, [3; 16]),
         ..member()
     };
-    let cases: [(&Stranger, u64, [u8; 16], &str); 8] = [
+    let cases: [(&FakePeer, u64, [u8; 16], &str); 8] = [
         (&removed, 1, [1; 16], "node 3 was removed from the cluster"),
         (&member(), 1, [1; 16], "welcome"),
         (&guessing, 1, [1; 16], "another cluster secret"),
@@ -145,7 +145,7 @@ fn whoever_does_not_belong_is_refused_by_name() {
             [1; 16],
             "node 2 is known by another data directory",
         ),
-        (&pristine, 1, [1; 16], "node 4 is in no cluster"),
+        (&uninitialized, 1, [1; 16], "node 4 is in no cluster"),
         (
             &member(),
             1,
@@ -158,8 +158,8 @@ fn whoever_does_not_belong_is_refused_by_name() {
         .enable_all()
         .build()
         .expect("a runtime");
-    for (stranger, to, expected, words) in cases {
-        let answer = runtime.block_on(stranger.call(&cluster, to, expected));
+    for (fake_peer, to, expected, words) in cases {
+        let answer = runtime.block_on(fake_peer.call(&cluster, to, expected));
         assert!(answer.contains(words), "{answer:?} instead of {words:?}");
     }
 }

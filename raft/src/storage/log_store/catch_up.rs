@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{LogStore, READ_BYTES_MAX};
-use crate::types::runtime::beside;
+use crate::types::runtime::run_blocking;
 use crate::types::{EntryPayload, LogEntry};
 
 /// How long a follower that lags waits for each [`READ_BYTES_MAX`], if the log grows slowly.
@@ -19,7 +19,7 @@ pub(super) const PACE: Duration = Duration::from_millis(40);
 /// It waits no longer than until the log has grown by one entry for so many that it is sent.
 const GAIN: u64 = 3;
 /// How often the log's growth is looked at. Shorter waits are not made.
-const LOOK_INTERVAL: Duration = Duration::from_millis(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(4);
 
 /// The last entry that the log no longer keeps for followers. Clones share it.
 ///
@@ -52,7 +52,7 @@ impl LogStore {
         let is_sequential = self.read_end == Some(start);
         let bytes_max = if is_sequential { READ_BYTES_MAX } else { 1 };
         let store = self.clone();
-        let entries = match beside(move || store.read(start, end, bytes_max)).await {
+        let entries = match run_blocking(move || store.read(start, end, bytes_max)).await {
             // The stream was closed meanwhile, and a purge had waited for that. An error would end the node.
             Err(_) if start < self.lock().first => Vec::new(),
             read => read?,
@@ -62,8 +62,8 @@ impl LogStore {
         if is_sequential {
             let due = began + time_for(&entries);
             let gains = || self.end().saturating_sub(log_end).saturating_mul(GAIN) < sent_count;
-            while Instant::now() + LOOK_INTERVAL <= due && self.is_committing() && gains() {
-                sleep(LOOK_INTERVAL).await;
+            while Instant::now() + POLL_INTERVAL <= due && self.is_committing() && gains() {
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(entries)

@@ -18,21 +18,21 @@ use crate::types::{EntryPayload, LogEntry, LogId, Payload, TypeConfig};
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Ahead {
+pub(super) struct EarlyAppends {
     /// Those that openraft has not appended yet, oldest first.
     entries: VecDeque<(LogId, Bytes)>,
     /// The index behind the last one that is durable.
     synced_end: u64,
     /// Whom to tell when the entry with this index is durable: openraft has appended it before.
-    owed: VecDeque<(u64, IOFlushed<TypeConfig>)>,
+    waiters: VecDeque<(u64, IOFlushed<TypeConfig>)>,
 }
 
-impl Ahead {
+impl EarlyAppends {
     /// Whether the log has this entry already, which openraft appends.
     ///
     /// # Panics
     /// It has another one in this place.
-    pub(super) fn holds(&mut self, entry: &LogEntry) -> bool {
+    pub(super) fn take_matching(&mut self, entry: &LogEntry) -> bool {
         let Some((log_id, payload)) = self.entries.pop_front() else {
             return false;
         };
@@ -50,7 +50,7 @@ impl Ahead {
     }
 
     /// openraft wants to know when all up to `index` is durable. Gives `callback` back if that is so.
-    pub(super) fn owe(
+    pub(super) fn wait_for_sync(
         &mut self,
         index: u64,
         callback: IOFlushed<TypeConfig>,
@@ -58,7 +58,7 @@ impl Ahead {
         if index < self.synced_end {
             return Some(callback);
         }
-        self.owed.push_back((index, callback));
+        self.waiters.push_back((index, callback));
         None
     }
 
@@ -67,9 +67,9 @@ impl Ahead {
         // Not the highest so far: word of entries that were truncated since may have come last.
         self.synced_end = index.saturating_add(1);
         let count = self
-            .owed
+            .waiters
             .partition_point(|(waits_for, _)| *waits_for <= index);
-        self.owed
+        self.waiters
             .drain(..count)
             .map(|(_, callback)| callback)
             .collect()
@@ -81,7 +81,7 @@ impl Ahead {
     }
 
     /// Fails if there are such entries: whoever votes or truncates now would not know of them.
-    pub(super) fn refuse_to(&self, action: &str) -> io::Result<()> {
+    pub(super) fn ensure_none_pending(&self, action: &str) -> io::Result<()> {
         match self.entries.front() {
             None => Ok(()),
             Some((log_id, _)) => Err(io::Error::other(format!(
@@ -95,7 +95,7 @@ impl State {
     /// The index behind the last entry.
     pub(super) fn end(&self) -> u64 {
         after(
-            self.ahead
+            self.early_appends
                 .entries
                 .back()
                 .map(|(log_id, _)| *log_id)
@@ -107,10 +107,10 @@ impl State {
 impl LogStore {
     /// Appends a proposal of the leader of `term`, if that is this node and it is the only member. The caller sees to it that
     /// openraft is given no other entry meanwhile, and this one next. False if nothing was appended.
-    pub(crate) fn append_ahead(&self, term: u64, payload: &Bytes) -> bool {
+    pub(crate) fn append_early(&self, term: u64, payload: &Bytes) -> bool {
         let mut state = self.lock();
         // Asked under the lock: a vote is looked at there, too, after the leadership has ended.
-        if !self.leadership.is_alone_in(term) {
+        if !self.leadership.is_single_node_leader(term) {
             return false;
         }
         let log_id = LogId::new(term.into(), state.end());
@@ -123,7 +123,10 @@ impl LogStore {
         let is_appended = record_of(&entry)
             .is_ok_and(|record| self.wal.append(GROUP, vec![record], on_synced).is_ok());
         if is_appended {
-            state.ahead.entries.push_back((log_id, payload.clone()));
+            state
+                .early_appends
+                .entries
+                .push_back((log_id, payload.clone()));
         }
         is_appended
     }

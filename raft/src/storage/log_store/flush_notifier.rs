@@ -15,7 +15,7 @@ type Callbacks = Vec<IOFlushed<TypeConfig>>;
 
 /// See the module. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Untold(Arc<Mutex<State>>);
+pub(crate) struct FlushNotifier(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -23,11 +23,11 @@ struct State {
     confirmed_end: u64,
     /// Behind the last that is durable here, and behind the last of which openraft has heard that.
     synced_end: u64,
-    told_end: u64,
+    notified_end: u64,
     callbacks: Callbacks,
 }
 
-impl Untold {
+impl FlushNotifier {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,10 +38,10 @@ impl Untold {
         state.callbacks.extend(callbacks);
         state.synced_end = index.saturating_add(1);
         // A group commit speaks for several entries, of which a follower may have confirmed only the first.
-        let commits = state.confirmed_end > state.told_end;
-        // Asked under the lock: who ends the leadership calls `tell` behind it.
+        let commits = state.confirmed_end > state.notified_end;
+        // Asked under the lock: who ends the leadership calls `notify` behind it.
         if commits || !can_wait() {
-            tell(state);
+            notify(state);
         }
     }
 
@@ -49,19 +49,19 @@ impl Untold {
     pub(crate) fn confirmed(&self, index: u64) {
         let mut state = self.lock();
         state.confirmed_end = state.confirmed_end.max(index.saturating_add(1));
-        tell(state);
+        notify(state);
     }
 
     /// Tells all that was kept back. What follows may be another log, from any of these entries on.
-    pub(super) fn tell_before_vote(&self) {
+    pub(super) fn notify_before_vote(&self) {
         let mut state = self.lock();
         (state.confirmed_end, state.synced_end) = (0, 0);
-        tell(state);
+        notify(state);
     }
 }
 
-fn tell(mut state: MutexGuard<'_, State>) {
-    state.told_end = state.synced_end;
+fn notify(mut state: MutexGuard<'_, State>) {
+    state.notified_end = state.synced_end;
     let callbacks = std::mem::take(&mut state.callbacks);
     drop(state);
     for callback in callbacks {
@@ -80,34 +80,34 @@ mod tests {
 
     use super::*;
 
-    fn is_told(told: &mut OneshotReceiverOf<TypeConfig, std::io::Result<()>>) -> bool {
+    fn is_notified(notified: &mut OneshotReceiverOf<TypeConfig, std::io::Result<()>>) -> bool {
         let mut context = Context::from_waker(Waker::noop());
-        Pin::new(told).poll(&mut context).is_ready()
+        Pin::new(notified).poll(&mut context).is_ready()
     }
 
     #[test]
-    fn a_leaders_own_sync_is_told_with_an_answer_or_when_it_leads_no_more() {
-        let untold = Untold::default();
+    fn a_leaders_flush_is_reported_with_the_next_ack_or_before_a_vote() {
+        let flush_notifier = FlushNotifier::default();
         let sync = |index: u64, can_wait: bool| {
-            let (told, is_told) = TypeConfig::oneshot();
-            untold.synced(index, vec![IOFlushed::signal(told)], || can_wait);
-            is_told
+            let (notified, is_notified) = TypeConfig::oneshot();
+            flush_notifier.synced(index, vec![IOFlushed::signal(notified)], || can_wait);
+            is_notified
         };
 
         let mut first = sync(1, true);
-        assert!(!is_told(&mut first));
-        untold.confirmed(2);
-        assert!(is_told(&mut first));
-        assert!(is_told(&mut sync(2, true)), "the answer was earlier");
+        assert!(!is_notified(&mut first));
+        flush_notifier.confirmed(2);
+        assert!(is_notified(&mut first));
+        assert!(is_notified(&mut sync(2, true)), "the answer was earlier");
 
-        untold.confirmed(4);
-        assert!(is_told(&mut sync(6, true)), "3 and 4 can be committed");
+        flush_notifier.confirmed(4);
+        assert!(is_notified(&mut sync(6, true)), "3 and 4 can be committed");
 
         let mut seventh = sync(7, true);
-        untold.tell_before_vote();
-        assert!(is_told(&mut seventh));
+        flush_notifier.notify_before_vote();
+        assert!(is_notified(&mut seventh));
         let mut fourth = sync(4, true);
-        assert!(is_told(&mut sync(5, false)));
-        assert!(is_told(&mut fourth));
+        assert!(is_notified(&mut sync(5, false)));
+        assert!(is_notified(&mut fourth));
     }
 }

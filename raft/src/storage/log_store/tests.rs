@@ -306,14 +306,14 @@ fn proposal(index: u64, payload: &Bytes) -> LogEntry {
 }
 
 #[test]
-fn what_is_written_ahead_is_appended_once_and_survives() {
+fn an_early_append_is_stored_once_and_survives() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
         let mut store = leading(&dir).await;
         let payloads = [Bytes::from_static(b"one"), Bytes::from_static(b"two")];
         for payload in &payloads {
-            assert!(!store.append_ahead(2, payload), "it leads in term 1");
-            assert!(store.append_ahead(1, payload));
+            assert!(!store.append_early(2, payload), "it leads in term 1");
+            assert!(store.append_early(1, payload));
         }
         assert_eq!(store.end(), 3);
         let (last, _) = store.ends();
@@ -334,11 +334,11 @@ fn what_is_written_ahead_is_appended_once_and_survives() {
 }
 
 #[test]
-fn nobody_votes_before_openraft_knows_what_is_written_ahead() {
+fn votes_and_truncations_fail_while_an_early_append_is_pending() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
         let mut store = leading(&dir).await;
-        assert!(store.append_ahead(1, &Bytes::from_static(b"one")));
+        assert!(store.append_early(1, &Bytes::from_static(b"one")));
         let vote = Vote {
             leader_id: LeaderId {
                 term: 2,
@@ -353,11 +353,11 @@ fn nobody_votes_before_openraft_knows_what_is_written_ahead() {
 
 #[test]
 #[should_panic(expected = "is appended where the log holds")]
-fn another_entry_cannot_take_the_place_of_one_written_ahead() {
+fn another_entry_cannot_replace_an_early_append() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
         let mut store = leading(&dir).await;
-        assert!(store.append_ahead(1, &Bytes::from_static(b"one")));
+        assert!(store.append_early(1, &Bytes::from_static(b"one")));
         let other = proposal(1, &Bytes::from_static(b"two"));
         drop(store.append([other], IOFlushed::noop()).await);
     });
@@ -420,7 +420,9 @@ fn a_purge_that_overtakes_a_read_for_a_follower_is_no_failure() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
         let mut store = on_disk_only(&dir).await;
-        store.skip_to(LogId::new(1.into(), 4)).expect("purged");
+        store
+            .purge_through(LogId::new(1.into(), 4))
+            .expect("purged");
         let read = store.read_for_lagging(0, 9).await;
         assert_eq!(read.expect("no failure").len(), 0);
     });

@@ -10,7 +10,7 @@ use crate::types::LogId;
 
 impl LogStore {
     /// Drops the entries behind this one; all without one.
-    pub(super) fn cut_behind(&self, last: Option<LogId>) -> Result<(), io::Error> {
+    pub(super) fn truncate_suffix(&self, last: Option<LogId>) -> Result<(), io::Error> {
         self.wal
             .truncate_after(GROUP, last.map(|last| last.index))
             .map_err(io::Error::other)?;
@@ -19,7 +19,7 @@ impl LogStore {
             state.last = last.max(state.purged);
         }
         let kept = after(last);
-        state.ahead.truncated(kept);
+        state.early_appends.truncated(kept);
         state
             .record
             .memberships
@@ -29,11 +29,11 @@ impl LogStore {
 
     /// Drops all entries; then the log goes on behind this one, which it does not have. What may never have been committed is cut
     /// off first, so that no archive takes it for history.
-    pub(crate) fn begin_behind(&self, last: LogId) -> Result<(), io::Error> {
+    pub(crate) fn reset_to(&self, last: LogId) -> Result<(), io::Error> {
         let committed = self.hinted_commit()?.filter(|it| it.index < last.index);
         let (_, purged) = self.ends();
-        self.cut_behind(committed.max(purged))?;
-        self.skip_to(last)
+        self.truncate_suffix(committed.max(purged))?;
+        self.purge_through(last)
     }
 
     /// The entry that `save_committed` named last before this start, if the log has it.
@@ -54,7 +54,7 @@ impl LogStore {
     }
 
     /// Forgets all entries up to this one, which need not be there; then the log goes on behind it.
-    pub(crate) fn skip_to(&self, upto: LogId) -> Result<(), io::Error> {
+    pub(crate) fn purge_through(&self, upto: LogId) -> Result<(), io::Error> {
         let position = LogPosition {
             index: upto.index,
             term: upto.leader_id.term,

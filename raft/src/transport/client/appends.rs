@@ -10,11 +10,11 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 use tokio::time::{Instant, Sleep};
 
 use super::{Peer, Rpc, expect};
-use crate::state::quorum_followers::Patience;
+use crate::state::quorum_followers::LagThreshold;
 use crate::transport::SILENCE_MAX;
 use crate::transport::frame::{Frame, malformed};
 use crate::transport::membership_status::Confirmed;
-use crate::transport::message::{self, Asked, kind};
+use crate::transport::message::{self, SentAppend, kind};
 use crate::types::{LogId, TypeConfig};
 
 /// Bytes of requests without an answer, at most. Each answer, a heartbeat's too, waits until all before it is on the follower's disk:
@@ -26,7 +26,7 @@ const IN_FLIGHT_COUNT_MAX: usize = 64;
 /// An append that has no answer yet.
 struct InFlight {
     seq: u64,
-    asked: Asked,
+    asked: SentAppend,
     bytes: usize,
     has_entries: bool,
     sent_at: Instant,
@@ -71,14 +71,14 @@ struct Held {
 }
 
 /// For how long nothing is taken from openraft for a follower that has just got entries, and that no majority needs
-/// ([`Front`](crate::state::quorum_followers::Front)): then it gets several in one request.
-const REST: Duration = Duration::from_millis(16);
+/// ([`QuorumFollowers`](crate::state::quorum_followers::QuorumFollowers)): then it gets several in one request.
+const BATCH_INTERVAL: Duration = Duration::from_millis(16);
 
-/// See [`REST`].
-struct Rest {
+/// See [`BATCH_INTERVAL`].
+struct Batching {
     until: Instant,
     /// When it is asked whether the follower is needed.
-    next_look: Instant,
+    next_check: Instant,
 }
 
 /// One stream of appends over a peer's link.
@@ -90,17 +90,17 @@ pub(super) struct Appends<'s, S> {
     last_sent: Option<LogId>,
     held: Option<Held>,
     /// What the last request said is committed, and since when requests say that.
-    told: Option<(Option<LogId>, Instant)>,
-    rest: Option<Rest>,
-    patience: Patience,
+    sent_commit: Option<(Option<LogId>, Instant)>,
+    batching: Option<Batching>,
+    lag_threshold: LagThreshold,
     /// The requests of this stream that have no answer yet.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// When the other end is taken for gone, while it owes answers.
     deadline: Instant,
     /// Comes when something of this stream is due, or earlier.
-    alarm: Pin<Box<Sleep>>,
-    is_alarm_set: bool,
+    timer: Pin<Box<Sleep>>,
+    is_timer_set: bool,
     ended: bool,
 }
 
@@ -109,7 +109,7 @@ impl<S> Drop for Appends<'_, S> {
         // Until there is another stream this follower confirms nothing, and is never late.
         // A heartbeat's stream says nothing of that.
         if self.last_sent.is_some() {
-            self.peer.front.leave(self.peer.target);
+            self.peer.quorum_followers.leave(self.peer.target);
         }
     }
 }
@@ -123,14 +123,14 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             input_ended: false,
             last_sent: None,
             held: None,
-            told: None,
-            rest: None,
-            patience: Patience::default(),
+            sent_commit: None,
+            batching: None,
+            lag_threshold: LagThreshold::default(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             deadline: Instant::now(),
-            alarm: Box::pin(tokio::time::sleep(Duration::ZERO)),
-            is_alarm_set: false,
+            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            is_timer_set: false,
             ended: false,
         }
     }
@@ -152,7 +152,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             Ok(None) => None,
             Err(error) => {
                 self.ended = true;
-                Some(Err(self.peer.lost(&error)))
+                Some(Err(self.peer.drop_link(&error)))
             }
         }
     }
@@ -162,16 +162,16 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             if self.input_ended {
                 self.send_held()?;
             }
-            let owes = !self.in_flight.is_empty();
-            if self.input_ended && !owes {
+            let is_waiting = !self.in_flight.is_empty();
+            if self.input_ended && !is_waiting {
                 return Ok(None);
             }
             let sent_at = self.in_flight.front().map(|oldest| oldest.sent_at);
-            self.set_alarm();
+            self.set_timer();
             let link = self.peer.link.as_mut().ok_or(io::ErrorKind::NotConnected)?;
             let may_take = !self.input_ended
-                && self.rest.is_none()
-                && link.has_room()
+                && self.batching.is_none()
+                && link.has_capacity()
                 && self.in_flight.len() < IN_FLIGHT_COUNT_MAX
                 && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX;
             tokio::select! {
@@ -185,9 +185,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
                     Some(request) => self.send_or_hold(request)?,
                     None => self.input_ended = true,
                 },
-                () = self.alarm.as_mut(), if self.is_alarm_set => {
-                    self.is_alarm_set = false;
-                    self.do_what_is_due()?;
+                () = self.timer.as_mut(), if self.is_timer_set => {
+                    self.is_timer_set = false;
+                    self.on_timer()?;
                 }
             }
         }
@@ -195,32 +195,37 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
 
     /// Sets the alarm for what is due first. One that is set for an earlier time stays, and is set again when it has come: each
     /// change wakes this thread's runtime, and nearly all that is held leaves before its time.
-    fn set_alarm(&mut self) {
+    fn set_timer(&mut self) {
         let answer_due = (!self.in_flight.is_empty()).then_some(self.deadline);
         let held_due = self.held.as_ref().map(|held| held.due);
-        let rest_due = self.rest.as_ref().map(|rest| rest.next_look);
-        let all_due = [answer_due, held_due, rest_due];
+        let batching_due = self.batching.as_ref().map(|batching| batching.next_check);
+        let all_due = [answer_due, held_due, batching_due];
         let Some(due) = all_due.into_iter().flatten().min() else {
             return;
         };
-        if !self.is_alarm_set || due < self.alarm.deadline() {
-            self.alarm.as_mut().reset(due);
-            self.is_alarm_set = true;
+        if !self.is_timer_set || due < self.timer.deadline() {
+            self.timer.as_mut().reset(due);
+            self.is_timer_set = true;
         }
     }
 
-    fn do_what_is_due(&mut self) -> io::Result<()> {
+    fn on_timer(&mut self) -> io::Result<()> {
         let now = Instant::now();
         if !self.in_flight.is_empty() && now >= self.deadline {
             let reason = "no answer for too long";
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
-        if let Some(rest) = &mut self.rest
-            && now >= rest.next_look
+        if let Some(batching) = &mut self.batching
+            && now >= batching.next_check
         {
-            rest.next_look = now + self.patience.duration();
-            if now >= rest.until || self.peer.front.wants_help(now, self.patience) {
-                self.rest = None;
+            batching.next_check = now + self.lag_threshold.duration();
+            if now >= batching.until
+                || self
+                    .peer
+                    .quorum_followers
+                    .needs_more_followers(now, self.lag_threshold)
+            {
+                self.batching = None;
             }
         }
         match &self.held {
@@ -254,17 +259,22 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             let now = Instant::now();
             // These entries are still to be committed, and the request that says so makes up for what is left out here.
             if Some(last) > request.leader_commit
-                && let Some((committed, since)) = self.told
+                && let Some((committed, since)) = self.sent_commit
                 && now < since + COMMIT_INTERVAL
-                && !self.peer.front.hurries(now)
+                && !self.peer.quorum_followers.is_expedited(now)
             {
                 request.leader_commit = committed;
             }
             self.send(&request)?;
-            let may_rest = !self.peer.front.sent(self.peer.target, now, self.patience) && is_recent;
-            self.rest = may_rest.then(|| Rest {
-                until: now + REST,
-                next_look: now + self.patience.duration(),
+            let may_batch =
+                !self
+                    .peer
+                    .quorum_followers
+                    .sent(self.peer.target, now, self.lag_threshold)
+                    && is_recent;
+            self.batching = may_batch.then(|| Batching {
+                until: now + BATCH_INTERVAL,
+                next_check: now + self.lag_threshold.duration(),
             });
             return Ok(());
         }
@@ -287,12 +297,12 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         self.check_for_pause()?;
         if self
-            .told
+            .sent_commit
             .is_none_or(|(committed, _)| committed != request.leader_commit)
         {
-            self.told = Some((request.leader_commit, Instant::now()));
+            self.sent_commit = Some((request.leader_commit, Instant::now()));
         }
-        let seq = self.peer.number();
+        let seq = self.peer.take_seq();
         let link = self.peer.link.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let mut bytes = 0;
         link.push(kind::APPEND, seq, |out| {
@@ -305,7 +315,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         self.in_flight.push_back(InFlight {
             seq,
-            asked: Asked::of(request),
+            asked: SentAppend::of(request),
             bytes,
             has_entries: !request.entries.is_empty(),
             sent_at: Instant::now(),
@@ -319,9 +329,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             expect(frame, kind::APPENDED)?;
             return Ok(None);
         }
-        if matches!(frame.kind, kind::ROOM | kind::FULL) {
-            let is_full = frame.kind == kind::FULL;
-            self.peer.rooms.hear(self.peer.target, is_full);
+        if matches!(frame.kind, kind::DISK_OK | kind::DISK_FULL) {
+            let is_full = frame.kind == kind::DISK_FULL;
+            self.peer.peer_disks.note_report(self.peer.target, is_full);
             return Ok(None);
         }
         // Otherwise it is the answer to a request of a stream that was dropped.
@@ -339,7 +349,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         self.in_flight_bytes -= answered.bytes;
         if answered.has_entries {
-            self.patience.note(answered.sent_at.elapsed());
+            self.lag_threshold.note(answered.sent_at.elapsed());
         }
         self.deadline = Instant::now() + SILENCE_MAX;
         let result = message::take_append_result(frame.kind, frame.body, &answered.asked)?;
@@ -353,19 +363,23 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     }
 
     fn note_confirmed(&self, term: u64, index: u64) {
-        self.peer.untold.confirmed(index);
+        self.peer.flush_notifier.confirmed(index);
         let oldest = self.in_flight.front().map(|oldest| oldest.sent_at);
-        self.peer.front.answered(self.peer.target, oldest);
-        if let Some(here) = &self.peer.here {
-            here.standing
+        self.peer
+            .quorum_followers
+            .answered(self.peer.target, oldest);
+        if let Some(local) = &self.peer.local {
+            local
+                .membership_status
                 .confirm(self.peer.node.dir_id, Confirmed { term, index });
         }
     }
 
     /// openraft takes for granted that a follower keeps what it has confirmed. One that has not stops at the next greeting.
     fn check_conflict(&self, term: u64, index: u64) -> io::Result<()> {
-        let here = self.peer.here.as_ref();
-        let confirmed = here.and_then(|here| here.standing.confirmed_by(&self.peer.node.dir_id));
+        let local = self.peer.local.as_ref();
+        let confirmed =
+            local.and_then(|local| local.membership_status.confirmed_by(&self.peer.node.dir_id));
         if confirmed >= Some(Confirmed { term, index }) {
             return Err(malformed(format!(
                 "it lacks entry {index}, which it has confirmed"

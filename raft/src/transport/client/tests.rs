@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::*;
-use crate::state::quorum_followers::Patience;
+use crate::state::quorum_followers::LagThreshold;
 use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, Members, Payload, Vote};
 
 fn log_id(index: u64) -> LogId {
@@ -34,28 +34,28 @@ fn request(previous: u64, entries: usize, committed: u64) -> AppendEntriesReques
 }
 
 async fn received(requests: Vec<AppendEntriesRequest<TypeConfig>>) -> Vec<(usize, u64)> {
-    received_in(&Front::default(), requests).await
+    received_in(&QuorumFollowers::default(), requests).await
 }
 
 /// Sends these requests to a follower that has all that it is asked for; returns what it got: how many entries, and what is committed.
 async fn received_in(
-    front: &Front,
+    quorum_followers: &QuorumFollowers,
     requests: Vec<AppendEntriesRequest<TypeConfig>>,
 ) -> Vec<(usize, u64)> {
-    let (here, there) = tokio::io::duplex(1 << 16);
+    let (local, there) = tokio::io::duplex(1 << 16);
     let mut peer = Peer::new(
         &Network {
-            rooms: Rooms::default(),
-            here: None,
-            untold: Untold::default(),
-            front: front.clone(),
+            peer_disks: PeerDisks::default(),
+            local: None,
+            flush_notifier: FlushNotifier::default(),
+            quorum_followers: quorum_followers.clone(),
             retention: Retention::default(),
         },
         2,
         &Node::default(),
         Purpose::Append,
     );
-    peer.link = Some(Link::new(Box::new(here)));
+    peer.link = Some(Link::new(Box::new(local)));
     let asking = async move {
         let option = RPCOption::new(Duration::from_secs(1));
         let input = futures_util::stream::iter(requests);
@@ -85,7 +85,7 @@ async fn received_in(
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_committed_travels_with_the_next_entries_or_alone() {
+async fn the_commit_index_is_sent_with_the_next_entries_or_alone() {
     let requests = vec![
         request(4, 1, 3),
         request(5, 0, 4),
@@ -94,8 +94,8 @@ async fn what_is_committed_travels_with_the_next_entries_or_alone() {
         request(6, 0, 6),
     ];
     assert_eq!(received(requests.clone()).await, [(1, 3), (1, 3), (0, 6)]);
-    let read_at = Front::default();
-    read_at.hurry();
+    let read_at = QuorumFollowers::default();
+    read_at.expedite();
     assert_eq!(
         received_in(&read_at, requests).await,
         [(1, 3), (1, 5), (0, 6)]
@@ -103,30 +103,30 @@ async fn what_is_committed_travels_with_the_next_entries_or_alone() {
 }
 
 #[tokio::test]
-async fn a_question_about_the_followers_log_is_asked_at_once() {
+async fn a_log_probe_is_sent_immediately() {
     let requests = vec![request(9, 0, 3), request(9, 1, 3)];
     assert_eq!(received(requests).await, [(0, 3), (1, 3)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_no_majority_needs_rests_between_requests() {
+async fn a_follower_outside_the_quorum_gets_batched_requests() {
     let voters = BTreeSet::from([1, 2, 3]);
     let nodes: BTreeMap<u64, Node> = voters.iter().map(|id| (*id, Node::default())).collect();
     let members = Members::new(vec![voters], nodes).expect("three voters");
-    let front = Front::default();
-    front.members_changed(&members, 1);
+    let quorum_followers = QuorumFollowers::default();
+    quorum_followers.members_changed(&members, 1);
     let time_for = async |committed| {
         let began = Instant::now();
         let requests = vec![request(4, 1, committed), request(5, 1, committed)];
-        received_in(&front, requests).await;
+        received_in(&quorum_followers, requests).await;
         began.elapsed()
     };
     assert_eq!(time_for(4).await, Duration::ZERO, "it is in front");
     assert!(
-        front.wants_help(Instant::now(), Patience::default()),
+        quorum_followers.needs_more_followers(Instant::now(), LagThreshold::default()),
         "its stream has ended"
     );
-    assert!(front.sent(3, Instant::now(), Patience::default()));
+    assert!(quorum_followers.sent(3, Instant::now(), LagThreshold::default()));
     assert!(time_for(4).await >= Duration::from_millis(2));
     assert_eq!(time_for(9).await, Duration::ZERO, "it has to catch up");
 }

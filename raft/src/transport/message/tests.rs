@@ -35,7 +35,7 @@ fn refuses_cuts<T>(bytes: &Bytes, take: impl Fn(Bytes) -> io::Result<T>) {
 }
 
 #[test]
-fn an_append_survives_its_bytes() {
+fn an_append_round_trips() {
     let entry = |index, payload| LogEntry {
         log_id: log_id(7, index),
         payload,
@@ -110,8 +110,8 @@ fn what_no_leader_would_append_is_refused() {
 }
 
 /// Node 3 has sent entry 5 behind entry 4, in term 4.
-fn asked() -> Asked {
-    Asked {
+fn asked() -> SentAppend {
+    SentAppend {
         vote: vote(4),
         previous: Some(log_id(3, 4)),
         last: Some(log_id(4, 5)),
@@ -153,7 +153,7 @@ fn a_candidate_that_is_elected_or_beyond_any_log_is_refused() {
 }
 
 #[test]
-fn answers_and_votes_survive_their_bytes() {
+fn responses_and_votes_round_trip() {
     for result in [
         Ok(Some(log_id(4, 5))),
         Err(StreamAppendError::Conflict(log_id(3, 4))),

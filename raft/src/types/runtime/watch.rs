@@ -20,7 +20,7 @@ struct Channel<T> {
     version: AtomicU64,
     senders_count: AtomicUsize,
     receivers_count: AtomicUsize,
-    bell: Notify,
+    changed: Notify,
 }
 
 impl<T> Channel<T> {
@@ -48,7 +48,7 @@ impl<T> Clone for Sender<T> {
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
         if self.0.senders_count.fetch_sub(1, SeqCst) == 1 {
-            self.0.bell.notify_waiters();
+            self.0.changed.notify_waiters();
         }
     }
 }
@@ -83,7 +83,7 @@ impl watch::Watch for OrderedWatch {
             version: AtomicU64::new(0),
             senders_count: AtomicUsize::new(1),
             receivers_count: AtomicUsize::new(0),
-            bell: Notify::new(),
+            changed: Notify::new(),
         });
         let receiver = channel.receiver(0);
         (Sender(channel), receiver)
@@ -111,7 +111,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<OrderedWatch, T> for Sen
         if is_modified {
             self.0.version.fetch_add(1, SeqCst);
             drop(value);
-            self.0.bell.notify_waiters();
+            self.0.changed.notify_waiters();
         }
         is_modified
     }
@@ -129,7 +129,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<OrderedWatch, T> for R
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
             // In this order: the bell is heard for all that is sent after the look, and a last value counts before the end.
-            let ringing = self.channel.bell.notified();
+            let notified = self.channel.changed.notified();
             let is_closed = self.channel.senders_count.load(SeqCst) == 0;
             let version = self.channel.version.load(SeqCst);
             if version != self.seen {
@@ -141,7 +141,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<OrderedWatch, T> for R
                 tokio::task::coop::consume_budget().await;
                 return Err(RecvError(()));
             }
-            ringing.await;
+            notified.await;
         }
     }
 
