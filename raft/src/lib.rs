@@ -1,7 +1,8 @@
-//! Raft for Holdfast: openraft, its log in `holdfast-wal`, and one queue of events to the server's core.
+//! Raft for Holdfast: openraft, a log in `holdfast-wal`, and one event queue to the server.
 //!
-//! Knows nothing of Redis: a proposal is bytes. The server executes first and proposes the effects; this crate says what was
-//! committed, in log order, exactly once.
+//! This crate knows nothing about Redis: a proposal is opaque bytes. The server executes a command
+//! first and proposes its effects. This crate reports what was committed, in log order, exactly
+//! once. `docs/internals/invariants.md` describes the rules that both sides rely on.
 //!
 //! The modules are layers. Each may use only the ones listed before it.
 //!
@@ -22,7 +23,7 @@ mod storage;
 mod transport;
 mod types;
 
-/// What the server chooses and shows of the log, so that it needs no dependency of its own.
+/// Re-exported so that the server can configure and report on the log through this crate.
 pub use holdfast_wal::archive::ArchiveOptions;
 pub use holdfast_wal::{Create, Failure, Method, Space, WalOptions, WalStats};
 pub use node::change::{Change, ChangeError};

@@ -1,8 +1,9 @@
-//! A node in a simulation: it runs on the caller's runtime, whose clock stands still between turns; its log has no threads;
-//! its choices come from a seed.
+//! Runs a node in a deterministic simulation.
 //!
-//! Everything else is as in a server: the same tasks, the same log, the same greetings. What always holds: with one seed, and
-//! the same calls in the same order, all nodes of a thread do the same.
+//! The node runs on the caller's runtime, whose clock is paused. Its log has no threads, and its
+//! random choices come from a seed. The tasks, the log and the handshakes are the production code.
+//! Given the same seed and the same calls in the same order, all nodes on a thread behave
+//! identically.
 
 use holdfast_wal::storage::SimulatedDisk;
 use holdfast_wal::{Stepper, Wal};
@@ -13,23 +14,24 @@ use crate::types::codec;
 pub use crate::types::runtime::seeded::{Chance, is_running, seed};
 use crate::{Events, Options, Raft, RaftError};
 
-/// What a log says that its node has promised.
+/// The Raft state that a node has stored in its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
-    /// The term of its last vote.
+    /// The term of its latest vote.
     pub term: u64,
-    /// For whom it voted.
+    /// The node that it voted for.
     pub voted_for: u64,
-    /// That node leads in this term: whoever voted for another one follows it all the same.
+    /// Whether that node won the term. A node that voted for another candidate still follows the
+    /// winner.
     pub leads: bool,
-    /// The index behind its last entry.
+    /// One past the index of its last entry.
     pub end: u64,
 }
 
-/// What the log, as it is in memory, says.
+/// Reads the Raft state from the log's in-memory view.
 ///
 /// # Errors
-/// Its state cannot be read.
+/// The state record cannot be decoded.
 pub fn promise_of(wal: &Wal) -> Result<Promise, RaftError> {
     let bounds = wal.bounds(GROUP);
     let record = bounds.state.map(|bytes| codec::decode_state(&bytes));
@@ -42,17 +44,17 @@ pub fn promise_of(wal: &Wal) -> Result<Promise, RaftError> {
     })
 }
 
-/// A node that was started.
+/// A started node.
 pub struct Started {
-    /// Its handle.
+    /// The node's handle.
     pub raft: Raft,
-    /// What it says.
+    /// The node's events.
     pub events: Events,
-    /// Its log, and who drives it.
+    /// The node's log.
     pub wal: Wal,
-    /// See [`Stepper`].
+    /// Drives the log's I/O.
     pub stepper: Stepper,
-    /// What the log said when it had been recovered, before the start changed anything.
+    /// The Raft state right after recovery, before startup changed anything.
     pub recovered: Promise,
 }
 

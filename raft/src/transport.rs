@@ -1,22 +1,20 @@
-//! Peers: the connections between the nodes of a cluster, and who may make them.
+//! The peer transport: authenticated connections between the nodes of a cluster.
 //!
-//! | file | holds |
+//! Each connection has one [`Purpose`], so a large append or a snapshot never delays a heartbeat.
+//!
+//! | Module | Job |
 //! |---|---|
-//! | `frame.rs`, `message.rs` | the bytes on the wire |
-//! | `hello.rs` | how two nodes prove to each other who they are |
-//! | `belonging.rs` | the cluster that a data directory belongs to |
-//! | `standing.rs` | what a node knows of its own place in the cluster |
-//! | `whereabouts.rs` | where other members may be reached |
-//! | `clocks.rs` | what the wall clocks of other nodes say |
-//! | `rooms.rs` | how full their disks are |
-//! | `client.rs` | what openraft asks of other nodes |
-//! | `server.rs`, `gate.rs` | what other nodes ask of this one, and who may |
-//! | `claims.rs` | what a leader has said of its log, against what it says next |
-//! | `snapshot.rs` | a snapshot on its way |
-//! | `passing.rs` | connections that carry a client's commands |
-//! | `formation.rs` | how nodes that know only a list become a cluster |
-//!
-//! Every connection is for one [`Purpose`], so that a large append or a snapshot never stands before a heartbeat.
+//! | `options`, `socket` | configuration; opening and accepting connections |
+//! | `frame`, `message` | the wire format |
+//! | `handshake`, `pending_handshakes` | mutual authentication, and its connection limit |
+//! | `local_node` | this node's identity; connecting to peers |
+//! | `address_book`, `clocks`, `membership_status` | what handshakes exchange |
+//! | `client` | outgoing Raft requests |
+//! | `server` | incoming Raft requests |
+//! | `admission`, `position_check` | which peers and requests are accepted |
+//! | `refusal_log` | rate-limited logging of refusals |
+//! | `snapshot` | snapshot transfer |
+//! | `forwarding` | connections that carry a client's commands |
 
 use std::time::Duration;
 
@@ -48,25 +46,25 @@ pub(crate) use membership_status::MembershipStatus;
 pub use options::{Listed, PeerOptions, SnapshotFiles};
 pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 
-/// Nodes that speak another version refuse each other by name.
+/// Nodes with different versions refuse each other, and the error names both versions.
 pub(crate) const PROTOCOL_VERSION: u32 = 6;
 
-/// A peer that owes an answer for so long is taken for gone.
+/// A peer that leaves a request unanswered for this long is considered gone.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// A connection is made and greeted within this time, or not at all.
+/// The timeout for connecting, including the handshake.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
 /// What a connection between nodes is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Purpose {
-    /// Entries.
+    /// Log replication.
     Append,
-    /// Heartbeats, votes, hand-overs.
+    /// Heartbeats, votes and leadership transfers.
     Control,
-    /// A snapshot.
+    /// Snapshot transfer.
     Snapshot,
-    /// The commands of one client.
+    /// The forwarded commands of one client.
     Client,
-    /// Learning who the other node is.
+    /// Only the handshake, to identify the other node.
     Probe,
 }

@@ -1,5 +1,7 @@
-//! Members that have moved: started again under another address, for peers or for clients. Such a node calls the others, and
-//! the leader writes its new addresses into the membership; nobody needs to be told by hand.
+//! Handles members that restart with a different peer or client address.
+//!
+//! Such a node connects to the others, and the leader writes its new addresses into the membership.
+//! No operator action is needed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,14 +18,16 @@ use crate::storage::state_machine::OpenRaft;
 use crate::transport::handshake::Caller;
 use crate::transport::{LocalNode, Purpose};
 
-/// How often a node looks whether the others know where it is.
+/// How often a node checks that the membership has its current addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Who hears no leader for so long calls the others: it may be that they cannot find it, or that it is no member any more.
+/// A node that hears no leader for this long connects to the others. They may have lost its
+/// address, or it may have been removed.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// So often it is said that the membership has a node elsewhere than the node itself; then the leader has seen that both are right.
+/// How many times a node announces addresses that differ from the membership's. If the leader has
+/// not changed them by then, it has found that both work.
 const ANNOUNCEMENTS_COUNT_MAX: u32 = 5;
 
-/// Where a member is, in its own words.
+/// The addresses that a member reports for itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub(crate) id: u64,
@@ -33,7 +37,7 @@ pub(crate) struct Addresses {
 }
 
 impl Addresses {
-    /// This node's own; `None` if its list of nodes does not have it.
+    /// This node's addresses, or `None` if it is not in its own node list.
     fn own(local: &LocalNode) -> Option<Self> {
         let own = local.listed(local.id)?;
         Some(Self {
@@ -44,7 +48,7 @@ impl Addresses {
         })
     }
 
-    /// What a caller says.
+    /// The addresses from a peer's handshake.
     pub(crate) fn of(caller: &Caller) -> Self {
         Self {
             id: caller.id,
@@ -54,16 +58,18 @@ impl Addresses {
         }
     }
 
-    /// Whether the membership has the same directory elsewhere.
+    /// Whether the membership has other addresses for the same data directory.
     fn differs_from(&self, known: &Node) -> bool {
         known.dir_id == self.dir_id
             && !self.peer_address.is_empty()
             && (known.client_address != self.client_address || known.address != self.peer_address)
     }
 
-    /// The member as it is to be written. Who can still be reached where the membership says stays there: an address that an
-    /// operator gave may be one that the node itself does not know. And who cannot be reached where it says that it is knows
-    /// nothing of its other address, either.
+    /// The member record to store.
+    ///
+    /// The old peer address is kept while it still works, since an operator may have given one that
+    /// the node itself does not know. If the new peer address does not work, the new client address
+    /// is not trusted either.
     async fn corrected(&self, local: &LocalNode, known: &Node) -> Node {
         let mut node = known.clone();
         if known.address != self.peer_address {
@@ -84,7 +90,7 @@ impl Addresses {
     }
 }
 
-/// What a node needs to be found, and to write where others are. Clones share everything.
+/// Announces this node's addresses and records those of others. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct AddressChanges {
     pub(crate) raft: OpenRaft,
@@ -95,10 +101,10 @@ pub(crate) struct AddressChanges {
 }
 
 impl AddressChanges {
-    /// A member says where it is. If this node leads and the membership has it elsewhere, that is corrected.
+    /// On the leader, updates the membership if a peer's handshake shows new addresses.
     pub(crate) fn note_peer(&self, caller: &Caller) {
         let addresses = Addresses::of(caller);
-        // Connections of clients come by the thousand, and tell nothing new.
+        // Forwarded client connections come by the thousand and carry no new information.
         if caller.purpose != Purpose::Client
             && self.raft.is_leader()
             && member(&self.raft, addresses.id).is_ok_and(|known| addresses.differs_from(&known))
@@ -121,13 +127,14 @@ impl AddressChanges {
         let moved = ChangeMembers::SetNodes(BTreeMap::from([(addresses.id, node)]));
         match commit(&self.raft, moved, true).await {
             Ok(()) => tracing::info!(node = addresses.id, "a member has moved to {description}"),
-            // It says so again.
+            // The member will announce itself again.
             Err(error) => tracing::debug!(node = addresses.id, "its move is not written: {error}"),
         }
         drop(pause);
     }
 
-    /// Sees to it that the others know where this node is, and that it learns if it is no member any more.
+    /// Keeps the other members informed of this node's addresses, and warns if this node was
+    /// removed.
     pub(crate) async fn announce(self) {
         let Some(own) = Addresses::own(&self.local) else {
             return;
@@ -142,7 +149,7 @@ impl AddressChanges {
                 .get(&own.id)
                 .filter(|known| known.dir_id == own.dir_id);
             let Some(known) = known else {
-                // Who is being taken in has no state yet, and hears nobody while it loads a snapshot.
+                // A joining node has no state yet, and hears no leader while it loads a snapshot.
                 let has_state = self
                     .raft
                     .data_metrics()
@@ -180,7 +187,8 @@ impl AddressChanges {
         (nodes.collect(), self.raft.is_leader())
     }
 
-    /// Whoever leads learns by the greeting where this node is, and this node where the others are.
+    /// Connects to every member. The handshake tells the leader this node's addresses, and tells
+    /// this node those of the others.
     async fn call(&self, own: &Addresses, nodes: &BTreeMap<u64, Node>) {
         for (id, node) in nodes.iter().filter(|(id, _)| **id != own.id) {
             let called = self.local.connect_member(*id, node, Purpose::Control);

@@ -1,15 +1,22 @@
-//! How nodes that know only a list of each other become a cluster (RULES.md 19).
+//! Bootstrap: how nodes that have only a node list become a cluster.
 //!
-//! Nothing is formed before every listed node has said that it is pristine and was started with the same list; then the one
-//! with the lowest id, and no other, writes the first membership. If any of them is in a cluster already, a pristine node
-//! waits until that cluster's leader calls it, which happens only if the membership names this very directory. A node in whose
-//! place a cluster looks for another directory stops, unless it was started to rejoin, which forms nothing either. So
-//! voters that lost their disks never elect an empty cluster while one listed node has kept its own.
+//! The goal is that voters that lost their disks never elect an empty cluster while any listed node
+//! still has its data. See "Node identity and bootstrap" in `docs/internals/invariants.md`.
 //!
-//! The list may be that of a cluster that has grown since, whose other members nobody here can ask. So the listed nodes listen for
-//! a call before they form anything. And fewer than [`LISTED_COUNT_MIN`] are too easily lost together: they form nothing until they
-//! are told to ([`run_on_request`]), by a command, as an option would still stand there when the disks are lost.
-//! Where all listed nodes are pristine and no voter calls in time, nothing tells that from a first start.
+//! - Every listed node must report that it is uninitialized and has the same list. Then only the
+//!   node with the lowest id writes the first membership.
+//! - If a listed node is already in a cluster, an uninitialized node waits for that cluster's
+//!   leader, which connects only if the membership names this exact data directory.
+//! - A node that a cluster knows by another directory stops. With `--rejoin` it waits instead, and
+//!   never bootstraps.
+//! - The cluster may have grown beyond the list, and unlisted members cannot be asked. So the
+//!   listed nodes wait for a grace period, in which those members can connect.
+//! - Fewer than [`LISTED_COUNT_MIN`] nodes are too easily lost together, so they bootstrap only on
+//!   request ([`run_on_request`]). That is a command because an option would still be set after the
+//!   disks are lost.
+//!
+//! If all listed nodes are uninitialized and no voter connects in time, the situation cannot be
+//! told from a first start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,31 +31,31 @@ use crate::types::Members;
 use crate::types::error::fatal;
 use crate::{ChangeError, ClusterId, Node, RaftError};
 
-/// So many listed nodes form a cluster by themselves.
+/// The smallest node list that bootstraps automatically.
 const LISTED_COUNT_MIN: usize = 3;
-/// How long after one look around the next one follows.
+/// The pause between two rounds of probes.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// How often the log says what is waited for.
+/// How often the reasons for waiting are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why there is no cluster yet.
 #[derive(Debug, PartialEq, Eq)]
 enum Wait {
-    /// The node does not answer, or refuses, in these words.
+    /// The node is unreachable or refused the connection, for this reason.
     Unreachable(String),
     /// It was started with another list.
     OtherList,
-    /// It is in a cluster, whose leader has to call this node.
+    /// It is in a cluster, whose leader has to connect to this node.
     InCluster(ClusterId),
     /// A cluster knows it by another directory.
     Replaced(ClusterId),
-    /// It has the lowest id, so it forms the cluster.
+    /// It has the lowest id, so it bootstraps the cluster.
     Bootstraps,
     /// It was started to rejoin a cluster.
     Rejoins,
-    /// This node would form the cluster, but lists too few others.
+    /// This node would bootstrap, but its list is too short to do so without `RAFT INIT`.
     NeedsInit,
-    /// This node is in a cluster, and has nothing of its log.
+    /// This node belongs to a cluster, but its log is empty.
     NoLogYet(ClusterId),
 }
 
@@ -78,11 +85,13 @@ impl Wait {
     }
 }
 
-/// Forms the cluster once all listed nodes have been ready for `grace_period`, within which any voter of a cluster calls the others;
-/// or waits until one has called. Returns once this node has a membership.
+/// Bootstraps once all listed nodes have been ready for `grace_period`, within which any voter of
+/// an existing cluster would have connected. Otherwise waits to be added to a cluster. Returns once
+/// this node has a membership.
 ///
 /// # Errors
-/// openraft or the data directory failed; or this node has lost its disk, and was not started to rejoin.
+/// openraft or the data directory failed, or this node lost its disk and was not started with
+/// `--rejoin`.
 pub(crate) async fn run(
     local: &LocalNode,
     raft: &OpenRaft,
@@ -126,10 +135,11 @@ pub(crate) async fn run(
     }
 }
 
-/// Forms a cluster of too few nodes to do so by themselves.
+/// Bootstraps a cluster that is too small to do so automatically.
 ///
 /// # Errors
-/// They are enough; one of them is not ready, or is in a cluster; another one is to form it; the directory cannot be written.
+/// The list is long enough to bootstrap automatically; a listed node is not ready or is in a
+/// cluster; another node has the lowest id; or the directory cannot be written.
 pub(crate) async fn run_on_request(local: &LocalNode, raft: &OpenRaft) -> Result<(), ChangeError> {
     let probed = probe_all(local).await;
     let is_initialized = raft.is_initialized().await.map_err(refused)?;
@@ -152,7 +162,8 @@ fn needs_init(local: &LocalNode) -> bool {
     local.options.list.len() < LISTED_COUNT_MIN
 }
 
-/// Warns of members that this node could not ask, were it to lose its disk.
+/// Warns about members missing from the node list, which this node could not ask after losing its
+/// disk.
 pub(crate) fn warn_of_unlisted(local: &LocalNode, members: &Members) {
     let is_unlisted = |id: &u64| local.listed(*id).is_none();
     let unlisted: Vec<u64> = members
@@ -173,7 +184,7 @@ fn describe_all(waits: &[(u64, Wait)]) -> String {
     describe.join("; ")
 }
 
-/// The members of the cluster that this node is to form, or what stands in the way.
+/// The members of the cluster that this node should bootstrap, or the reasons to wait.
 async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, Wait)>> {
     let mut members = BTreeMap::new();
     let mut waits = Vec::new();
@@ -218,7 +229,7 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
     Ok(members)
 }
 
-/// The other node as a member, if it is ready to be one.
+/// The listed node's member record, if it is ready to bootstrap.
 async fn probe(local: &LocalNode, listed: &Listed) -> Result<Node, Wait> {
     let probed = local
         .connect(listed.id, &listed.peer_address, None, Purpose::Probe)
@@ -231,7 +242,7 @@ async fn probe(local: &LocalNode, listed: &Listed) -> Result<Node, Wait> {
         (None, None) if info.list != local.list_checksum() => Err(Wait::OtherList),
         (None, None) => Ok(Node {
             address: listed.peer_address.clone(),
-            // Where clients find a node, it knows best itself.
+            // Each node is the authority on its own client address.
             client_address: info.client_address,
             dir_id: info.dir_id,
         }),
@@ -247,7 +258,7 @@ async fn initialize(
     let cluster = local.own_or_new_cluster()?;
     tracing::info!(%cluster, nodes = members.len(), "forming a cluster");
     match raft.initialize(members).await {
-        // Another leader was faster than this node's own decision: then there is a membership, too.
+        // `NotAllowed` means that a leader reached this node first, so it has a membership too.
         Ok(()) | Err(OpenRaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(RaftError::Fatal(error.to_string())),
     }

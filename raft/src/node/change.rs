@@ -4,49 +4,50 @@ use std::fmt::Display;
 
 use thiserror::Error;
 
-/// A change of the cluster.
+/// A change to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The listed nodes, which are pristine and too few to do so by themselves, become a cluster.
+    /// Bootstraps the listed nodes, which are uninitialized and too few to bootstrap automatically.
     Init,
-    /// A pristine node at `peer_address` becomes a learner.
+    /// Adds the uninitialized node at `peer_address` as a learner.
     Add {
-        /// Its id.
+        /// The new node's id.
         id: u64,
         /// Where peers reach it, as `host:port`.
         peer_address: String,
     },
-    /// A learner becomes a voter.
+    /// Promotes a learner to voter.
     Promote {
-        /// Its id.
+        /// The learner's id.
         id: u64,
     },
-    /// A member leaves.
+    /// Removes a member.
     Remove {
-        /// Its id.
+        /// The member's id.
         id: u64,
     },
-    /// A pristine node at `peer_address` takes the place of a member whose data directory is lost.
+    /// Replaces a member whose data directory is lost with the uninitialized node at
+    /// `peer_address`.
     Replace {
-        /// Its id.
+        /// The member's id.
         id: u64,
         /// Where peers reach it, as `host:port`.
         peer_address: String,
     },
-    /// Another voter leads.
+    /// Transfers leadership to another voter.
     Transfer {
-        /// Its id.
+        /// The target's id.
         to: u64,
     },
-    /// Nothing changes: it fails where [`Change::Transfer`] would before it gives anything away.
+    /// A dry run of [`Change::Transfer`]: runs its checks and changes nothing.
     TryTransfer {
-        /// The id of the other voter.
+        /// The target's id.
         to: u64,
     },
-    /// The first half of a removal, as a leader leaves it that goes before the second.
+    /// Only the joint phase of a removal, as left behind by a leader that fails midway.
     #[cfg(test)]
     HalfRemove {
-        /// Its id.
+        /// The member's id.
         id: u64,
     },
 }
@@ -54,7 +55,7 @@ pub enum Change {
 /// Why a change was not made. `Display` says what to do.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum ChangeError {
-    /// Another node leads, or none.
+    /// This node is not the leader.
     #[error("this node does not lead")]
     NotLeader,
     /// The node was started without peers.
@@ -63,39 +64,39 @@ pub enum ChangeError {
     /// There is no such member.
     #[error("node {0} is no member of the cluster")]
     NoMember(u64),
-    /// The member is one already.
+    /// The node is already a member.
     #[error("node {0} is a member of the cluster already")]
     IsMember(u64),
-    /// The last voter cannot leave.
+    /// The last voter cannot be removed.
     #[error("node {0} is the only voter")]
     LastVoter(u64),
-    /// Leadership can only be handed to a voter that is not the leader.
+    /// Leadership can be transferred only to a voter other than the leader.
     #[error("node {0} is no other voter")]
     NoVoter(u64),
-    /// The other node cannot be reached, or is not what it should be.
+    /// The other node is unreachable, or in the wrong state.
     #[error("node {id} at {address}: {reason}")]
     Peer {
-        /// Which.
+        /// The node's id.
         id: u64,
-        /// Where it was looked for.
+        /// The address that was tried.
         address: String,
-        /// What it answered.
+        /// What went wrong.
         reason: String,
     },
-    /// The other node cannot vote or lead now, and may later.
+    /// The other node cannot vote or lead now. A retry may succeed.
     #[error("node {0} {1}")]
     NotReady(u64, &'static str),
-    /// The change may be in the log, and nobody knows whether it counts.
+    /// The change may be in the log, and may or may not commit.
     #[error(
         "no majority answers: the change may be made once one does, which RAFT STATUS will show"
     )]
     Unknown,
-    /// openraft did not do it.
+    /// The change was refused, for this reason.
     #[error("{0}")]
     Refused(String),
 }
 
-/// What is called when a change has been made, or not.
+/// Receives the outcome of a change.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), ChangeError>) + Send>;
 
 pub(crate) fn refused(error: impl Display) -> ChangeError {

@@ -8,13 +8,13 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::{Options, RaftError};
 
-/// Room in openraft's queue beside the proposals, for its own few messages.
+/// Capacity in openraft's request queue for messages other than proposals.
 const API_CHANNEL_RESERVE: u64 = 1024;
 
-/// openraft's configuration from ours.
+/// Builds and validates openraft's configuration.
 ///
 /// # Errors
-/// The timings contradict each other.
+/// The timeouts contradict each other.
 pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat_interval = milliseconds(options.heartbeat_interval);
@@ -30,20 +30,22 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
         election_timeout_min: milliseconds(options.election_timeout_min),
         election_timeout_max,
         enable_pre_vote: Some(true),
-        // A leader that restarts in its old term after losing its unsynced tail would give the same (term, index) to other
-        // data, and its followers would believe it: acknowledged writes would be lost without an error.
+        // A leader that resumed its old term after losing its unsynced tail would reuse a (term,
+        // index) for different data. Followers would accept it, and acknowledged writes would be
+        // lost silently.
         enable_leader_restore: Some(has(Mutant::LeaderRestored)),
         allow_log_reversion: None,
         quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
         max_payload_entries: 1024,
         max_append_entries: Some(4096),
-        // The server decides when a snapshot is due and what may be purged; openraft is told.
+        // The server decides when to take a snapshot and what to purge.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 256,
         api_channel_size: Some(api_channel_size),
         api_batch_linger_ms: 0,
-        // openraft's core must never wait for the core thread (RULES.md 9); a command in this queue is a range of indexes.
+        // openraft's core task must never wait for a slow command on the server's thread. The queue
+        // can be this large because each item is only a range of indexes.
         state_machine_channel_size: Some(1 << 20),
         install_snapshot_timeout: 60_000,
         backoff: "20ms 50ms 100ms 200ms 500ms".to_owned(),

@@ -1,4 +1,4 @@
-//! The server's handle of the Raft node.
+//! [`Raft`], the API through which the server drives the node.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,14 +26,15 @@ use crate::types::proposal::{Proposal, Proposals};
 use crate::types::queue::Events;
 use crate::{Entry, Options, ProposeError, RaftError, SnapshotPosition, Status};
 
-/// A running Raft node. Clones are handles of the same node; all methods may be called from any thread. When the last
-/// handle goes, the node stops as by [`Raft::shutdown`], but nobody waits for it.
+/// A handle to a running Raft node. Clones refer to the same node, and every method may be called
+/// from any thread. Dropping the last handle stops the node like [`Raft::shutdown`], without
+/// waiting.
 #[derive(Clone)]
 pub struct Raft {
     shared: Arc<Shared>,
 }
 
-/// What the handles share.
+/// State shared by all handles.
 pub(crate) struct Shared {
     pub(crate) raft: OpenRaft,
     pub(crate) node_id: u64,
@@ -47,14 +48,14 @@ pub(crate) struct Shared {
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
     pub(crate) leader_contact: LeaderContact,
-    /// One more than the last index that the core has executed; 0 if none.
+    /// One past the last index that the server has applied; 0 if none.
     pub(crate) applied_end: AtomicU64,
     pub(crate) control: mpsc::UnboundedSender<Control>,
     pub(crate) stopped: AtomicBool,
     pub(crate) thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// What one [`Raft::read`] returns at most, in payload bytes.
+/// The most payload bytes that one [`Raft::read`] returns.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 impl std::fmt::Debug for Raft {
@@ -73,21 +74,22 @@ impl Raft {
         }
     }
 
-    /// Opens the log, starts the raft thread and, for a directory that has no membership yet, initialises a cluster of one.
+    /// Opens the log and starts the raft thread. An uninitialized node without peers becomes a
+    /// single-node cluster.
     ///
-    /// Returns when the log has been recovered; the replay of committed entries and the election follow as events. A sole
-    /// voter campaigns at once (RULES.md 18).
+    /// Returns once the log is recovered. The replay of committed entries and the election follow
+    /// as events. A sole voter campaigns immediately.
     ///
     /// # Errors
-    /// The log is damaged or held by another process, or the thread cannot be made.
+    /// The log is damaged or locked by another process, or the thread cannot be created.
     pub fn start(options: Options) -> Result<(Self, Events), RaftError> {
         Self::start_with(options, Wal::open)
     }
 
-    /// The same with a log that the caller opens, by these options.
+    /// Like [`Raft::start`], but `open` opens the log.
     ///
     /// # Errors
-    /// As `start`.
+    /// As for [`Raft::start`].
     pub fn start_with(
         options: Options,
         open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
@@ -95,16 +97,17 @@ impl Raft {
         start::start(options, open)
     }
 
-    /// Proposes one entry; the order of calls is the order in the log. Never waits.
+    /// Proposes one entry. Entries are appended in call order. Never waits.
     ///
-    /// The entry is appended only if this node leads in `term`. Its outcome comes as an event: `Committed` (recognised by
-    /// the payload's own batch id: entries carry no token), or `Rejected` or `Unknown` with `token`.
+    /// The entry is appended only if this node is the leader in `term`. The outcome arrives as an
+    /// event: `Rejected` or `Unknown` with `token`, or `Committed`. Entries carry no token, so the
+    /// caller recognizes a committed one by the batch id in its payload.
     ///
     /// # Errors
-    /// The queue of proposals is full, or the node has stopped; no event follows.
+    /// The proposal queue is full, or the node has stopped. No event follows.
     ///
     /// # Panics
-    /// The payload is larger than the log takes (RULES.md 8 splits it long before).
+    /// The payload exceeds the log's limit. The server splits large writes far below that.
     pub fn propose(&self, term: u64, token: u64, payload: Bytes) -> Result<(), ProposeError> {
         let shared = &self.shared;
         if shared.stopped.load(Ordering::Acquire) {
@@ -129,11 +132,11 @@ impl Raft {
         Ok(())
     }
 
-    /// Somebody waits for the committed entries themselves, and not only for [`Event::Decided`](crate::Event::Decided): here, or at a
-    /// follower.
+    /// Suspends batching delays. Call it when a client waits for entries to be applied, on this
+    /// node or on a follower, rather than only for [`Event::Decided`](crate::Event::Decided).
     pub fn hurry(&self) {
         self.shared.quorum_followers.expedite();
-        // Whether openraft is there shows at the next proposal.
+        // If openraft has stopped, the next proposal detects it.
         self.shared.outbox.submit(&self.shared.raft);
     }
 
@@ -149,7 +152,7 @@ impl Raft {
         self.shared.lease.clone()
     }
 
-    /// A picture of the node for INFO and metrics.
+    /// A summary of the node for INFO and metrics.
     #[must_use]
     pub fn status(&self) -> Status {
         let metrics = self.shared.raft.metrics();
@@ -165,36 +168,37 @@ impl Raft {
             &self.shared.peer_disks,
         );
         Status {
-            // openraft may not have heard of the last ones yet.
+            // Includes early appends, which openraft has not seen yet.
             last_log_index: self.log_end().checked_sub(1),
             ..known
         }
     }
 
-    /// Bytes of recent entries that the log keeps in memory for readers: no part of the server's data.
+    /// Bytes of recent entries that the log caches in memory. They are not part of the data set.
     #[must_use]
     pub fn log_tail_bytes(&self) -> usize {
         self.shared.wal.stats().tail_bytes
     }
 
-    /// How much room the log has prepared. With [`Space::ReserveOnly`] the disk is full: clients' writes are to be refused, while
-    /// DELs, blanks and memberships still go on (RULES.md 17).
+    /// How much space the log has preallocated. [`Space::ReserveOnly`] means that the disk is full:
+    /// client writes must be refused, while deletions, blank entries and memberships use the
+    /// reserve.
     #[must_use]
     pub fn space(&self) -> Space {
         self.shared.wal.space()
     }
 
-    /// The index behind the last entry of this node's log, committed or not.
+    /// One past the last index in this node's log, committed or not.
     #[must_use]
     pub fn log_end(&self) -> u64 {
         self.shared.store.end()
     }
 
-    /// Reads committed entries back from the log, in order from the start of `indexes`: as many of them as fit in some
-    /// megabytes, at least one. The server's roll-back rebuilds the keyspace from them (RULES.md 2). Blocks the caller.
+    /// Reads a prefix of `indexes` from the committed log: a few megabytes at most, but at least
+    /// one entry. The server uses it to rebuild the keyspace in a rollback. Blocks the caller.
     ///
     /// # Errors
-    /// The entries are not in the log (any more), are not committed, or cannot be read.
+    /// The entries were purged, are not committed, or cannot be read.
     pub fn read(&self, indexes: Range<u64>) -> Result<Vec<Entry>, RaftError> {
         let delivered_end = self.shared.delivered.end();
         if indexes.end > delivered_end {
@@ -215,8 +219,8 @@ impl Raft {
         Ok(entries.into_iter().map(state_machine::entry_of).collect())
     }
 
-    /// What a snapshot at `index` must hold beside the keyspace, so that [`Options::snapshot`] can be given at the next start.
-    /// `None` if that entry was not delivered, or is older than the newest snapshot.
+    /// The position that a snapshot at `index` must store, to be passed as [`Options::snapshot`] at
+    /// the next start. `None` if that entry was not delivered or precedes the latest snapshot.
     #[must_use]
     pub fn snapshot_position(&self, index: u64) -> Option<SnapshotPosition> {
         let stored = self.shared.delivered.members_at(index)?;
@@ -237,18 +241,19 @@ impl Raft {
         })
     }
 
-    /// The core says that it has executed all entries up to `index`.
+    /// Records that the server has applied all entries up to `index`.
     pub fn applied(&self, index: u64) {
         self.shared
             .applied_end
             .fetch_max(index.saturating_add(1), Ordering::AcqRel);
     }
 
-    /// Says that a snapshot which ends with the entry `index` has been verified, and that entries up to `purge_through`, which
-    /// is no later, may be dropped: a server that keeps older snapshots keeps the log from the oldest on. Returns at once.
+    /// Reports a verified snapshot that ends at `index`, and allows entries up to `purge_through`
+    /// to be purged. A server that keeps older snapshots passes the oldest one's index. Returns
+    /// immediately.
     ///
     /// # Panics
-    /// The core has not executed that entry, or entries that the snapshot lacks would be dropped: they would be lost.
+    /// `index` was not applied, or `purge_through` is above it. Either would lose entries.
     pub fn snapshot_taken(&self, index: u64, purge_through: Option<u64>) {
         let applied_end = self.shared.applied_end.load(Ordering::Acquire);
         assert!(
@@ -259,40 +264,46 @@ impl Raft {
             purge_through.is_none_or(|through| through <= index),
             "entries up to {purge_through:?} may not be purged: the snapshot ends with {index}"
         );
-        // A node that has stopped purges nothing, which loses nothing.
+        // A stopped node skips the purge, which is safe.
         drop(self.shared.control.send(Control::Snapshot {
             index,
             purge_through,
         }));
     }
 
-    /// Whether the disk is full but for the reserve, as `space` says; cheap enough to ask before each write.
+    /// Whether only the log's reserve is left (see [`Raft::space`]). Cheap enough to call before
+    /// each write.
     pub fn is_disk_full(&self) -> bool {
         self.shared.wal.is_exhausted()
     }
 
-    /// Whether the disks of so many other nodes are full that no majority is without one; as cheap. Only a leader knows.
+    /// Whether a quorum would need a follower whose disk is full. Only the leader knows. Cheap
+    /// enough to call before each write.
     pub fn are_other_disks_full(&self) -> bool {
         self.shared.peer_disks.lacks_quorum()
     }
 
-    /// A snapshot lacked space on the disk: used files of the log make way, and are not kept any more.
+    /// Reports that a snapshot ran out of disk space. The log deletes its used segments and stops
+    /// keeping them for reuse.
     pub fn snapshot_lacked_space(&self) {
         self.shared.wal.give_space_back();
     }
 
-    /// The log leaves so much of the disk to the next snapshot, without which it could not become shorter.
+    /// Makes the log leave `bytes` free for the next snapshot. Without a snapshot it could not
+    /// shrink.
     pub fn leave_room_for_snapshot(&self, bytes: u64) {
         self.shared.wal.leave_free(bytes);
     }
 
-    /// Changes the cluster; `done` is called on the raft thread with the outcome. Only a leader can, once there is a cluster.
+    /// Requests a cluster change, and calls `done` with the outcome on the raft thread. Except for
+    /// [`Change::Init`](crate::Change::Init), this node must be the leader.
     pub fn change(
         &self,
         change: crate::Change,
         done: impl FnOnce(Result<(), crate::ChangeError>) + Send + 'static,
     ) {
-        // A node that has stopped drops the closure: its caller waits no longer than the process lives.
+        // A stopped node drops `done`. The process is exiting then, so the caller does not wait
+        // forever.
         drop(
             self.shared
                 .control
@@ -300,15 +311,16 @@ impl Raft {
         );
     }
 
-    /// Connects to the node `to` on behalf of a client, whose commands are passed on over the stream; `introduction` says who
-    /// the client is. `done` is called on the raft thread, with the stream as [`Dial`](crate::Dial) gave it.
+    /// Opens a connection that forwards one client's commands to node `to`. `introduction`
+    /// identifies the client. `done` is called on the raft thread, with the stream that
+    /// [`Dial`](crate::Dial) returned.
     pub fn connect_client(
         &self,
         to: u64,
         introduction: Bytes,
         done: impl FnOnce(std::io::Result<Box<dyn crate::PeerStream>>) + Send + 'static,
     ) {
-        // A node that has stopped drops the closure.
+        // A stopped node drops `done`.
         drop(
             self.shared
                 .control
@@ -316,13 +328,13 @@ impl Raft {
         );
     }
 
-    /// For how long no leader has been heard. Says nothing on a node that leads.
+    /// The time since this node last heard from a leader. Meaningless on the leader.
     #[must_use]
     pub fn leader_silence(&self) -> std::time::Duration {
         self.shared.leader_contact.silence()
     }
 
-    /// The members as of the last entry of the log, and where they are.
+    /// The latest membership in the log, committed or not.
     #[must_use]
     pub fn membership(&self) -> crate::Membership {
         let metrics = self.shared.raft.metrics();
@@ -330,11 +342,11 @@ impl Raft {
         codec::membership_of(metrics.membership_config.membership())
     }
 
-    /// Stops the node in order: no proposal is taken any more, what was appended is synced, the log is sealed, the thread
-    /// joined. Later calls return at once.
+    /// Shuts the node down: refuses new proposals, syncs and seals the log, and joins the raft
+    /// thread. Later calls return immediately.
     pub fn shutdown(&self) {
         self.shared.stopped.store(true, Ordering::Release);
-        // The thread may have gone by itself.
+        // The thread may have exited already.
         drop(self.shared.control.send(Control::Shutdown));
         let thread = self
             .shared

@@ -1,5 +1,5 @@
-//! Changes of the cluster that an operator asks for: nodes are added as learners, promoted to voters, removed; leadership is
-//! handed over. Each runs in a task of its own on the raft thread.
+//! Carries out cluster changes: adding learners, promoting them, removing or replacing members, and
+//! transferring leadership. Each change runs in its own task on the raft thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,27 +18,28 @@ use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::{LocalNode, Purpose};
 
-/// How long a hand-over may take before it is said to have failed.
+/// The timeout for a leadership transfer.
 const TRANSFER_MAX: Duration = Duration::from_millis(1500);
-/// How long a node that is to vote or to lead may take to have all that the log holds.
+/// How long a future voter or leader may take to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
-/// Who has not answered for so long is taken for dead.
+/// A node that has not answered for this long is considered dead.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// A newcomer that cannot be reached for so long is not waited for.
+/// A replacement node is given up on after being unreachable for this long.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(10);
-/// Who waits for a change is told after so long without a majority; a hand-over has ended by then.
+/// The caller gets [`ChangeError::Unknown`] after this long without a quorum. Longer than a
+/// leadership transfer.
 const STALLED_MAX: Duration = Duration::from_secs(3);
 
-/// How long a node may take to answer before leadership is handed over to it.
+/// The timeout for probing the target of a leadership transfer.
 const PROBE_MAX: Duration = Duration::from_millis(250);
-/// How long a change waits for another one to be committed.
+/// How long a change waits for the previous one to commit.
 const OTHER_CHANGE_MAX: Duration = Duration::from_secs(10);
-/// How often a change looks for what it waits for.
+/// How often a change polls the condition that it waits for.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Held while the members are changed: openraft makes one change at a time, and whether one is possible was found out for the
-/// members that there were.
+/// Held during a membership change. openraft allows one change at a time, and a change's checks
+/// hold only for the membership that they saw.
 pub(crate) type ChangeLock = Arc<tokio::sync::Mutex<()>>;
 
 async fn wait_for(change_lock: &ChangeLock) -> Result<MutexGuard<'_, ()>, ChangeError> {
@@ -46,7 +47,8 @@ async fn wait_for(change_lock: &ChangeLock) -> Result<MutexGuard<'_, ()>, Change
     waited.map_err(|_| refused("another change of the cluster does not come to its end"))
 }
 
-/// Runs a change to its end, which a lost majority may put off for ever: `done` is called before that.
+/// Runs a change to completion. Without a quorum that can take forever, so `done` may be called
+/// early with an unknown outcome.
 pub(crate) async fn run_to_completion(
     changing: impl Future<Output = Result<(), ChangeError>>,
     leadership: &Leadership,
@@ -120,7 +122,8 @@ pub(crate) async fn change(
     }
 }
 
-/// Ends when the first membership is committed, and this node serves or follows.
+/// Bootstraps on request. Returns once the first membership is committed and this node either
+/// follows or holds the lease.
 async fn init(
     raft: &OpenRaft,
     leadership: &Leadership,
@@ -134,11 +137,13 @@ async fn init(
     Ok(())
 }
 
-/// Finishes the change that a former leader has left half made. Fails where that, or a change before, has removed this node: it
-/// leads no longer, and openraft breaks off at a change that it takes from such a leader.
+/// Completes a joint membership that a former leader left behind.
+///
+/// Fails if that or an earlier change removed this node: it is no longer the leader, and openraft
+/// would abort on a change from it.
 async fn finish_joint_change(raft: &OpenRaft) -> Result<(), ChangeError> {
     if is_joint(raft).await? {
-        // Who votes no longer was being removed: no other change takes a vote away.
+        // A node that loses its vote was being removed: no other change demotes a voter.
         let nobody_else = ChangeMembers::AddVoterIds(BTreeSet::new());
         commit(raft, nobody_else, false).await?;
     }
@@ -162,7 +167,7 @@ async fn is_joint(raft: &OpenRaft) -> Result<bool, ChangeError> {
     Ok(sets_count.await.map_err(refused)? > 1)
 }
 
-/// Makes one change of the membership, both steps of it if it takes two.
+/// Commits one membership change, including the joint phase if it needs one.
 pub(crate) async fn commit(
     raft: &OpenRaft,
     members: ChangeMembers<u64, Node>,
@@ -215,7 +220,7 @@ async fn add(
             "its directory belongs to cluster {cluster}; give it an empty one"
         )));
     }
-    // A node that was alone has no address in the membership yet, and the new one must find it.
+    // A former single node has no address in the membership yet, and the new node needs one.
     let itself = Node {
         address: own.peer_address.clone(),
         client_address: own.client_address.clone(),
@@ -284,7 +289,8 @@ async fn remove_half(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
     appended.map(drop).map_err(refused)
 }
 
-/// The old member leaves first, so that it never counts twice. Returns whether the new one is to vote once it has caught up.
+/// Removes the old member before adding the new one, so that the id never counts twice. Returns
+/// whether the new member should be promoted once it has caught up.
 async fn replace(
     raft: &OpenRaft,
     local: &LocalNode,
@@ -347,7 +353,8 @@ async fn promote_when_caught_up(
     })
 }
 
-/// Returns once a node cannot be reached any more. Silence says nothing: one that loads a snapshot answers no heartbeat.
+/// Returns once a node stops accepting connections. Missed heartbeats prove nothing, because a node
+/// that loads a snapshot does not answer them.
 async fn becomes_unreachable(local: &LocalNode, address: &str) {
     let mut reached_at = Instant::now();
     while reached_at.elapsed() < UNREACHABLE_MAX {
@@ -359,7 +366,7 @@ async fn becomes_unreachable(local: &LocalNode, address: &str) {
     }
 }
 
-/// Whether a node is this one, or has answered something that was sent to it within this time.
+/// Whether `id` is this node, or has acknowledged a message sent within the last `within`.
 fn answers(raft: &OpenRaft, id: u64, within: Duration) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -367,8 +374,8 @@ fn answers(raft: &OpenRaft, id: u64, within: Duration) -> bool {
     id == metrics.id || acked.is_some_and(|at| at.into_inner().elapsed() < within)
 }
 
-/// Waits until most of these nodes have answered anew: one may have died a moment ago. If they do not, fails with the number
-/// of those that did.
+/// Waits for fresh acknowledgements from a majority of `voters`, since one may just have died. On
+/// timeout, returns the number that answered.
 async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> {
     let began = Instant::now();
     loop {
@@ -384,7 +391,8 @@ async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> 
     }
 }
 
-/// Whether a node soon has what the log holds now, and answers, or did so long `before` at most: only then may it vote or lead.
+/// Checks that a node may vote or lead: it catches up within [`CATCH_UP_MAX`], and has acknowledged
+/// a message sent during this call or within the last `before`.
 async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeError> {
     let began = Instant::now();
     let mut metrics = raft.metrics();
@@ -400,7 +408,7 @@ async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeE
     ready.unwrap_or(Err(lacking))
 }
 
-/// Waits until a learner has what was in the log when this was called.
+/// Waits until node `id` has every entry that was in the log at the time of the call.
 async fn caught_up(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
     let mut metrics = raft.metrics();
     let goal = metrics.borrow_watched().last_log_index;
@@ -421,7 +429,7 @@ async fn caught_up(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
     }
 }
 
-/// Whether leadership could be handed to this node now.
+/// Checks that leadership can be transferred to node `to` now.
 async fn may_lead(
     raft: &OpenRaft,
     leadership: &Leadership,
@@ -433,7 +441,7 @@ async fn may_lead(
         return Err(ChangeError::NoVoter(to));
     }
     if let Some(local) = local {
-        // It may have died since it was heard last, and clients wait until this is over.
+        // The target may have died since its last heartbeat, and clients wait during a transfer.
         let node = member(raft, to)?;
         let probing = local.connect_member(to, &node, Purpose::Probe);
         let probed = tokio::time::timeout(PROBE_MAX, probing).await;
@@ -463,10 +471,10 @@ async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(
     let leader = metrics.borrow_watched().current_leader;
     if leader == Some(*raft.node_id()) {
         if leadership.has_yielded() {
-            // openraft says nothing while a slow disk syncs that vote.
+            // The metrics stay unchanged while a slow disk syncs the vote for the target.
             return Ok(());
         }
-        // This leadership was given away, and openraft never takes that back: a new one is needed.
+        // openraft never cancels a transfer, so this node needs a new term to lead again.
         raft.trigger().elect(false).await.map_err(refused)?;
     }
     Err(refused(format!(

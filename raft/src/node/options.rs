@@ -1,51 +1,57 @@
-//! What the server chooses when it starts the Raft node.
+//! The options with which the server starts a Raft node.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_wal::WalOptions;
 
-/// Options of [`Raft::start`](crate::Raft::start). Made by [`Options::new`]; fields may be added.
+/// Options for [`Raft::start`](crate::Raft::start). Create them with [`Options::new`], since fields
+/// may be added.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// This node's id in the cluster, at least 1. It never changes for a data directory.
     pub node_id: u64,
-    /// The log: its directory, identity, method, sizes. Its `failure` says what a failed write does to the process; what the
-    /// core is told is added to it.
+    /// The log's directory, identity, sync method and sizes. `failure` decides what a failed write
+    /// does to the process. If the process survives, the server also gets an event.
     pub wal: WalOptions,
-    /// The other nodes, and how they are reached; `None` for a node that stays alone.
+    /// The other nodes and how to reach them. `None` for a single node without peers.
     pub peers: Option<crate::PeerOptions>,
-    /// Takes the clients that other nodes pass on to this one.
+    /// Receives the client connections that other nodes forward to this one.
     pub clients: Option<tokio::sync::mpsc::UnboundedSender<crate::ClientLink>>,
     /// Time between a leader's heartbeats.
     pub heartbeat_interval: Duration,
-    /// Shortest silence after which a follower campaigns.
+    /// The lower bound of the election timeout.
     pub election_timeout_min: Duration,
-    /// Longest silence; also the length of the leader's lease.
+    /// The upper bound of the election timeout, and the length of the leader lease.
     pub election_timeout_max: Duration,
-    /// Bound of the committed payload bytes that wait in [`Events`](crate::Events); beyond it delivery waits for the core.
+    /// The limit on committed payload bytes queued in [`Events`](crate::Events). Above it, delivery
+    /// waits for the server.
     pub events_bytes_max: usize,
-    /// Bound of proposals without an outcome; beyond it [`ProposeError::Full`](crate::ProposeError::Full).
+    /// The limit on outstanding proposals. Above it, proposing fails with
+    /// [`ProposeError::Full`](crate::ProposeError::Full).
     pub proposals_count_max: usize,
-    /// The last resort when the other voters are lost: this node becomes the only member, with what its own log holds.
+    /// Makes this node the only member, with whatever its log holds. The last resort after losing
+    /// the quorum.
     pub force_alone: bool,
-    /// What may be lost of a damaged log so that a sole voter can go on. All it takes is the caller's to decide.
+    /// How much of a damaged log may be discarded. The caller must check that this node is the sole
+    /// voter and that the loss is acceptable.
     pub loss: Loss,
-    /// While the log holds less than this, it keeps what a follower still lacks, even if a snapshot contains it.
+    /// While the log is smaller than this, it keeps entries that a follower still needs, even if a
+    /// snapshot covers them.
     pub lagging_log_bytes_max: u64,
     /// The verified snapshot that the server has loaded: entries up to it are not delivered again.
     pub snapshot: Option<crate::SnapshotPosition>,
 }
 
-/// What may be lost of a damaged log.
+/// How much of a damaged log may be discarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Loss {
-    /// Nothing: damage is refused.
+    /// Nothing: a damaged log fails the start.
     #[default]
     Nothing,
-    /// What is damaged, and all behind it.
+    /// The damaged record and everything after it.
     Tail,
-    /// All of it. The directory is put aside, and a new log begins behind the snapshot.
+    /// The whole log. Its directory is renamed, and a new log starts after the snapshot.
     All,
 }
 

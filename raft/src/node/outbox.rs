@@ -1,7 +1,8 @@
-//! Proposals on their way to openraft, in order.
+//! Submits proposals to openraft, in order.
 //!
-//! What the log holds already ([`LogStore::append_early`]) is not urgent: openraft is told of it a little later, and of several
-//! at once, as each time costs its thread the same. Everything else it is told at once.
+//! A proposal that is already in the log ([`LogStore::append_early`]) is not urgent. Such proposals
+//! are submitted later and in batches, because each wake-up costs the raft thread about the same.
+//! All other proposals are submitted immediately.
 
 use std::future::{Future as _, IntoFuture as _};
 use std::pin::pin;
@@ -18,12 +19,13 @@ use crate::storage::state_machine::OpenRaft;
 use crate::types::proposal::{Proposal, Proposals};
 use crate::types::{Payload, TypeConfig};
 
-/// For how long openraft may not know of an entry that is in the log. Committed entries reach the core so much later; replies do
-/// not wait for that, and who does can ask for them ([`Raft::hurry`](crate::Raft::hurry)). At 2 ms a lone client met openraft's
-/// work with every tenth write.
+/// How long an early append may stay unsubmitted. This delays `Event::Committed`, but replies do
+/// not wait for that event, and [`Raft::hurry`](crate::Raft::hurry) skips the delay. At 2 ms, one
+/// in ten writes of a single client collided with openraft's work.
 const SUBMIT_DELAY: Duration = Duration::from_millis(20);
 
-/// The most bytes of such entries: openraft reads them back, which is cheap as long as the log has them in memory.
+/// The limit on unsubmitted bytes. openraft reads the entries back, which is cheap only while the
+/// log still has them in memory.
 const UNSUBMITTED_BYTES_MAX: usize = 1 << 20;
 
 /// One proposal.
@@ -33,12 +35,12 @@ pub(crate) struct Request {
     pub(crate) proposal: Proposal<ClientWriteResult<TypeConfig>>,
 }
 
-/// See the module.
+/// The proposals that have not been submitted yet.
 pub(crate) struct Outbox {
     store: LogStore,
     proposals: Arc<Proposals>,
     unsubmitted: Mutex<Unsubmitted>,
-    /// There is something that openraft is to be told.
+    /// Signals that there is an unsubmitted proposal.
     filled: Notify,
 }
 
@@ -46,13 +48,13 @@ pub(crate) struct Outbox {
 struct Unsubmitted {
     requests: Vec<Request>,
     bytes: usize,
-    /// The log holds all that is proposed and not appended by openraft.
+    /// Every proposal that openraft has not appended yet is already in the log.
     is_appending_early: bool,
-    /// How many have a reason to let openraft append entries that are not proposals.
+    /// The number of live [`Pause`] guards.
     pauses_count: usize,
 }
 
-/// While this lives, nothing is in the log before openraft appends it.
+/// Disables early appends until it is dropped.
 pub(crate) struct Pause {
     outbox: Arc<Outbox>,
 }
@@ -73,10 +75,12 @@ impl Outbox {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes one proposal, and gives it to the log if that can be done now. False if openraft has gone.
+    /// Accepts one proposal, and appends it early if possible. Returns false if openraft has
+    /// stopped.
     pub(crate) fn put(&self, raft: &OpenRaft, request: Request) -> bool {
         let mut unsubmitted = self.lock();
-        // What openraft was told of and has not appended yet would come before this one: then there must be nothing else.
+        // A proposal that openraft has received but not appended would have to precede this one. So
+        // early appends can start only when this is the only outstanding proposal.
         let may_append_early = unsubmitted.pauses_count == 0
             && (unsubmitted.is_appending_early || self.proposals.outstanding_count() == 1);
         unsubmitted.is_appending_early =
@@ -92,12 +96,12 @@ impl Outbox {
         true
     }
 
-    /// Tells openraft of everything.
+    /// Submits all pending proposals. Returns false if openraft has stopped.
     pub(crate) fn submit(&self, raft: &OpenRaft) -> bool {
         self.lock().submit(raft)
     }
 
-    /// Tells openraft of what is in the log, again and again.
+    /// Submits early appends after [`SUBMIT_DELAY`], until openraft stops.
     pub(crate) async fn submit_periodically(self: Arc<Self>, raft: OpenRaft) {
         loop {
             self.filled.notified().await;
@@ -108,12 +112,13 @@ impl Outbox {
         }
     }
 
-    /// openraft is about to append something else.
+    /// Disables early appends, so that openraft can append entries other than proposals.
     pub(crate) fn pause(self: &Arc<Self>, raft: &OpenRaft) -> Pause {
         let mut unsubmitted = self.lock();
         unsubmitted.pauses_count += 1;
         unsubmitted.is_appending_early = false;
-        // Whatever is given to openraft from now on comes behind these. If it has gone, so has the reason.
+        // Anything that openraft gets from now on comes after these. If it has stopped, the order
+        // no longer matters.
         unsubmitted.submit(raft);
         Pause {
             outbox: Arc::clone(self),
@@ -130,7 +135,8 @@ impl Drop for Pause {
 impl Unsubmitted {
     fn submit(&mut self, raft: &OpenRaft) -> bool {
         self.bytes = 0;
-        // All are taken, also if openraft has gone: a request that is dropped says that its outcome is unknown.
+        // Drain all requests even if openraft has stopped: a dropped request reports an unknown
+        // outcome.
         let submitted: Vec<bool> = self
             .requests
             .drain(..)
@@ -141,16 +147,17 @@ impl Unsubmitted {
 }
 
 impl Request {
-    /// False if openraft has gone.
+    /// Returns false if openraft has stopped.
     fn submit_to(self, raft: &OpenRaft) -> bool {
         let request = raft
             .write(Payload(self.payload))
             .with_leader(self.term)
             .responder(self.proposal)
             .into_future();
-        // openraft's queue has room for more than `proposals_count_max`, so this completes at once; unconstrained, because a
-        // task that has used up its turn in tokio would be told to wait although there is room. If the node has just died the
-        // request is dropped, and its responder says that the outcome is unknown: the one answer that is true.
+        // openraft's queue holds more than `proposals_count_max`, so one poll completes this. It is
+        // unconstrained because a task that has used up its tokio budget would get `Pending`
+        // anyway. If the node has just failed, the request is dropped and correctly reports an
+        // unknown outcome.
         let mut request = pin!(tokio::task::unconstrained(request));
         let polled = request
             .as_mut()

@@ -1,7 +1,7 @@
-//! The raft thread: openraft on a runtime of its own, from the first election to the sealed log.
+//! The raft thread's main task, from the first election to shutdown.
 //!
-//! A slow command on the core thread cannot delay a heartbeat, because nothing here waits for the core but the delivery of
-//! committed entries.
+//! openraft runs on its own runtime, and only the delivery of committed entries waits for the
+//! server. A slow command therefore cannot delay a heartbeat.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,23 +37,23 @@ use crate::types::error::{fatal, log_failed};
 use crate::types::{LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
 
-/// Messages to the raft thread that are neither proposals nor metrics. Few, so the queue needs no bound: one for each
-/// snapshot, one for each command of an operator, one for each client that is passed on, and one at the end.
+/// Requests to the raft thread other than proposals. The queue is unbounded because they are few:
+/// one per snapshot, operator command or forwarded client, and one at shutdown.
 pub(crate) enum Control {
-    /// The cluster is to change.
+    /// Change the cluster.
     Change(Change, Done),
-    /// A client's commands are to be passed on to another node, which is told this of it.
+    /// Open a forwarding connection to a node, with this client introduction.
     Connect(u64, Bytes, Connected),
-    /// A snapshot that ends with `index` has been verified: entries up to `purge_through` may go.
+    /// A snapshot ending at `index` was verified. Entries up to `purge_through` may be purged.
     Snapshot {
         index: u64,
         purge_through: Option<u64>,
     },
-    /// Stop in order.
+    /// Shut down cleanly.
     Shutdown,
 }
 
-/// What the raft thread is started with.
+/// The components that the raft thread starts with.
 pub(crate) struct Parts {
     /// `None` for a node without peers.
     pub(crate) local: Option<LocalNode>,
@@ -67,10 +67,10 @@ pub(crate) struct Parts {
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
 }
 
-/// How often a member of a cluster looks whether its log has room.
+/// How often a member checks the log's free space.
 const SPACE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// For how long a node whose disk is full leaves the election to others.
+/// How long a node with a full disk leaves the election to others.
 const FULL_CAMPAIGNS_AFTER: Duration = Duration::from_secs(3);
 
 /// Builds openraft on the current runtime; nothing runs yet.
@@ -97,7 +97,8 @@ pub(crate) async fn build(
     raft.map_err(fatal)
 }
 
-/// Runs the node until it is told to stop or dies. The core is told of a death; the log is closed by the caller.
+/// Runs the node until shutdown. A failure is reported to the server as an event. The caller closes
+/// the log.
 pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     raft.run();
     let watching = tokio::spawn(watch(
@@ -167,7 +168,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     watching.abort();
 }
 
-/// For how long after a start a node must not help another leader into being: the longest lease that it may have promised.
+/// How long a restarted node must not vote or campaign: the longest lease that it may have granted.
 fn vote_delay(options: &Options) -> Duration {
     options.election_timeout_max.saturating_mul(6) / 5
 }
@@ -182,7 +183,7 @@ fn address_changes(raft: &OpenRaft, parts: &Parts) -> Option<AddressChanges> {
     })
 }
 
-/// Serves other nodes, if there can be any.
+/// Starts serving peers, if the node accepts any.
 fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandle<()>> {
     let local = parts.local.clone()?;
     let accept = local.options.accept.clone()?;
@@ -213,8 +214,8 @@ fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandl
     }
 }
 
-/// Gives a pristine directory its membership, and lets the node campaign. The task that is returned waits for a cluster, or
-/// for the time when this node may campaign, and then for the end.
+/// Gives an uninitialized node its first membership, and enables elections. The returned task waits
+/// for a cluster or for the vote delay, and then runs until shutdown.
 async fn start_campaigning(
     raft: &OpenRaft,
     options: &Options,
@@ -257,7 +258,7 @@ async fn start_campaigning(
         )));
     }
     if leadership::is_sole_voter(&members, options.node_id) {
-        // Nobody else can have led meanwhile: no lease to wait for (RULES.md 18).
+        // No other node can have been the leader, so there is no lease to wait for.
         return raft
             .trigger()
             .elect(false)
@@ -268,7 +269,8 @@ async fn start_campaigning(
     if has(Mutant::VotesAtOnce) {
         return Ok(None);
     }
-    // openraft forgets at a restart whom it promised a lease. The transport drops vote requests for the same time.
+    // openraft forgets on restart which leader it granted a lease. The transport refuses vote
+    // requests for the same period.
     raft.runtime_config().elect(false);
     let vote_delay = vote_delay(options);
     let (raft, wal, leader_contact) = (
@@ -282,8 +284,10 @@ async fn start_campaigning(
     })))
 }
 
-/// Lets the node campaign. With a full disk it could serve reads only, so it does when no other has; and not once it has drawn on
-/// its reserve, as it could be elected and not lead (RULES.md 17).
+/// Enables or disables campaigning according to disk space.
+///
+/// A leader with a full disk can serve only reads, so such a node campaigns only if no other does.
+/// Once it has used its reserve it never campaigns, because it could win and be unable to lead.
 async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contact: &LeaderContact) {
     loop {
         let is_last_resort =
@@ -294,7 +298,8 @@ async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contac
     }
 }
 
-/// The first entry that a follower still lacks, as far as the log may wait for it.
+/// The first index that some follower still needs. `None` if the log is too large to keep entries
+/// for followers.
 fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64> {
     let stats = parts.wal.stats();
     let log_bytes = (stats.segments_count as u64).saturating_mul(options.wal.segment_bytes);
@@ -308,11 +313,11 @@ fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64
         .min()
 }
 
-/// Tells openraft of a verified snapshot, and lets it drop entries that snapshots contain.
+/// Registers a verified snapshot with openraft, and purges entries that snapshots cover.
 async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through: Option<u64>) {
     let (_, purged) = parts.store.ends();
     if purged.is_some_and(|purged| purged.index > index) {
-        // While it was written, the leader sent a newer one, behind which the log begins.
+        // The leader sent a newer snapshot while this one was being written.
         tracing::debug!(index, "a snapshot was taken that is superseded");
         return;
     }
@@ -332,7 +337,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     };
     parts.delivered.set_snapshot(log_id);
     if let Err(error) = register_snapshot(raft, log_id, purge_through).await {
-        // openraft is gone: the watching task says why.
+        // openraft has stopped. The metrics watcher reports why.
         tracing::debug!("the log is not purged: {error}");
     } else if let Some(index) = purge_through {
         parts.store.retention.give_up_through(index);
@@ -345,7 +350,8 @@ async fn register_snapshot(
     purge_through: Option<u64>,
 ) -> Result<(), Fatal<TypeConfig>> {
     raft.trigger().snapshot().await?;
-    // The snapshot is noted by a task of openraft's; purging before would be cut to the one before.
+    // openraft registers the snapshot asynchronously. An earlier purge would be limited to the
+    // previous snapshot.
     let mut metrics = raft.metrics();
     while metrics.borrow_watched().snapshot < Some(log_id) {
         metrics.changed().await.map_err(|_| Fatal::Stopped)?;

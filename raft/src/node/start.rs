@@ -1,5 +1,7 @@
-//! How a Raft node comes into being: the log is recovered on the caller's thread, so that damage is the caller's error; then
-//! openraft is built and run on the raft thread.
+//! Starts a Raft node.
+//!
+//! The log is recovered on the caller's thread, so that damage is returned to the caller as an
+//! error. Then openraft is built and run on the raft thread.
 
 mod snapshot_boundary;
 
@@ -51,7 +53,7 @@ pub(crate) fn start(
     Ok(handle_parts.into_handle(raft, Some(thread)))
 }
 
-/// What openraft is built of.
+/// The inputs for building openraft.
 pub(crate) struct Prepared {
     pub(crate) options: Options,
     pub(crate) config: Arc<openraft::Config>,
@@ -59,7 +61,7 @@ pub(crate) struct Prepared {
     pub(crate) parts: Parts,
 }
 
-/// What the handle is made of once openraft is built.
+/// The parts of the handle that exist before openraft is built.
 pub(crate) struct HandleParts {
     node_id: u64,
     wal: Wal,
@@ -77,7 +79,7 @@ pub(crate) struct HandleParts {
 }
 
 impl HandleParts {
-    /// The handle, and the events. Without a thread nobody waits for the node's end.
+    /// Returns the handle and the event queue. Without a `thread`, shutdown does not wait.
     pub(crate) fn into_handle(
         self,
         raft: OpenRaft,
@@ -106,7 +108,7 @@ impl HandleParts {
 }
 
 impl Prepared {
-    /// Builds openraft on the current runtime. The future that is returned is the node's whole life.
+    /// Builds openraft on the current runtime. The returned future runs the node until shutdown.
     ///
     /// # Errors
     /// The log cannot be read, or contradicts the snapshot.
@@ -126,7 +128,7 @@ impl Prepared {
     }
 }
 
-/// Recovers the log and makes all that needs no runtime.
+/// Recovers the log and creates everything that needs no runtime.
 pub(crate) fn prepare(
     mut options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
@@ -204,7 +206,7 @@ pub(crate) fn prepare(
     Ok((prepared, handle_parts))
 }
 
-/// Puts the log aside, or lets it be cut, if the options say so.
+/// Applies [`Options::loss`] before the log is opened: moves it aside, or allows truncating it.
 fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
     match options.loss {
         Loss::Nothing => return Ok(()),
@@ -222,7 +224,7 @@ fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
     Ok(())
 }
 
-/// Renames a directory to the first of its names that is free.
+/// Renames a directory to the first free `<name>.lost-<n>`.
 fn set_aside(directory: &Path) -> std::io::Result<()> {
     if !directory.exists() {
         return Ok(());
@@ -243,7 +245,7 @@ fn set_aside(directory: &Path) -> std::io::Result<()> {
     std::fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
 
-/// Does what the options force upon the log.
+/// Applies [`Options::loss`] and [`Options::force_alone`] to the opened log.
 fn force(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
     let may_lose = options.loss != Loss::Nothing;
     if may_lose {
@@ -255,7 +257,7 @@ fn force(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), R
     Ok(())
 }
 
-/// Lets a log that ends before the snapshot go on behind it.
+/// Logs the loss. If the log ends before the snapshot, continues it after the snapshot.
 fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
     let (last, _) = store.ends();
     tracing::error!(
@@ -303,7 +305,7 @@ fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
     store.force_alone(options.node_id, node)
 }
 
-/// This node among its peers, if it can have any.
+/// The transport's view of this node, if it has peers.
 fn local_node_of(options: &Options, queue: &EventQueue) -> Option<LocalNode> {
     options.peers.clone().map(|peers| LocalNode {
         address_book: AddressBook::default(),
@@ -316,7 +318,8 @@ fn local_node_of(options: &Options, queue: &EventQueue) -> Option<LocalNode> {
     })
 }
 
-/// A log that fails without ending the process ends this node: its callbacks never come, so openraft alone would not notice.
+/// Makes a log failure that does not abort the process stop this node. The log's callbacks never
+/// run after a failure, so openraft would not notice by itself.
 fn report_failure(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
     match failure {
         Failure::Abort => Failure::Abort,
@@ -330,7 +333,7 @@ fn report_failure(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
     }
 }
 
-/// The raft thread from its beginning to its end.
+/// The body of the raft thread.
 fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>>) {
     let runtime = match tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -356,7 +359,7 @@ fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>
     }
 }
 
-/// The starting thread waits for this; if it has gone there is nobody to tell.
+/// Sends the result of the build to the starting thread.
 fn report(built: &SyncSender<Result<OpenRaft, RaftError>>, result: Result<OpenRaft, RaftError>) {
     if built.send(result).is_err() {
         tracing::error!("nobody waits for the raft thread to start");

@@ -125,7 +125,7 @@ impl Dial for CuttableDial {
     }
 }
 
-/// One node, and what its core has learned.
+/// One node, and the state built from its events.
 struct Node {
     raft: Raft,
     events: Events,
@@ -156,7 +156,7 @@ impl Node {
                 Event::LeaderStarted { term } => self.leading = Some(term),
                 Event::LeaderStopped { .. } => self.leading = None,
                 Event::Rejected { token, .. } => self.rejected.push(token),
-                // Of a node whose members change this may be word of what was appended before.
+                // During a membership change, this may refer to an entry appended before it.
                 Event::Decided { .. } if !self.is_changing => {
                     let voters = self.raft.membership().voters;
                     assert_eq!(voters.len(), 1, "one node cannot decide among {voters:?}");
@@ -195,14 +195,14 @@ struct Cluster {
     nodes: BTreeMap<u64, Node>,
 }
 
-/// None is ever made here.
+/// These tests never take a snapshot.
 const SNAPSHOTS: SnapshotFiles = SnapshotFiles {
     path: |dir, index| dir.join(format!("{index}.rdb")),
     check: |_| Ok(()),
     check_place: |_, _, _| Ok(()),
 };
 
-/// What no server would propose.
+/// A payload that fails `check_payload`.
 const JUNK: &[u8] = b"junk";
 
 fn check_payload(payload: &Bytes) -> io::Result<()> {
@@ -212,7 +212,7 @@ fn check_payload(payload: &Bytes) -> io::Result<()> {
     Ok(())
 }
 
-/// An address that nobody else is given while this process lives, though whoever allows it to be shared can listen there.
+/// Reserves a port for the life of the process. A listener with `SO_REUSEADDR` can still bind it.
 fn free_address() -> String {
     static KEPT: Mutex<Vec<tokio::net::TcpSocket>> = Mutex::new(Vec::new());
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
@@ -399,14 +399,14 @@ impl Cluster {
         }
     }
 
-    /// Gives the nodes time for several looks around.
+    /// Waits for several rounds of bootstrap probes.
     fn assert_that_nothing_is_formed(&self) {
         std::thread::sleep(Duration::from_millis(2500));
         let mut nodes = self.nodes.values();
         assert!(nodes.all(|node| node.raft.membership().nodes.is_empty()));
     }
 
-    /// A node loses its disk, and takes its own place with another one.
+    /// Wipes a node's disk and replaces the member with the empty node.
     fn replace_disk(&mut self, id: u64) {
         self.stop(id);
         self.disks.insert(id, Disk::new(77));
@@ -536,7 +536,7 @@ fn an_isolated_leader_has_no_lease_and_its_proposals_are_never_committed() {
     cluster.cuts.isolate(old, &rest);
     let term = cluster.nodes[&old].leading.expect("it leads");
     cluster.until("the lease ends", |nodes| !nodes[&old].has_lease());
-    // Nobody else may lead before that; now somebody does.
+    // No other leader can be elected before the lease ends.
     let sent = cluster.nodes[&old]
         .raft
         .propose(term, 9, Bytes::from_static(b"never"));
@@ -724,7 +724,7 @@ fn a_single_node_adds_and_removes_a_member_under_writes() {
     let count = writing.join().expect("it has written");
     cluster.write("alone again", &[1]);
     cluster.assert_equal_histories();
-    // A leader without a lease takes nothing, and has none before a new voter has answered.
+    // A leader without a lease rejects proposals, and it has no lease until a new voter answers.
     let node = &cluster.nodes[&1];
     let is_taken = |number: &u64| !node.rejected.contains(number);
     let taken = (0..count).filter(is_taken).map(|it| format!("number {it}"));
@@ -750,7 +750,7 @@ fn a_lone_survivor_can_be_forced_to_go_on() {
         cluster.nodes[&2].payloads,
         [Bytes::from_static(b"before"), Bytes::from_static(b"alone")]
     );
-    // The others belong to the old cluster: they are refused by name and never overwritten.
+    // The others belong to the old cluster, so they are refused and never overwritten.
     cluster.start(1);
     cluster.start(3);
     cluster.until("the others go on by themselves", |nodes| {

@@ -18,7 +18,7 @@ use crate::transport::LocalNode;
 use crate::types::TypeConfig;
 use crate::types::error::fatal;
 
-/// Follows openraft's role and health until its core is gone.
+/// Follows openraft's role and health until it stops.
 pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Option<LocalNode>) {
     let mut server = raft.server_metrics();
     let mut data = raft.data_metrics();
@@ -33,9 +33,11 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
                 Ok(()) => true,
                 Err(_) => break,
             },
-            // The answers that made this node the leader came before it was one here, and the next may be a heartbeat away.
+            // The acknowledgements that elected this node arrived before leadership started here,
+            // and the next ones may be a heartbeat away.
             () = leadership.changed.notified() => true,
-            // Changes several times with each entry, so it is watched only by those whose lease depends on it.
+            // These metrics change several times per entry, so watch them only if the lease depends
+            // on them.
             changed = next_acks(&mut data, &leadership), if leadership.needs_others() => match changed {
                 Ok(()) => false,
                 Err(_) => break,
@@ -51,7 +53,7 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
     leadership.failed(error);
 }
 
-/// Passes on who has answered.
+/// Records unresponsive followers, and renews the lease unless commits have stalled.
 fn note_acks(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
     let acks = data.heartbeat.iter().flatten();
     let silent = acks.filter(|(id, at)| {
@@ -65,7 +67,8 @@ fn note_acks(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall:
     }
 }
 
-/// Waits for news of the followers, but not for each while the lease is fresh: they come on the way of every write.
+/// Waits for new acknowledgements. Skips them while the lease is fresh, because they arrive on the
+/// path of every write.
 async fn next_acks(
     data: &mut WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
     leadership: &Leadership,
@@ -76,7 +79,7 @@ async fn next_acks(
     data.changed().await
 }
 
-/// Passes on who leads, and among whom.
+/// Passes on the current leader and membership.
 fn observe(
     metrics: &RaftServerMetrics<TypeConfig>,
     leadership: &Leadership,

@@ -1,4 +1,6 @@
-//! When this node last heard its leader: openraft goes on naming a leader that has been silent for long.
+//! When this node last heard from the leader.
+//!
+//! openraft keeps naming a leader that has long been silent, so the server needs this as well.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Clones see the same.
+/// The time of the last leader contact. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderContact {
     origin: Instant,
@@ -26,12 +28,12 @@ impl LeaderContact {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The leader has sent something.
+    /// Records a message from the leader.
     pub(crate) fn note(&self) {
         self.at_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
-    /// For how long it has been silent: since the start, if it was never heard.
+    /// The time since the last contact, or since startup if there was none.
     pub(crate) fn silence(&self) -> Duration {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         Duration::from_millis(self.now_ms().saturating_sub(at_ms))

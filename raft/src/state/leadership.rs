@@ -1,8 +1,9 @@
-//! Whether this node leads, decided in one place.
+//! The one place that decides whether this node is the leader.
 //!
-//! openraft's own notice of leadership is not ordered with the entries that it applies. So leadership *starts* here in the
-//! log's order, when this node's own blank of a term that it campaigned for in this run is applied; and it *ends* at the
-//! first sign of the contrary: a vote for anyone else, a higher term, a change of role.
+//! openraft's leadership notifications are not ordered with the entries that it applies. So
+//! leadership *starts* in log order: when this node applies its own blank entry of a term that it
+//! campaigned for in this run. It *ends* at the first contrary evidence: a vote for another node, a
+//! higher term, or a role change.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,34 +22,35 @@ use crate::types::queue::EventQueue;
 use crate::types::{Members, TypeConfig, Vote};
 use crate::{Event, Node, RaftError};
 
-/// The part of a leader's lease under which replies leave: the rest is for clocks of different speed and for pauses between
-/// a check and its reply (RULES.md 3).
+/// The share of the lease during which replies may be sent. The rest is a margin for clock drift
+/// and for pauses between a lease check and the reply.
 const LEASE_PERCENT: u32 = 60;
-/// A lease of which so much is left is not renewed yet.
+/// A lease with at least this share left is not renewed yet.
 const FRESH_PERCENT: u32 = 95;
 
 #[derive(Debug, Default)]
 struct State {
-    /// The term of this node's latest vote for itself, if it was saved in this run and nothing newer was.
+    /// The term of the latest vote saved in this run, if that vote was for this node.
     campaigned: Option<u64>,
-    /// The term in which the core was told that this node leads.
+    /// The term of the leadership that was announced to the server.
     leading: Option<u64>,
-    /// The term whose leadership was offered to another node: that one may be elected whatever lease this one holds.
+    /// The term in which leadership was offered to another node. That node can be elected
+    /// regardless of this node's lease.
     transferred: Option<u64>,
     sole_voter: bool,
-    /// There are no learners, either.
+    /// This node is the sole voter and there are no learners.
     sole_member: bool,
-    /// Whose majorities decide, as of the newest membership in the log.
+    /// The voter sets of the latest membership in the log.
     voter_sets: Vec<BTreeSet<u64>>,
-    /// The leader that the core was told of, and its term.
+    /// The term and leader last announced to the server.
     known: Option<(u64, Option<(u64, Node)>)>,
-    /// Nothing more is told to the core: it was told the end, or asked for it.
+    /// The node has failed or was shut down, so no further leadership is announced.
     ended: bool,
     awake: Awake,
 }
 
-/// Shared by the log store, the state machine and the task that watches openraft, which run on the raft thread, and by the
-/// log's callbacks.
+/// Leadership state. Shared by the log store, the state machine and the metrics watcher on the raft
+/// thread, and by the log's sync callbacks.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     pub(crate) node_id: u64,
@@ -56,7 +58,7 @@ pub(crate) struct Leadership {
     lease_length: Duration,
     queue: EventQueue,
     state: Mutex<State>,
-    /// Wakes the watching task after leadership has started.
+    /// Wakes the metrics watcher when leadership starts.
     pub(crate) changed: Notify,
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) peer_disks: PeerDisks,
@@ -86,7 +88,7 @@ impl Leadership {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A vote is about to be saved.
+    /// Called before a vote is saved.
     pub(crate) fn voted(&self, vote: &Vote) {
         let mut state = self.lock();
         let own = vote.leader_id.voted_for == self.node_id;
@@ -99,7 +101,7 @@ impl Leadership {
         }
     }
 
-    /// A membership is in force from now on, committed or not.
+    /// Called when a membership takes effect, which is before it commits.
     pub(crate) fn members_changed(&self, members: &Members) {
         self.quorum_followers.members_changed(members, self.node_id);
         self.peer_disks.members_changed(members);
@@ -109,10 +111,11 @@ impl Leadership {
         state.sole_member = state.sole_voter && members.nodes().count() == 1;
         let sets = members.get_joint_config();
         let before = std::mem::replace(&mut state.voter_sets, sets.clone());
-        // Each majority that has promised the lease is needed for an election, still.
+        // The lease survives if every quorum that granted it is still needed for an election.
         let is_promised = !was_sole && before.iter().all(|set| sets.contains(set));
         if state.leading.is_some() {
-            // With other voters the lease rests on their answers; until the next one there is none.
+            // With other voters the lease depends on their acknowledgements, so there is none until
+            // the next one.
             if state.sole_voter {
                 self.lease.hold_unlimited();
             } else if !is_promised {
@@ -121,7 +124,8 @@ impl Leadership {
         }
     }
 
-    /// A blank entry has been applied. True if this node leads from here on: the caller tells the core.
+    /// Called when a blank entry is applied. Returns true if leadership starts here; the caller
+    /// then notifies the server.
     pub(crate) fn blank_applied(&self, term: u64, leader: u64) -> bool {
         let mut state = self.lock();
         if leader != self.node_id
@@ -140,12 +144,12 @@ impl Leadership {
         true
     }
 
-    /// openraft reports this role under this vote.
+    /// Called with the role and vote that openraft's metrics report.
     pub(crate) fn observed(&self, role: ServerState, vote: &Vote) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
-        // Metrics may be older than `leading`. They are not if they show this very leadership, which openraft keeps in the
-        // vote after it has ended (a voter that was removed).
+        // Metrics can be older than `leading`. They are current if they show this very leadership,
+        // which stays in openraft's vote after it ends (when this voter is removed).
         let of_this_term = vote.committed
             && vote.leader_id.voted_for == self.node_id
             && vote.leader_id.term == term;
@@ -154,7 +158,7 @@ impl Leadership {
         }
     }
 
-    /// openraft knows this leader; the core is told if that is new.
+    /// Announces the current leader to the server if it has changed.
     pub(crate) fn leader_known(&self, term: u64, leader: Option<(u64, Node)>) {
         let mut state = self.lock();
         let known = Some((term, leader));
@@ -167,8 +171,9 @@ impl Leadership {
         }
     }
 
-    /// Another node is about to be told to lead. Voters elect it without waiting for this one's lease, so there is none from
-    /// here on, and none again in this term: openraft never takes a hand-over back.
+    /// Gives up the lease before a leadership transfer. Voters elect the target without waiting for
+    /// the lease to expire, and openraft never cancels a transfer, so the lease is not renewed in
+    /// this term.
     pub(crate) fn begin_transfer(&self) {
         if has(Mutant::LeaseGivenAway) {
             return;
@@ -178,7 +183,7 @@ impl Leadership {
         self.lease.end();
     }
 
-    /// A majority of voters has answered something that was sent at `acked`.
+    /// Renews the lease: a quorum has acknowledged a message that was sent at `acked`.
     pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
@@ -192,43 +197,44 @@ impl Leadership {
         }
     }
 
-    /// Whether this node leads, and a majority stands behind it.
+    /// Whether this node is the leader and its lease is valid.
     pub(crate) fn holds_lease(&self) -> bool {
         let leading = self.lock().leading;
         leading.is_some_and(|term| self.lease.is_valid_in(term))
     }
 
-    /// For how long it is not worth the while to renew the lease.
+    /// How long lease renewal can still be skipped.
     pub(crate) fn lease_is_fresh_for(&self) -> Option<Duration> {
         let stale = self.lease_length * FRESH_PERCENT / 100;
         self.lease.remaining()?.checked_sub(stale)
     }
 
-    /// Whether what this node has on its disk is committed: entries that are appended now need nobody else, whatever the
-    /// members will be by the time that they are durable (whoever is to be elected later needs this node's vote).
+    /// Whether an entry appended now is committed as soon as it is durable locally. That holds even
+    /// if the membership changes before the sync, because any later leader needs this node's vote.
     pub(crate) fn commits_alone(&self) -> bool {
         let state = self.lock();
         state.sole_voter && state.leading.is_some()
     }
 
-    /// Whether this node has voted for another one, or follows one, whether that is on its disk yet or not.
+    /// Whether this node has voted for or follows another node, even if that vote is not synced
+    /// yet.
     pub(crate) fn has_yielded(&self) -> bool {
         self.lock().campaigned.is_none()
     }
 
-    /// Whether this node leads, and commits nothing without another one.
+    /// Whether this node is the leader and needs other voters to commit.
     pub(crate) fn needs_others(&self) -> bool {
         let state = self.lock();
         state.leading.is_some() && !state.sole_voter
     }
 
-    /// Whether this node leads in `term`, and no other one takes part in anything.
+    /// Whether this node is the leader in `term` and the only member.
     pub(crate) fn is_single_node_leader(&self, term: u64) -> bool {
         let state = self.lock();
         state.sole_member && state.leading == Some(term)
     }
 
-    /// A proposal that was appended while this node decided alone is durable.
+    /// Reports that a proposal is durable that was appended while [`Self::commits_alone`] held.
     pub(crate) fn decided(&self, payload: Bytes) {
         let is_leading = self.lock().leading.is_some();
         if is_leading {
@@ -236,14 +242,14 @@ impl Leadership {
         }
     }
 
-    /// The node stops in order, by the core's wish.
+    /// Ends leadership for a shutdown that the server requested.
     pub(crate) fn end(&self) {
         let mut state = self.lock();
         self.stop(&mut state);
         state.ended = true;
     }
 
-    /// The node is dead. The core is told once, unless it asked for the end itself.
+    /// Reports a fatal error to the server: once, and not after a requested shutdown.
     pub(crate) fn failed(&self, error: RaftError) {
         let mut state = self.lock();
         if !std::mem::replace(&mut state.ended, true) {
@@ -260,7 +266,7 @@ impl Leadership {
     }
 }
 
-/// True if `node_id` alone decides.
+/// Whether `node_id` is the only voter.
 pub(crate) fn is_sole_voter(members: &Members, node_id: u64) -> bool {
     let sets = members.get_joint_config();
     !sets.is_empty()

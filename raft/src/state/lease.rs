@@ -1,8 +1,11 @@
-//! The leader's lease: until when no other node can lead. It is the lease of one term: a core that is still busy with an
-//! earlier leadership of its own node must not take a later one's for it, as it has not applied what came between.
+//! The leader lease: the time until which no other node can become leader.
 //!
-//! The core checks it for each reply that rests on no batch of its own (RULES.md 3), so the check is one atomic load for a
-//! sole voter. The raft thread is the only writer.
+//! A lease belongs to one term. A server that is still working in an earlier term must not rely on
+//! a later term's lease, because it has not applied the entries in between.
+//!
+//! The server checks the lease for every reply that does not wait for a batch of its own (see
+//! "Leader lease" in `docs/internals/invariants.md`). The check is therefore lock-free, and reads
+//! no clock on a sole voter. Only `Leadership` writes the lease.
 
 mod clock;
 
@@ -19,9 +22,9 @@ use clock::Clock;
 
 use crate::types::TypeConfig;
 
-/// The value while no lease is held.
+/// No lease is held.
 const NONE: u64 = 0;
-/// The value of a sole voter that leads: nobody else can.
+/// The lease of a sole voter, which no other node can replace.
 const UNLIMITED: u64 = u64::MAX;
 
 /// A cheap, lock-free view of this node's lease. Clones see the same lease.
@@ -31,7 +34,8 @@ pub struct Lease {
     shared: Arc<Shared>,
 }
 
-/// Written in the order `valid_until_ns` none, `term`, `valid_until_ns`; read in the order `valid_until_ns`, `term`.
+/// A new term is written in this order: clear `valid_until_ns`, set `term`, set `valid_until_ns`.
+/// Readers load `valid_until_ns` first, then `term`.
 #[derive(Debug, Default)]
 struct Shared {
     valid_until_ns: AtomicU64,
@@ -46,8 +50,8 @@ impl Lease {
         }
     }
 
-    /// True if this node leads in `term` and at the moment of the call no other node can have committed anything that this one
-    /// has not proposed.
+    /// Whether this node is the leader in `term` and, at the time of the call, no other node can
+    /// have committed anything that this node did not propose.
     #[must_use]
     pub fn is_valid_in(&self, term: u64) -> bool {
         let holds = match self.shared.valid_until_ns.load(Ordering::Acquire) {
@@ -59,13 +63,13 @@ impl Lease {
         holds && self.shared.term.load(Ordering::Acquire) == term
     }
 
-    /// This node leads in `term`; the lease does not hold yet.
+    /// Starts leadership in `term`, without a valid lease yet.
     pub(crate) fn begin(&self, term: u64) {
         self.end();
         self.shared.term.store(term, Ordering::Release);
     }
 
-    /// For how long it still holds; `None` if for ever.
+    /// The time left on the lease, or `None` if it is unlimited.
     #[must_use]
     pub fn remaining(&self) -> Option<Duration> {
         match self.shared.valid_until_ns.load(Ordering::Acquire) {
@@ -74,16 +78,17 @@ impl Lease {
         }
     }
 
-    /// A sole voter leads: the lease holds until [`Lease::end`].
+    /// Holds the lease until [`Lease::end`]. Only for a sole voter.
     pub(crate) fn hold_unlimited(&self) {
         self.shared
             .valid_until_ns
             .store(UNLIMITED, Ordering::Release);
     }
 
-    /// The lease holds for `length` from `acked` on, unless the host was suspended since.
+    /// Extends the lease to `acked + length`, unless the host was suspended since `acked`.
     pub(crate) fn renew(&self, acked: InstantOf<TypeConfig>, length: Duration, awake: &mut Awake) {
-        // The clock is read before the age is, so that the sum can only be early.
+        // Read the clock before the age, so that a delay between the two can only shorten the
+        // lease.
         let now = self.clock.now();
         let awake_for = awake.duration(now, self.clock.running());
         let age = acked.elapsed();
@@ -99,7 +104,7 @@ impl Lease {
         self.shared.valid_until_ns.store(until, Ordering::Release);
     }
 
-    /// This node does not lead.
+    /// Invalidates the lease.
     pub(crate) fn end(&self) {
         self.shared.valid_until_ns.store(NONE, Ordering::Release);
     }

@@ -1,7 +1,9 @@
-//! Which other nodes have a full disk, as they tell their leader (RULES.md 17).
+//! Tracks which followers have reported a full disk to the leader.
 //!
-//! Disks of one size fill at one time. So a follower says that it is full where a leader would refuse writes, and takes entries for
-//! one segment more: what was on its way is committed, while the leader refuses further writes and goes on with reads.
+//! Disks of equal size fill up at the same time. So a follower reports "full" at the point where a
+//! leader would refuse writes, and then accepts one more segment of entries. Writes in flight can
+//! still commit, while the leader refuses new writes and keeps serving reads. See "Disk space
+//! reserve" in `docs/internals/invariants.md`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,14 +11,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::types::Members;
 
-/// See the module. Clones share it.
+/// The disk state of the other members. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDisks(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     state: Mutex<State>,
-    /// [`State::lacks_quorum`], for those who ask before each write.
+    /// Caches [`State::lacks_quorum`] for the check before each write.
     lacks_quorum: AtomicBool,
 }
 
@@ -28,7 +30,7 @@ struct State {
 }
 
 impl State {
-    /// Whether a majority cannot be made without a node that is full.
+    /// Whether a quorum would need a node whose disk is full.
     fn lacks_quorum(&self) -> bool {
         self.voter_sets.iter().any(|voters| {
             let usable = voters.difference(&self.full);
@@ -51,7 +53,7 @@ impl PeerDisks {
             .store(state.lacks_quorum(), Ordering::Relaxed);
     }
 
-    /// A membership is in force from now on.
+    /// Called when a membership takes effect.
     pub(crate) fn members_changed(&self, members: &Members) {
         self.change(|state| {
             state.voter_sets.clone_from(members.get_joint_config());
@@ -59,7 +61,7 @@ impl PeerDisks {
         });
     }
 
-    /// Another node has said this of itself.
+    /// Records what node `id` reports about its disk.
     pub(crate) fn note_report(&self, id: u64, is_full: bool) {
         self.change(|state| {
             state.full.remove(&id);
@@ -67,17 +69,17 @@ impl PeerDisks {
         });
     }
 
-    /// These do not answer, so their room is of no use.
+    /// Records the unresponsive nodes, whose free space does not help.
     pub(crate) fn note_silent(&self, ids: impl Iterator<Item = u64>) {
         self.change(|state| state.silent = ids.collect());
     }
 
-    /// Whether that node has said so.
+    /// Whether node `id` has reported a full disk.
     pub(crate) fn is_full(&self, id: u64) -> bool {
         self.lock().full.contains(&id)
     }
 
-    /// Whether writes are to be refused for the sake of the others. Costs no lock.
+    /// Whether writes must be refused because of full followers. Lock-free.
     pub(crate) fn lacks_quorum(&self) -> bool {
         self.0.lacks_quorum.load(Ordering::Relaxed)
     }

@@ -1,7 +1,8 @@
-//! Which followers are sent each entry at once: as many as a majority needs beside the leader. The others get several at a time, so
-//! that they are woken, and sync, once for all of them.
+//! Chooses the quorum followers: the ones that are sent each entry immediately.
 //!
-//! Who is in front and does not answer in time gives its place to one that may.
+//! There are just enough of them to form a quorum with the leader. The other followers get entries
+//! in batches, so they wake and sync less often. A quorum follower that lags is replaced by another
+//! voter.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,19 +12,22 @@ use tokio::time::Instant;
 
 use crate::types::Members;
 
-/// Who owes an answer for twice as long as another usually takes does not keep its place; but no earlier and no later than this.
+/// Bounds of the lag threshold, which is twice the usual acknowledgement latency.
 const LAG_THRESHOLD_MIN: Duration = Duration::from_millis(1);
 const LAG_THRESHOLD_MAX: Duration = Duration::from_millis(4);
 
-/// For how long a follower waits for those in front before it takes a place, by how long it usually takes itself. Were it the same on
-/// all machines, followers of a slow one would take each other's place with every write, and all sync each entry.
+/// How long a quorum follower may leave a request unacknowledged before another follower replaces
+/// it.
+///
+/// It adapts to the replacing follower's own latency. With a fixed threshold, followers on slow
+/// machines would replace each other on every write, and all of them would sync every entry.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LagThreshold {
     usual: Duration,
 }
 
 impl LagThreshold {
-    /// An answer to entries took so long.
+    /// Records the latency of one acknowledgement.
     pub(crate) fn note(&mut self, took: Duration) {
         self.usual = (self.usual * 7 + took.min(LAG_THRESHOLD_MAX)) / 8;
     }
@@ -33,19 +37,20 @@ impl LagThreshold {
     }
 }
 
-/// For how long all are sent everything at once after somebody has waited for a follower to have it.
+/// How long batching stays off after a client has waited for a follower.
 const EXPEDITE_DURATION: Duration = Duration::from_secs(1);
 
-/// See the module. Clones share it.
+/// The current quorum followers. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QuorumFollowers(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// How many followers complete a majority. `None` while two of them are needed, as members change: then all are sent everything.
+    /// How many followers complete a quorum. `None` during joint consensus, when all followers are
+    /// sent every entry immediately.
     needed_count: Option<usize>,
     voters: BTreeSet<u64>,
-    /// No more than are needed.
+    /// At most `needed_count`.
     members: Vec<Member>,
     expedited_until: Option<Instant>,
 }
@@ -53,7 +58,7 @@ struct State {
 #[derive(Debug)]
 struct Member {
     id: u64,
-    /// When the oldest request was sent that it has not answered.
+    /// When its oldest unacknowledged request was sent.
     unacked_since: Option<Instant>,
 }
 
@@ -76,21 +81,21 @@ impl QuorumFollowers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `own_id` leads, or may, among these members.
+    /// Resets the choice for a new membership. `own_id` is the current or potential leader.
     pub(crate) fn members_changed(&self, members: &Members, own_id: u64) {
         let mut state = self.lock();
         let sets = members.get_joint_config();
         state.voters = sets.iter().flatten().copied().collect();
         state.needed_count = match sets.as_slice() {
-            // A leader that is being removed does not count itself.
+            // A leader that is being removed does not count towards the quorum.
             [voters] => Some(voters.len() / 2 + usize::from(!voters.contains(&own_id))),
             _ => None,
         };
         state.members.clear();
     }
 
-    /// Entries were sent to this node. True if it is to have the next ones at once: it is in front, where it comes if there are too
-    /// few, or if somebody is late.
+    /// Records that entries were sent to node `id`, and returns whether it should get the next ones
+    /// immediately. A voter becomes a quorum follower if there are too few, or if one is lagging.
     pub(crate) fn sent(&self, id: u64, at: Instant, lag_threshold: LagThreshold) -> bool {
         let mut state = self.lock();
         let Some(needed_count) = state.needed_count else {
@@ -118,7 +123,7 @@ impl QuorumFollowers {
         true
     }
 
-    /// Whether those who rest should be sent what there is.
+    /// Whether batched followers should be sent the pending entries now.
     pub(crate) fn needs_more_followers(&self, at: Instant, lag_threshold: LagThreshold) -> bool {
         let state = self.lock();
         let are_too_few = state
@@ -132,17 +137,18 @@ impl QuorumFollowers {
                 .any(|member| member.is_late(at, lag_threshold))
     }
 
-    /// Somebody waits until a follower has what is committed now, and others may, too.
+    /// Turns batching off for a while: a client waits for a follower to catch up, and more may
+    /// follow.
     pub(crate) fn expedite(&self) {
         self.lock().expedited_until = Some(Instant::now() + EXPEDITE_DURATION);
     }
 
-    /// Whether somebody has done so of late.
+    /// Whether [`Self::expedite`] was called recently.
     pub(crate) fn is_expedited(&self, at: Instant) -> bool {
         self.lock().is_expedited(at)
     }
 
-    /// This node has answered; `oldest` is when that was sent which it still owes an answer.
+    /// Records an acknowledgement. `oldest` is when the oldest request still in flight was sent.
     pub(crate) fn answered(&self, id: u64, oldest: Option<Instant>) {
         let mut state = self.lock();
         if let Some(member) = state.members.iter_mut().find(|member| member.id == id) {
@@ -150,7 +156,7 @@ impl QuorumFollowers {
         }
     }
 
-    /// This node is sent no more entries for now.
+    /// Removes node `id`, whose replication stream has ended.
     pub(crate) fn leave(&self, id: u64) {
         self.lock().members.retain(|member| member.id != id);
     }

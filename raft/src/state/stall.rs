@@ -1,23 +1,26 @@
-//! A leader whose entries are not committed though a majority answers: that one's disks are full, or this one's hangs and is needed.
+//! Detects a leader that cannot commit although a quorum answers its heartbeats.
 //!
-//! Its clients would wait without end. So its lease is not renewed, and it tells them what a leader tells that is cut off.
+//! This happens when the followers' disks are full, or when the leader's disk hangs and the quorum
+//! needs it. Clients would wait forever. So the lease is not renewed, and clients get the same
+//! errors as from a partitioned leader.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For how long nothing may be committed of what waits: longer than a hand-over takes, which is tried first.
+/// How long pending entries may stay uncommitted. Longer than a leadership transfer, which is tried
+/// first.
 const STALL_MAX: Duration = Duration::from_secs(3);
 
-/// See the module.
+/// Tracks how long the commit index has not moved.
 #[derive(Debug, Default)]
 pub(crate) struct Stall {
-    /// What was committed when entries were first seen waiting behind it, and when that was.
+    /// The commit index when uncommitted entries were first seen after it, and the time of that.
     waiting: Option<(Option<u64>, Instant)>,
 }
 
 impl Stall {
-    /// Whether the log stands still, now that it ends at `last`.
+    /// Whether commits have stalled, given the current commit index and last log index.
     pub(crate) fn has_lasted(
         &mut self,
         committed: Option<u64>,

@@ -1,4 +1,5 @@
-//! A picture of the node for INFO, ROLE and the metrics. Never used for decisions: it may be a moment old.
+//! A summary of the node for INFO, ROLE and metrics. It can be slightly stale, so it must not be
+//! used for decisions.
 
 use std::time::Duration;
 
@@ -20,11 +21,12 @@ pub struct Status {
     pub term: u64,
     /// The current term's leader, if known.
     pub leader: Option<u64>,
-    /// Last entry in the log, synced or not. During the replay at start-up `applied` runs up to it.
+    /// The last entry in the log, synced or not. During startup replay, `applied_index` rises to
+    /// it.
     pub last_log_index: Option<u64>,
     /// Last entry known to be committed.
     pub committed_index: Option<u64>,
-    /// Last entry that the core said it has executed, by [`Raft::applied`](crate::Raft::applied).
+    /// The last entry that the server reported through [`Raft::applied`](crate::Raft::applied).
     pub applied_index: Option<u64>,
     /// Last entry contained in the newest verified snapshot.
     pub snapshot_index: Option<u64>,
@@ -34,7 +36,7 @@ pub struct Status {
     pub voters: Vec<u64>,
     /// The learners' ids.
     pub learners: Vec<u64>,
-    /// While leading: how far each other member is.
+    /// On the leader, the replication progress of each other member.
     pub peers: Vec<PeerStatus>,
     /// The log's own counters.
     pub wal: WalStats,
@@ -48,30 +50,30 @@ pub enum NodeState {
     Learner,
     /// Follows a leader, or waits for one.
     Follower,
-    /// Campaigns.
+    /// Is running for election.
     Candidate,
-    /// Leads.
+    /// Is the leader.
     Leader,
     /// Shut down or failed.
     Stopped,
 }
 
-/// How far one other member is, as its leader sees it.
+/// The replication progress of one member, as seen by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The member.
+    /// The member's id.
     pub id: u64,
     /// The last entry known to be in its log.
     pub matched_index: Option<u64>,
-    /// How many entries it lacks.
+    /// How many entries it is missing.
     pub lag_entries: u64,
     /// How long ago it last answered; `None` if it never did.
     pub silence: Option<Duration>,
-    /// Whether it has said that its disk is full.
+    /// Whether it has reported a full disk.
     pub is_full: bool,
 }
 
-/// openraft's metrics in our words.
+/// Converts openraft's metrics.
 pub(crate) fn status_of(
     metrics: &RaftMetrics<TypeConfig>,
     applied_index: Option<u64>,

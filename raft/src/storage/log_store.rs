@@ -1,7 +1,8 @@
-//! openraft's log store over `holdfast-wal`.
+//! openraft's log store, implemented on `holdfast-wal`.
 //!
-//! Order is the log's: entries, votes, truncations and purges go into one stream of records. An append is readable when it
-//! returns and durable when the log's callback comes; a vote is durable when [`RaftLogStorage::save_vote`] returns.
+//! Entries, votes, truncations and purges go into one ordered stream of records. An append is
+//! readable when it returns, and durable when its callback runs. A vote is durable when
+//! [`RaftLogStorage::save_vote`] returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,13 +33,13 @@ pub(crate) use catch_up::Retention;
 use early_append::EarlyAppends;
 pub(crate) use flush_notifier::FlushNotifier;
 
-/// This crate's Raft group in the log. Shards get others.
+/// This crate's Raft group in the log. Other ids are reserved for shards.
 pub(crate) const GROUP: GroupId = GroupId(0);
 
 /// The most payload bytes that one read of the log's files returns.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The log store, and a reader of it; clones share everything but their place in it.
+/// The log store, which also serves as its own reader. Clones share everything but `read_end`.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
@@ -46,18 +47,19 @@ pub(crate) struct LogStore {
     state: Arc<Mutex<State>>,
     pub(crate) flush_notifier: FlushNotifier,
     pub(crate) retention: Retention,
-    /// The index behind what this reader last read from the log's files.
+    /// One past the last index that this reader read from disk.
     read_end: Option<u64>,
 }
 
-/// How many memberships are kept in the state record. Two are needed: the newest may be uncommitted, then the one before
-/// it holds; more are listed for those that a truncation took away.
+/// How many membership positions the state record keeps. Two are needed, because the latest may be
+/// uncommitted. The rest allow for positions that a truncation removed.
 const MEMBERSHIPS_COUNT_MAX: usize = 8;
 
 struct State {
     record: LogStateRecord,
     purged: Option<LogId>,
-    /// Where the log begins. That is behind the last purged entry, but for a log whose first entry was given another index.
+    /// The first index in the log. It follows the last purged entry, unless the first append
+    /// started at another index.
     first: u64,
     /// The last entry that openraft has appended.
     last: Option<LogId>,
@@ -67,18 +69,18 @@ struct State {
     committed_at: Option<Instant>,
 }
 
-/// What a read of several entries is for.
+/// The purpose of a multi-entry read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
-    /// The entries.
+    /// Normal operation: return all entries.
     Entries,
-    /// openraft is being built and looks for the newest memberships, from the log's end to its beginning. It is shown these
-    /// only: reading all entries would make a start over a long log nearly twice as long.
+    /// openraft is starting, and scans the log backwards for the latest memberships. Return only
+    /// those: reading every entry would nearly double the startup time for a long log.
     Memberships,
 }
 
 impl LogStore {
-    /// Takes over an opened log.
+    /// Wraps an opened log.
     ///
     /// # Errors
     /// The stored vote cannot be decoded.
@@ -119,12 +121,12 @@ impl LogStore {
         (state.last, state.purged)
     }
 
-    /// The index behind the last entry, whether openraft has appended it or will.
+    /// One past the last index, including early appends that openraft has not seen yet.
     pub(crate) fn end(&self) -> u64 {
         self.lock().end()
     }
 
-    /// The newest term that this node has voted in or followed a leader of; 0 before the first.
+    /// The term of the stored vote, or 0 if there is none.
     pub(crate) fn current_term(&self) -> u64 {
         let vote = self.lock().record.vote;
         vote.map_or(0, |vote| vote.leader_id.term)
@@ -136,7 +138,7 @@ impl LogStore {
         state.record.vote.is_none() && state.last.is_none()
     }
 
-    /// The first entries from `start` up to `end` (exclusive): at least one if there is one, at most `bytes_max` if more.
+    /// Reads a prefix of `start..end`: up to `bytes_max`, but at least one entry if there is one.
     pub(crate) fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         if start >= end {
             return Ok(Vec::new());
@@ -148,8 +150,9 @@ impl LogStore {
         stored.into_iter().map(entry_of).collect()
     }
 
-    /// Makes `node_id` the only member, whatever the log says of others: all that is in this log counts from now on, and nothing
-    /// that only others have. Returns when that is durable.
+    /// Makes `node_id` the only member, regardless of the stored membership. Every entry in this
+    /// log will be committed, and entries that only other nodes have are lost. Returns once the
+    /// change is durable.
     ///
     /// # Errors
     /// The log cannot be written.
@@ -195,12 +198,12 @@ impl LogStore {
             .map_err(|_| failed(io::Error::other("the log failed before the sync")))
     }
 
-    /// From now on openraft is being built: see [`Reading::Memberships`].
+    /// Switches to [`Reading::Memberships`] while openraft starts.
     pub(crate) fn start_building(&self) {
         self.lock().reading = Reading::Memberships;
     }
 
-    /// openraft is built.
+    /// Switches back to normal reads.
     pub(crate) fn end_building(&self) {
         self.lock().reading = Reading::Entries;
     }
@@ -235,7 +238,7 @@ impl LogStore {
         Ok(entries)
     }
 
-    /// The range's bounds, cut to what the log holds.
+    /// The range's bounds, clamped to the log.
     fn bounds_of(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let (first, end) = {
             let state = self.lock();
@@ -284,7 +287,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             memberships,
         });
         let (synced, is_synced) = oneshot::channel();
-        // The receiver can only be gone if this future was dropped: then nobody waits.
+        // The receiver is gone only if this future was dropped.
         let on_synced = Box::new(move || {
             synced.send(()).ok();
         });
@@ -298,7 +301,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    // Only a hint for tools and the next start's log: a sole voter commits all that it has, and others learn it.
+    // Only a hint for tools and for recovery. A sole voter commits its whole log, and other nodes
+    // learn the commit index from the leader.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         if let Some(committed) = committed {
             let mut hint = BytesMut::with_capacity(16);
@@ -360,7 +364,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let is_decided = new_record.is_none() && self.leadership.commits_alone();
         let decided = last_proposal.filter(|_| is_decided);
         if let Some(record) = new_record {
-            // Before the entry, in the same stream: no crash can leave a membership that is not listed.
+            // Written before the entry and in the same stream, so a crash cannot leave an unlisted
+            // membership.
             self.wal
                 .save_state(GROUP, record, Box::new(|| {}))
                 .map_err(io::Error::other)?;
@@ -395,15 +400,17 @@ impl State {
 }
 
 impl LogStore {
-    /// What the log calls once everything up to `last_index` is durable. It calls the newest append of a group commit only, which
-    /// speaks for those before it. If it fails it calls none, and `Leadership::failed` tells the core.
+    /// Builds the callback that runs once everything up to `last_index` is durable.
+    ///
+    /// The log runs only the last callback of a group commit, which stands for the earlier ones. If
+    /// the log fails it runs none, and `Leadership::failed` notifies the server.
     fn on_synced(
         &self,
         last_index: u64,
         decided: Option<Bytes>,
         callback: Option<IOFlushed<TypeConfig>>,
     ) -> Synced {
-        // Not the log itself: it cannot be closed from within a callback.
+        // Do not capture the log itself: it cannot be closed from inside a callback.
         let (state, leadership) = (Arc::clone(&self.state), Arc::clone(&self.leadership));
         let flush_notifier = self.flush_notifier.clone();
         Box::new(move || {
@@ -416,13 +423,14 @@ impl LogStore {
         })
     }
 
-    /// Fills in what openraft does not know when it makes an entry, and tells of a change of members, which is in force as
-    /// soon as it is in the log.
+    /// Fills in a blank entry's leader, which openraft does not know. Also reports a membership,
+    /// which takes effect as soon as it is in the log.
     fn complete(&self, entry: &mut LogEntry, vote: Option<&Vote>) {
         let term = entry.log_id.leader_id.term;
         match &mut entry.payload {
             EntryPayload::Blank { leader } if *leader == 0 => {
-                // A blank that its leader has not named yet is being appended by that leader, whose vote this is.
+                // Only the leader itself appends an unnamed blank entry, so the stored vote names
+                // it.
                 *leader = vote
                     .filter(|vote| vote.leader_id.term == term)
                     .map_or(0, |vote| vote.leader_id.voted_for);

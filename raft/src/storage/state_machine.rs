@@ -1,7 +1,9 @@
-//! openraft's state machine, which holds no state: it passes committed entries on to the core, in order and in big chunks.
+//! openraft's state machine. It holds no data: it passes committed entries to the server, in order
+//! and in large chunks.
 //!
-//! This is the only source of [`Event::Committed`]. It runs in openraft's state-machine worker, the one place that may wait
-//! for the core (RULES.md 9).
+//! This is the only source of [`Event::Committed`]. It runs in openraft's state machine worker, the
+//! only task that may wait for the server. See "Raft never waits for commands" in
+//! `docs/internals/invariants.md`.
 
 use std::io;
 use std::path::PathBuf;
@@ -24,10 +26,11 @@ pub(crate) type OpenRaft = openraft::Raft<TypeConfig, StateMachine>;
 type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 type Snapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 
-/// Committed payloads are handed to the core in chunks of about this size during a replay.
+/// The approximate size of a chunk of committed payloads during replay.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// A snapshot's content as openraft passes it around: the server's own file, found by its position, or one that was received.
+/// openraft's snapshot data: the path of a received file, or `None` for the server's own snapshot,
+/// which is found by its position.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotFile {
     pub(crate) received: Option<PathBuf>,
@@ -37,13 +40,13 @@ pub(crate) struct SnapshotFile {
 #[derive(Debug, Default)]
 struct Progress {
     applied: Option<LogId>,
-    /// Each membership since the snapshot's, and the snapshot's: any of them may be the one that a snapshot needs.
+    /// The snapshot's membership and every later one. The next snapshot may need any of them.
     members: Vec<StoredMembers>,
     snapshot: Option<SnapshotMeta>,
 }
 
 impl Progress {
-    /// Everything up to the snapshot's end is done.
+    /// Marks everything up to the end of the snapshot as delivered.
     fn begin_at(&mut self, meta: SnapshotMeta) {
         self.applied = meta.last_log_id;
         self.members = vec![meta.last_membership.clone()];
@@ -51,10 +54,10 @@ impl Progress {
     }
 }
 
-/// A snapshot's position in openraft's words.
+/// Converts a snapshot position to openraft's type.
 ///
 /// # Errors
-/// Its membership is not one.
+/// Its membership is invalid.
 pub(crate) fn meta_of(position: &SnapshotPosition) -> Result<SnapshotMeta, RaftError> {
     let membership_at = LogId::new(position.membership_term.into(), position.membership_index);
     let members = codec::members_of(&position.membership)?;
@@ -64,7 +67,7 @@ pub(crate) fn meta_of(position: &SnapshotPosition) -> Result<SnapshotMeta, RaftE
     })
 }
 
-/// The other way round; `None` if it is nowhere in the log.
+/// The inverse of [`meta_of`]. `None` if the snapshot has no log position.
 pub(crate) fn position_of(meta: &SnapshotMeta) -> Option<SnapshotPosition> {
     let (last, membership_at) = (meta.last_log_id?, (*meta.last_membership.log_id())?);
     Some(SnapshotPosition {
@@ -83,10 +86,10 @@ pub(crate) struct Delivered {
 }
 
 impl Delivered {
-    /// Starts behind a snapshot, or at the log's beginning.
+    /// Starts after a snapshot, or at the beginning of the log.
     ///
     /// # Errors
-    /// The snapshot's membership is not one.
+    /// The snapshot's membership is invalid.
     pub(crate) fn from_snapshot(snapshot: Option<&SnapshotPosition>) -> Result<Self, RaftError> {
         let mut progress = Progress::default();
         if let Some(position) = snapshot {
@@ -101,7 +104,7 @@ impl Delivered {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that `entry` is delivered; returns the one before.
+    /// Records `entry` as delivered, and returns the id of the previous entry.
     fn advance(&self, entry: &LogEntry) -> Option<LogId> {
         let mut progress = self.lock();
         if let EntryPayload::Membership(members) = &entry.payload {
@@ -112,14 +115,14 @@ impl Delivered {
         progress.applied.replace(entry.log_id)
     }
 
-    /// The index behind the last entry that was delivered, or is in the snapshot.
+    /// One past the last index that was delivered or is in the snapshot.
     pub(crate) fn end(&self) -> u64 {
         self.lock()
             .applied
             .map_or(0, |applied| applied.index.saturating_add(1))
     }
 
-    /// The membership that was in force at `index`, as far back as the newest snapshot.
+    /// The membership in effect at `index`. History goes back to the latest snapshot.
     pub(crate) fn members_at(&self, index: u64) -> Option<StoredMembers> {
         let progress = self.lock();
         let is_before =
@@ -127,13 +130,14 @@ impl Delivered {
         progress.members.iter().rev().find(is_before).cloned()
     }
 
-    /// The newest snapshot's last entry, if that is `index`: the log may have dropped it.
+    /// The id of the latest snapshot's last entry, if its index is `index`. The log may have purged
+    /// it.
     pub(crate) fn end_of_snapshot(&self, index: u64) -> Option<LogId> {
         let end = self.lock().snapshot.as_ref()?.last_log_id?;
         (end.index == index).then_some(end)
     }
 
-    /// A snapshot at `log_id` has been verified.
+    /// Records a verified snapshot that ends at `log_id`.
     pub(crate) fn set_snapshot(&self, log_id: LogId) {
         let Some(last_membership) = self.members_at(log_id.index) else {
             return;
@@ -156,7 +160,7 @@ impl Delivered {
     }
 }
 
-/// See the module.
+/// Turns applied entries and installed snapshots into events.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     delivered: Delivered,
@@ -164,7 +168,7 @@ pub(crate) struct StateMachine {
     queue: EventQueue,
 }
 
-/// Events on their way to the core.
+/// Events that have not been queued yet.
 #[derive(Default)]
 struct Chunk {
     events: Vec<Event>,
@@ -267,7 +271,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             path,
             ticket,
         });
-        // A core that has gone drops the ticket.
+        // A server that has stopped drops the ticket.
         let outcome = installed
             .await
             .unwrap_or_else(|_| Err("the server has stopped".to_owned()));
@@ -287,13 +291,13 @@ impl RaftSnapshotBuilder<TypeConfig> for Delivered {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        // The server makes snapshots; openraft is only told of the newest.
+        // The server writes snapshots. openraft only learns about the latest one.
         self.current_snapshot()
             .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no snapshot has been verified"))
     }
 }
 
-/// An entry as the core sees it.
+/// Converts an entry to the type that the server sees.
 pub(crate) fn entry_of(entry: LogEntry) -> Entry {
     let kind = match entry.payload {
         EntryPayload::Normal(Payload(bytes)) => EntryKind::Normal(bytes),

@@ -1,6 +1,8 @@
-//! Where other members may be reached: where the membership has them, where they were reached before, where they or others say
-//! that they are. All of these may be out of date when several nodes move, so a node tries one after the other. A wrong address
-//! does no harm: each greeting shows who answers.
+//! The candidate addresses of each member: from the membership, from the last successful
+//! connection, and as reported by peers.
+//!
+//! When several nodes move, any of these can be stale, so a node tries them in turn. A wrong
+//! address is harmless, because the handshake verifies who answers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,24 +10,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::Node;
 use crate::types::StoredMembers;
 
-/// Addresses that are kept of hearsay for one directory.
+/// How many reported addresses are kept per data directory.
 const REPORTED_COUNT_MAX: usize = 3;
-/// Bytes of addresses that one greeting tells, at most: a greeting is bounded itself.
+/// The limit on advertised address bytes, because a handshake frame has a size limit.
 const ADVERTISED_BYTES_MAX: usize = 1 << 10;
-/// What a directory's id takes beside its address.
+/// The encoded size of a directory id.
 const DIRECTORY_BYTES: usize = 70;
 
-/// By data directory. Clones share it.
+/// Addresses by data directory. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressBook(Arc<Mutex<BTreeMap<[u8; 16], Known>>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Where it was reached last.
+    /// The address of the last successful connection.
     reached: Option<String>,
-    /// By the newest membership.
+    /// The address in the latest membership.
     member_at: String,
-    /// Newest first.
+    /// Addresses that peers reported, newest first.
     reported: Vec<String>,
 }
 
@@ -34,7 +36,7 @@ impl AddressBook {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The newest membership in this node's log. Who is no member is forgotten.
+    /// Takes the addresses from the latest membership, and forgets non-members.
     pub(crate) fn members_changed(&self, stored: &StoredMembers) {
         let mut all = self.lock();
         let mut known = std::mem::take(&mut *all);
@@ -45,14 +47,14 @@ impl AddressBook {
         }
     }
 
-    /// A member was reached there.
+    /// Records a successful connection to a member.
     pub(crate) fn reached(&self, dir_id: &[u8; 16], address: &str) {
         if let Some(known) = self.lock().get_mut(dir_id) {
             known.reached = Some(address.to_owned());
         }
     }
 
-    /// Someone says that a member is there.
+    /// Records an address that a peer reported for a member.
     pub(crate) fn reported(&self, dir_id: &[u8; 16], address: &str) {
         if let Some(known) = self.lock().get_mut(dir_id)
             && !address.is_empty()
@@ -63,7 +65,8 @@ impl AddressBook {
         }
     }
 
-    /// Where to look for a member, the likeliest place first; `listed` is where the list of nodes has it.
+    /// The addresses to try for a member, most likely first. `listed` is its address in the node
+    /// list.
     pub(crate) fn of(&self, node: &Node, listed: Option<&str>) -> Vec<String> {
         let all = self.lock();
         let known = all.get(&node.dir_id);
@@ -84,7 +87,7 @@ impl AddressBook {
         addresses
     }
 
-    /// Where this node reaches the members, for others who may have lost them.
+    /// The member addresses to send in a handshake, for peers whose own are stale.
     pub(crate) fn advertised(&self) -> Vec<([u8; 16], String)> {
         let all = self.lock();
         let addresses = all.iter().map(|(dir_id, known)| {

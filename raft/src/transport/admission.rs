@@ -1,4 +1,4 @@
-//! Who may speak to this node, decided once for each connection; what of that reaches openraft; and what this node may not do yet.
+//! Peer admission: which peers may connect, and which of their requests reach openraft.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,19 +18,20 @@ use crate::transport::position_check::PositionCheck;
 use crate::transport::{LocalNode, Purpose, message};
 use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
 
-/// See the module.
+/// The checks on incoming connections and requests. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Admission {
     local: LocalNode,
     raft: OpenRaft,
     store: LogStore,
-    /// A node forgets at a restart whom it promised a lease: until the longest such promise is over it grants no vote.
+    /// A restart forgets which leader was granted a lease, so no votes are granted until the
+    /// longest possible lease has expired.
     votes_from: Instant,
     position_check: Arc<Mutex<PositionCheck>>,
 }
 
 impl Admission {
-    /// A gate that grants votes after `silence`.
+    /// Votes are granted only after `silence` has passed.
     pub(crate) fn new(
         local: LocalNode,
         raft: OpenRaft,
@@ -51,7 +52,7 @@ impl Admission {
         Instant::now() >= self.votes_from
     }
 
-    /// A caller speaks for itself only, and in a term that a cluster can have come to.
+    /// Checks that the vote names the caller itself and has a plausible term.
     pub(crate) fn check_vote(&self, caller: &Caller, vote: &Vote) -> io::Result<()> {
         let named = vote.leader_id.voted_for;
         if named != caller.id || named == self.local.id {
@@ -60,12 +61,13 @@ impl Admission {
         message::check_leap(self.store.current_term(), vote)
     }
 
-    /// Whether this node has not voted in a later term.
+    /// Whether the vote's term is at least this node's current term.
     pub(crate) fn is_current(&self, vote: &Vote) -> bool {
         vote.leader_id.term >= self.store.current_term()
     }
 
-    /// Refuses entries that could not be applied, or contradict what is known. Then the request must go to openraft.
+    /// Refuses entries that could not be applied, or that contradict known log positions. An
+    /// accepted request must be passed to openraft, because its positions are now recorded.
     pub(crate) async fn check_append(
         &self,
         caller: &Caller,
@@ -83,13 +85,15 @@ impl Admission {
         let positions = request.prev_log_id.into_iter().chain(entries);
         let positions = positions.chain(request.leader_commit);
         if !self.check_positions(&request.vote, positions).await? {
-            // openraft tells it of the newer term, but would believe this all the same.
+            // openraft tells a stale leader about the newer term, but would still trust its commit
+            // index.
             request.leader_commit = None;
         }
         Ok(())
     }
 
-    /// Refuses positions that cannot be in this leader's log. Returns whether it is the newest leader: of others nothing is known.
+    /// Refuses positions that cannot be in this leader's log. Returns false for a stale leader,
+    /// whose positions cannot be checked.
     pub(crate) async fn check_positions(
         &self,
         vote: &Vote,
@@ -105,7 +109,7 @@ impl Admission {
         if vote.leader_id.term < position_check.term().max(self.store.current_term()) {
             return Ok(false);
         }
-        // A log that cannot be read ends the node elsewhere.
+        // An unreadable log stops the node elsewhere.
         let logged = |index| self.store.term_at(index).ok().flatten();
         let positions = committed.into_iter().chain(positions);
         position_check
@@ -119,7 +123,7 @@ impl Admission {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The last entry that this node knows to be committed. A membership is, once another follows it.
+    /// The last entry known to be committed. A membership is committed once another one follows it.
     async fn committed(&self) -> io::Result<Option<LogId>> {
         let committed = self.raft.with_raft_state(|state| {
             let membership = *state.membership_state.committed().log_id();
@@ -128,11 +132,13 @@ impl Admission {
         committed.await.map_err(io::Error::other)
     }
 
-    /// Lets a learner vote for a candidate that has promoted it, though its own log is the newer one.
+    /// Lets a learner vote for a candidate that has promoted it, even if the learner's log is
+    /// newer.
     ///
-    /// A learner may not campaign, so if it refused, and a voter were gone, nobody might be elected. And it has nothing to defend: a
-    /// confirmation of its own is needed for a commit only behind its promotion, and that would be in its log. Should the promotion
-    /// arrive between here and openraft, whatever it helps to commit is newer than the position that is put in here.
+    /// A learner cannot campaign, so if it refused while a voter was down, no leader might be
+    /// elected. The vote is safe: the learner's acknowledgements count towards a commit only after
+    /// its promotion, which would then be in its log. If the promotion arrives between this check
+    /// and openraft, anything that it helps to commit is newer than the position substituted here.
     pub(crate) async fn waive_learners_log(
         &self,
         caller: &Caller,
@@ -158,7 +164,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Lets a caller in, or says why not. May make the directory a part of the caller's cluster.
+    /// Admits a caller, or returns the reason for refusing it. An uninitialized node may join the
+    /// caller's cluster here.
     pub(crate) fn admit(&self, caller: &Caller) -> Result<(), String> {
         let local = &self.local;
         if caller.to != local.id {
@@ -188,7 +195,8 @@ impl Admission {
         match (caller.info.cluster, local.options.belonging.cluster()) {
             (Some(_), Some(_)) => Ok(()),
             _ if caller.purpose == Purpose::Probe => Ok(()),
-            // Who names this very directory has it in its membership: pristine, this node joins.
+            // A caller that names this exact directory has it in its membership, so this node
+            // joins.
             (Some(theirs), None) if caller.info.expected_dir_id.is_some() => {
                 local.adopt(theirs).map_err(|error| error.to_string())
             }
@@ -196,8 +204,8 @@ impl Admission {
         }
     }
 
-    /// Refuses who was a member, and has not heard that it is none any more. A change that may still be undone does not count:
-    /// whoever it would remove may lead yet.
+    /// Refuses a former member that has not learned of its removal. An uncommitted removal does not
+    /// count, because that node may still become the leader.
     pub(crate) async fn check_removal(&self, caller: &Caller) -> Result<(), String> {
         let (id, Some(named_at)) = (caller.id, caller.info.named_at) else {
             return Ok(());
@@ -215,15 +223,17 @@ impl Admission {
         Ok(())
     }
 
-    /// Whether this node still holds what it has confirmed to the caller.
+    /// Checks that this node still has the entries that it acknowledged to the caller.
     ///
     /// # Errors
-    /// It does not, and must stop: with its vote, entries could be lost that were acknowledged with its help.
+    /// Entries are missing. The node must stop, because its vote could lose writes that were
+    /// committed with its acknowledgement.
     pub(crate) fn check_confirmed_entries(&self, caller: &Caller) -> Result<(), RaftError> {
         let Some(confirmed) = caller.info.confirmed else {
             return Ok(());
         };
-        // A later leader may have made void what was not committed; before that, this node has noted its term.
+        // A later leader may have truncated uncommitted entries. This node stores that leader's
+        // term first.
         let is_there = self.store.end() > confirmed.index;
         if is_there || self.store.current_term() > confirmed.term {
             return Ok(());
@@ -235,10 +245,10 @@ impl Admission {
         })
     }
 
-    /// Whether it was right to tell this node to form a cluster of itself alone.
+    /// Detects a single-node bootstrap that was a mistake.
     ///
     /// # Errors
-    /// It was not, and must stop: another cluster looks here for the directory that it had before.
+    /// Another cluster expects this node with its previous directory. The node must stop.
     pub(crate) fn check_single_node_bootstrap(&self, caller: &Caller) -> Result<(), RaftError> {
         let (local, info) = (&self.local, &caller.info);
         let metrics = self.raft.metrics();

@@ -1,9 +1,9 @@
-//! What openraft asks of another node. Entries are streamed: requests follow one another without waiting for answers, which
-//! come in the same order.
+//! Outgoing Raft requests: openraft's network traits.
 //!
-//! A link outlives the streams over it. openraft drops a stream whose answer is late; the answer then comes to the next stream
-//! and is passed over by its number. So a slow follower costs no new connections, and no future here loses its place when it
-//! is dropped.
+//! Appends are pipelined, and responses arrive in request order. A link outlives the streams that
+//! use it. openraft drops a stream whose response is late; the next stream then receives that
+//! response and skips it by its sequence number. So a slow follower causes no reconnects, and every
+//! future here is cancel-safe.
 
 use std::future::Future;
 use std::io;
@@ -38,12 +38,12 @@ use appends::Appends;
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
 
-/// Makes clients of peers.
+/// Creates peer clients for openraft.
 #[derive(Clone)]
 pub(crate) struct Network {
     /// `None` for a node that was started without peers.
     pub(crate) local: Option<LocalNode>,
-    /// Waits for answers.
+    /// Is told about each acknowledgement.
     pub(crate) flush_notifier: FlushNotifier,
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) peer_disks: PeerDisks,
@@ -61,7 +61,7 @@ pub(crate) struct Peer {
     node: Node,
     purpose: Purpose,
     link: Option<Link>,
-    /// Goes on when the one who waits for it is dropped.
+    /// A separate task, so that connecting continues if the waiting future is dropped.
     connecting: Option<JoinHandle<io::Result<Link>>>,
     next_seq: u64,
 }
@@ -91,7 +91,7 @@ impl Peer {
         }
     }
 
-    /// The link, made if there is none.
+    /// The link, connecting first if necessary.
     async fn link(&mut self) -> io::Result<&mut Link> {
         if self.link.is_none() {
             let made = self.connect().await?;
@@ -122,7 +122,7 @@ impl Peer {
         made.map_err(io::Error::other)?
     }
 
-    /// The link is of no use any more; what became of requests on it is not known.
+    /// Closes a failed link. The outcome of its outstanding requests is unknown.
     fn drop_link(&mut self, error: &io::Error) -> RPCError<TypeConfig> {
         self.link = None;
         if error.kind() == io::ErrorKind::ConnectionRefused {
@@ -141,7 +141,7 @@ impl Peer {
         seq
     }
 
-    /// One request and its answer.
+    /// Sends one request and waits for its response.
     async fn request_once(
         &mut self,
         request_kind: u8,
@@ -163,13 +163,13 @@ impl Peer {
         match tokio::time::timeout(wait, exchange).await {
             Ok(Ok(frame)) => Ok(frame),
             Ok(Err(error)) => Err(self.drop_link(&error)),
-            // The answer may still come, and will be passed over; but another request should not wait behind it.
+            // A late response would be skipped, but the next request should not queue behind it.
             Err(_) => Err(self.drop_link(&io::ErrorKind::TimedOut.into())),
         }
     }
 }
 
-/// The frame, if it is the answer that is due.
+/// Returns the frame if it has the expected kind.
 fn expect(frame: Frame, answer_kind: u8) -> io::Result<Frame> {
     if frame.kind == answer_kind {
         return Ok(frame);

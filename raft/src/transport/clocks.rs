@@ -1,11 +1,13 @@
-//! What the wall clocks of other nodes say, as each told it in its last greeting: a clock that no other node shares is not
-//! believed (RULES.md 14).
+//! The wall clocks of other nodes, as reported in their latest handshakes.
+//!
+//! The server distrusts a large clock jump unless a peer agrees. See "Leader clock" in
+//! `docs/internals/invariants.md`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// The clocks of this node and of those that it has met. Clones share them.
+/// The wall clocks of this node and its peers. Clones share them.
 #[derive(Clone, Debug)]
 pub struct PeerClocks {
     own_ms: fn() -> i64,
@@ -19,7 +21,7 @@ struct Reading {
 }
 
 impl PeerClocks {
-    /// Nobody has been met. `own_ms` reads this node's own wall clock, in milliseconds since 1970.
+    /// Starts with no peers. `own_ms` reads the local wall clock, in Unix milliseconds.
     #[must_use]
     pub fn new(own_ms: fn() -> i64) -> Self {
         Self {
@@ -28,7 +30,7 @@ impl PeerClocks {
         }
     }
 
-    /// What the clocks of the others say now, in milliseconds since 1970.
+    /// The estimated current time on each peer's clock, in Unix milliseconds.
     #[must_use]
     pub fn others_ms(&self) -> Vec<i64> {
         let now_of = |reading: &Reading| {
@@ -42,7 +44,7 @@ impl PeerClocks {
         (self.own_ms)()
     }
 
-    /// Node `id` has just said that its clock shows `wall_ms`.
+    /// Records that the clock of node `id` shows `wall_ms` now.
     pub fn heard(&self, id: u64, wall_ms: i64) {
         let at = Instant::now();
         self.lock().insert(id, Reading { wall_ms, at });

@@ -1,5 +1,7 @@
-//! Connections that carry one client's commands from the node that it is connected to, to the leader. After the greeting and
-//! one frame about the client the stream is the servers' own: this crate does not look at what they say.
+//! Connections that forward one client's commands from a follower to the leader.
+//!
+//! After the handshake and one frame that identifies the client, the stream belongs to the two
+//! servers. This crate does not interpret it.
 
 use std::io;
 
@@ -10,26 +12,28 @@ use crate::transport::frame::{Link, PeerStream, malformed};
 use crate::transport::message::kind;
 use crate::transport::{LocalNode, Purpose};
 
-/// A client's commands come in here from another node, which has proved that it is one.
+/// A forwarded client connection from an authenticated peer.
 #[derive(Debug)]
 pub struct ClientLink {
     /// The node that the client is connected to.
     pub from: u64,
-    /// What that node says of the client, as it was given to [`Raft::connect_client`](crate::Raft::connect_client).
+    /// The client's introduction, as passed to
+    /// [`Raft::connect_client`](crate::Raft::connect_client).
     pub introduction: Bytes,
-    /// What has been read of the stream already.
+    /// Bytes already read from the stream after the introduction.
     pub early: BytesMut,
-    /// The stream, as [`Accept`](crate::Accept) gave it: of the raft thread's runtime, from which the server takes it.
+    /// The stream that [`Accept`](crate::Accept) returned. It is registered with the raft thread's
+    /// runtime, and the server moves it to its own.
     pub stream: Box<dyn PeerStream>,
 }
 
-/// What is called once a connection has been made, or not.
+/// Receives the outcome of opening a forwarding connection.
 pub(crate) type Connected = Box<dyn FnOnce(io::Result<Box<dyn PeerStream>>) + Send>;
 
-/// Makes such a connection to the node `to`.
+/// Opens a forwarding connection to node `to`.
 ///
 /// # Errors
-/// It cannot be reached in time, or refuses.
+/// The node is unreachable or refuses.
 pub(crate) async fn call(
     local: Option<LocalNode>,
     to: u64,
@@ -49,10 +53,10 @@ pub(crate) async fn call(
     }
 }
 
-/// Takes one from the node `from`, which has been greeted.
+/// Accepts a forwarding connection from node `from`, after the handshake.
 ///
 /// # Errors
-/// It says nothing of the client, or the connection breaks.
+/// The introduction is missing, or the connection breaks.
 pub(crate) async fn answer(mut link: Link, from: u64) -> io::Result<ClientLink> {
     let frame = link.next().await?;
     if frame.kind != kind::CLIENT {

@@ -1,8 +1,9 @@
-//! Frames between nodes: what is sent over a connection, and how it is read and written without ever losing one's place.
+//! Framing for peer connections.
 //!
-//! A frame is `length u32 | crc32 u32 | kind u8 | seq u64 | body`, little-endian; `length` counts what follows the checksum,
-//! which covers the same bytes. A reply carries the `seq` of its request. Both ends of a link keep what is half read or half
-//! written, so any future here may be dropped between two polls.
+//! A frame is `length u32 | crc32 u32 | kind u8 | seq u64 | body`, little-endian. `length` counts
+//! the bytes after the checksum, and the checksum covers the same bytes. A response carries the
+//! `seq` of its request. A link buffers partial reads and writes, so every future here is
+//! cancel-safe.
 
 use std::any::Any;
 use std::io;
@@ -12,20 +13,20 @@ use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf,
 };
 
-/// A frame's bytes after its checksum, at most. Entries are at most about a mebibyte each (RULES.md 8).
+/// The maximum frame length. The server splits large writes into entries of about 1 MiB.
 pub(crate) const FRAME_BYTES_MAX: usize = 64 << 20;
-/// The same before the other end has proved who it is.
+/// The maximum frame length before the peer is authenticated.
 pub(crate) const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
-/// What is sent but not yet taken by the socket, at most: beyond it a sender waits.
+/// A sender waits once this much output is buffered.
 const OUT_BYTES_MAX: usize = 4 << 20;
 
 const HEAD_BYTES: usize = 8;
 const KIND_AND_SEQ_BYTES: usize = 9;
 const READ_BYTES: usize = 64 << 10;
 
-/// A connection to another node, whatever carries it.
+/// A byte stream to another node, such as TCP or TLS.
 pub trait PeerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {
-    /// The same as a value of any type, for those who need to know what carries it.
+    /// Allows downcasting to the concrete stream type.
     fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
 }
 
@@ -41,7 +42,7 @@ impl std::fmt::Debug for dyn PeerStream {
     }
 }
 
-/// What a frame holds.
+/// A decoded frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) kind: u8,
@@ -68,7 +69,7 @@ impl std::fmt::Debug for Link {
 }
 
 impl Link {
-    /// Frames over a new connection. Until [`Link::trust`] only short ones are taken.
+    /// Wraps a new connection. Only short frames are accepted until [`Link::trust`].
     pub(crate) fn new(stream: Box<dyn PeerStream>) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         Self {
@@ -80,26 +81,26 @@ impl Link {
         }
     }
 
-    /// The other end has proved who it is.
+    /// Raises the frame size limit once the peer is authenticated.
     pub(crate) fn trust(&mut self) {
         self.frame_bytes_max = FRAME_BYTES_MAX;
     }
 
-    /// The connection itself, for bytes that are no frames, and what was read beyond the last frame.
+    /// Returns the raw stream, and the bytes already read after the last frame.
     pub(crate) fn into_stream(self) -> (Box<dyn PeerStream>, BytesMut) {
         (self.reader.unsplit(self.writer), self.input)
     }
 
-    /// The next frame. An end of the connection is an error: peers say what they want before they go.
+    /// Reads the next frame. EOF is an error, because callers always expect a frame.
     ///
     /// # Errors
-    /// The connection ended or broke, or what it brought is no frame.
+    /// The connection closed or broke, or the frame is malformed.
     pub(crate) async fn next(&mut self) -> io::Result<Frame> {
         loop {
             if let Some(frame) = self.take()? {
                 return Ok(frame);
             }
-            // The buffer grows with what arrives, never by what a length promises.
+            // Grow the buffer as data arrives, never by an untrusted length.
             self.input.reserve(READ_BYTES);
             if self.reader.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -130,7 +131,8 @@ impl Link {
         }
         self.input.advance(HEAD_BYTES);
         let body = self.input.split_to(length);
-        // Entries stay in the log's tail, and would keep the whole buffer: a new one for each, however small.
+        // Copy small frames: entries stay in the log's cache, and each would pin a whole read
+        // buffer.
         let mut body = match length < READ_BYTES {
             true => Bytes::copy_from_slice(&body),
             false => body.freeze(),
@@ -140,10 +142,10 @@ impl Link {
         Ok(Some(Frame { kind, seq, body }))
     }
 
-    /// Puts a frame behind those that wait to be sent; `write` adds its body.
+    /// Queues a frame for sending. `write` appends its body.
     ///
     /// # Errors
-    /// The body is larger than any node takes. Nothing is sent of it.
+    /// The body exceeds the frame size limit. Nothing is queued then.
     pub(crate) fn push(
         &mut self,
         kind: u8,
@@ -170,12 +172,12 @@ impl Link {
         Ok(())
     }
 
-    /// Whether another frame may be pushed without holding too much.
+    /// Whether the output buffer is below its limit.
     pub(crate) fn has_capacity(&self) -> bool {
         self.output.len() < OUT_BYTES_MAX
     }
 
-    /// Sends what waits. What was sent stays sent when this is dropped half-way.
+    /// Sends all queued frames. Cancel-safe.
     ///
     /// # Errors
     /// The connection broke.
@@ -193,10 +195,10 @@ impl Link {
         Ok(())
     }
 
-    /// The next frame, while what waits is being sent.
+    /// Reads the next frame while sending the queued ones.
     ///
     /// # Errors
-    /// As [`Link::next`] and [`Link::flush`].
+    /// As for [`Link::next`] and [`Link::flush`].
     pub(crate) async fn exchange(&mut self) -> io::Result<Frame> {
         loop {
             if let Some(frame) = self.take()? {
@@ -204,8 +206,8 @@ impl Link {
             }
             self.input.reserve(READ_BYTES);
             let has_output = !self.output.is_empty();
-            // In this order, as what is to be sent comes to an end and what is to be read may not. Chance has no say in any
-            // `select!` of this crate, so that a simulation can be repeated.
+            // Write first: the output is finite, and the input may not be. Every `select!` in this
+            // crate is biased, so that simulations are reproducible.
             tokio::select! {
                 biased;
                 written = self.writer.write_buf(&mut self.output), if has_output => if written? == 0 {
@@ -219,7 +221,7 @@ impl Link {
     }
 }
 
-/// Bytes that no node of this version sends.
+/// The error for bytes that no correct peer of this version sends.
 pub(crate) fn malformed(what: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.into())
 }

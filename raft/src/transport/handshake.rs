@@ -1,9 +1,15 @@
-//! The greeting: two nodes prove to each other that they know the cluster's secret, then say who they are.
+//! The handshake: two nodes prove that they know the cluster secret, and identify themselves.
 //!
-//! Caller: HELLO (version, purpose, both ids, a nonce). Answerer: CHALLENGE (its nonce, and a proof over both). Caller: PROOF
-//! (who it is, and its own proof). Answerer: WELCOME (who it is, and a proof), or REFUSED with the reason in words. Proofs are
-//! HMAC-SHA256 under the secret over all that was said before; nothing about a node is told to a stranger. With no secret set
-//! the same happens under an empty one, which proves nothing: the server warns of that.
+//! 1. Caller: HELLO (version, purpose, both ids, a nonce).
+//! 2. Answerer: CHALLENGE (its nonce, and a proof over both messages).
+//! 3. Caller: PROOF (its [`NodeInfo`] and its own proof).
+//! 4. Answerer: WELCOME (its [`NodeInfo`] and a proof), or REFUSED with a reason.
+//!
+//! A proof is an HMAC-SHA256 of the transcript so far, keyed with the secret. An unauthenticated
+//! peer learns nothing about a node. Without a configured secret the key is empty, which proves
+//! nothing; the server warns about that.
+//!
+//! The messages are JSON, so their field names and field order are part of the wire format.
 
 use std::io;
 
@@ -43,23 +49,23 @@ struct Introduction {
     proof: Proof,
 }
 
-/// What a node says of itself once the other has proved that it knows the secret.
+/// What a node tells an authenticated peer about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeInfo {
     /// Its data directory.
     pub(crate) dir_id: [u8; 16],
-    /// The directory that it wants to speak to, if it knows.
+    /// The data directory that it expects the peer to have, if known.
     pub(crate) expected_dir_id: Option<[u8; 16]>,
-    /// What that directory has confirmed to this node while it led.
+    /// The last entry that the expected directory acknowledged while this node was the leader.
     pub(crate) confirmed: Option<Confirmed>,
-    /// Its cluster; a pristine node has none.
+    /// Its cluster, or `None` if it is uninitialized.
     pub(crate) cluster: Option<ClusterId>,
     /// The cluster that knows the node by another directory.
     pub(crate) former_cluster: Option<ClusterId>,
-    /// Whether it was started to rejoin a cluster: then it is not as pristine as its disk, either.
+    /// Whether it was started with `--rejoin`. If so, its empty disk does not make it a new node.
     #[serde(default)]
     pub(crate) rejoins: bool,
-    /// The newest membership that it has in its log, if that names its directory.
+    /// The position of its latest membership, if that includes its directory.
     pub(crate) named_at: Option<MembershipAt>,
     /// The checksum of the list of nodes that it was started with.
     pub(crate) list: u32,
@@ -67,23 +73,23 @@ pub(crate) struct NodeInfo {
     pub(crate) client_address: String,
     /// Where peers reach it.
     pub(crate) peer_address: String,
-    /// Where it reaches the members of the cluster, by their directories.
+    /// The addresses at which it reaches the members, by data directory.
     pub(crate) members_at: Vec<([u8; 16], String)>,
-    /// What its wall clock says, in milliseconds since 1970.
+    /// Its wall clock, in Unix milliseconds.
     pub(crate) wall_ms: i64,
 }
 
-/// A caller that has proved itself.
+/// An authenticated caller.
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(crate) id: u64,
-    /// Whom it wants to reach.
+    /// The id of the node that it wants to reach.
     pub(crate) to: u64,
     pub(crate) purpose: Purpose,
     pub(crate) info: NodeInfo,
 }
 
-/// Everything that both sides have said so far, under the secret.
+/// A running HMAC of the handshake so far.
 #[derive(Clone)]
 struct Transcript(Hmac<Sha256>);
 
@@ -154,10 +160,10 @@ async fn receive<T: for<'de> Deserialize<'de>>(
     Ok((value, frame))
 }
 
-/// Greets as the caller. Returns what the answerer says of itself.
+/// Runs the caller's side of the handshake. Returns the answerer's information.
 ///
 /// # Errors
-/// The other end refuses, by name; has another secret or version; or the connection breaks.
+/// The peer refuses with a reason, its secret or version differs, or the connection breaks.
 pub(crate) async fn call(
     link: &mut Link,
     secret: &[u8],
@@ -191,10 +197,11 @@ pub(crate) async fn call(
     Ok(welcome.info)
 }
 
-/// Greets as the answerer, up to the caller's proof; [`Answer::welcome`] or [`Answer::refuse`] ends it.
+/// Runs the answerer's side up to the caller's proof. [`Answer::welcome`] or [`Answer::refuse`]
+/// completes it.
 ///
 /// # Errors
-/// The caller has another secret or version, or speaks something else, or the connection breaks.
+/// The caller's secret, version or protocol differs, or the connection breaks.
 pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller, Answer)> {
     let (hello, frame) = receive::<Hello>(link, kind::HELLO).await?;
     if hello.version != PROTOCOL_VERSION {
@@ -227,13 +234,13 @@ pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller
     Ok((caller, Answer { transcript }))
 }
 
-/// How an answerer ends the greeting.
+/// The answerer's last step of the handshake.
 pub(crate) struct Answer {
     transcript: Transcript,
 }
 
 impl Answer {
-    /// The caller may stay.
+    /// Accepts the caller.
     ///
     /// # Errors
     /// The connection breaks.
@@ -245,7 +252,7 @@ impl Answer {
         Ok(())
     }
 
-    /// The caller must go.
+    /// Refuses the caller.
     ///
     /// # Errors
     /// The connection breaks.

@@ -13,11 +13,11 @@ use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpo
 use crate::types::queue::EventQueue;
 use crate::{ClusterId, Event, Node, RaftError, SnapshotPosition};
 
-/// A node that this one may not speak to is not called again for so long: each call costs both of them a greeting, over TLS
-/// with the work of a handshake.
+/// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
+/// a TLS handshake too.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
-/// This node among its peers: what it says of itself, and how it reaches others. Clones share everything.
+/// This node's identity and what it knows about its peers. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct LocalNode {
     pub(crate) id: u64,
@@ -26,7 +26,6 @@ pub(crate) struct LocalNode {
     pub(crate) queue: EventQueue,
     pub(crate) membership_status: MembershipStatus,
     pub(crate) address_book: AddressBook,
-    /// Why nodes refuse each other, as the log was told.
     pub(crate) refusal_log: RefusalLog,
 }
 
@@ -40,7 +39,7 @@ impl std::fmt::Debug for LocalNode {
 }
 
 impl LocalNode {
-    /// This node's own line of the list.
+    /// The entry for node `id` in the configured node list.
     pub(crate) fn listed(&self, id: u64) -> Option<&Listed> {
         self.options.list.iter().find(|listed| listed.id == id)
     }
@@ -64,8 +63,8 @@ impl LocalNode {
         }
     }
 
-    /// The same for nodes that were started with the same list, in whatever order. Each node may announce itself to clients
-    /// otherwise than the others' lists have it.
+    /// A checksum of the node list that ignores order. It omits client addresses, because a node
+    /// may announce a different one than the other nodes list for it.
     pub(crate) fn list_checksum(&self) -> u32 {
         let mut lines: Vec<String> = self
             .options
@@ -77,10 +76,10 @@ impl LocalNode {
         crc32fast::hash(lines.join("\n").as_bytes())
     }
 
-    /// Makes the data directory a part of `cluster`, and tells the core if that is new.
+    /// Binds the data directory to `cluster`, and notifies the server if that is new.
     ///
     /// # Errors
-    /// It is in another cluster, or cannot be written.
+    /// The directory belongs to another cluster, or cannot be written.
     pub(crate) fn adopt(&self, cluster: ClusterId) -> io::Result<()> {
         if self.options.belonging.adopt(cluster)? {
             self.queue.push(Event::Joined(cluster));
@@ -88,7 +87,7 @@ impl LocalNode {
         Ok(())
     }
 
-    /// The cluster of this directory; if it has none, a new one.
+    /// The directory's cluster. Creates a new identity if it has none.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -105,7 +104,7 @@ impl LocalNode {
         Ok(cluster)
     }
 
-    /// See [`SnapshotFiles::check_place`].
+    /// Runs [`SnapshotFiles::check_place`](crate::SnapshotFiles::check_place) off the raft thread.
     pub(super) async fn check_snapshot_position(
         &self,
         path: PathBuf,
@@ -117,7 +116,7 @@ impl LocalNode {
         crate::types::runtime::run_blocking(move || check_place(&path, cluster, &position)).await
     }
 
-    /// Notes what another node has said of itself and of others.
+    /// Records the clock and the addresses from a peer's handshake.
     pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
         self.options.clocks.heard(id, info.wall_ms);
         self.address_book.reported(&info.dir_id, &info.peer_address);
@@ -126,10 +125,10 @@ impl LocalNode {
         }
     }
 
-    /// Connects to a member, wherever it is now.
+    /// Connects to a member, trying each known address.
     ///
     /// # Errors
-    /// It is nowhere to be reached, or refuses. The error is that of the likeliest place.
+    /// Every address failed. The error is that of the most likely one.
     pub(crate) async fn connect_member(
         &self,
         id: u64,
@@ -150,10 +149,10 @@ impl LocalNode {
         Err(failed.unwrap_or_else(|| io::ErrorKind::AddrNotAvailable.into()))
     }
 
-    /// Connects to a node and greets it. Returns the link, and what the node says of itself.
+    /// Connects to a node and runs the handshake. Returns the link and the node's information.
     ///
     /// # Errors
-    /// It cannot be reached in time, or refuses, or is another than expected.
+    /// The node is unreachable, refuses, or is not the expected one.
     pub(crate) async fn connect(
         &self,
         to: u64,

@@ -1,4 +1,5 @@
-//! The bytes of requests and replies between nodes. Input is hostile: each length is checked before it is believed.
+//! The encoding of Raft requests and responses. Input is untrusted: every length is checked before
+//! use.
 
 use std::io;
 
@@ -12,25 +13,25 @@ use crate::transport::frame::malformed;
 use crate::types::codec;
 use crate::types::{LeaderId, LogEntry, LogId, TypeConfig, Vote};
 
-/// What a frame asks, or answers.
+/// Frame kinds.
 pub(crate) mod kind {
-    /// Part of the greeting; see `peer/hello.rs`.
+    /// The handshake; see `handshake.rs`.
     pub(crate) const HELLO: u8 = 1;
     pub(crate) const CHALLENGE: u8 = 2;
     pub(crate) const PROOF: u8 = 3;
     pub(crate) const WELCOME: u8 = 4;
     pub(crate) const REFUSED: u8 = 5;
-    /// What is said of a client before its commands; see `peer/passing.rs`.
+    /// A forwarded client's introduction; see `forwarding.rs`.
     pub(crate) const CLIENT: u8 = 6;
     /// Entries, or a heartbeat without any.
     pub(crate) const APPEND: u8 = 10;
-    /// They are in the follower's log, and synced.
+    /// The entries are synced in the follower's log.
     pub(crate) const APPENDED: u8 = 11;
-    /// The follower's log differs there.
+    /// The follower's log does not match at the previous index.
     pub(crate) const CONFLICT: u8 = 12;
     /// The follower knows a newer vote.
     pub(crate) const HIGHER_VOTE: u8 = 13;
-    /// Before an answer, unasked: the follower has room, or is full; see `peer/rooms.rs`.
+    /// The follower's disk state, sent unsolicited before a response; see `state/peer_disks.rs`.
     pub(crate) const DISK_OK: u8 = 14;
     pub(crate) const DISK_FULL: u8 = 15;
     pub(crate) const VOTE: u8 = 20;
@@ -38,9 +39,9 @@ pub(crate) mod kind {
     pub(crate) const VOTED: u8 = 22;
     pub(crate) const TRANSFER: u8 = 23;
     pub(crate) const TRANSFERRED: u8 = 24;
-    /// The node does not answer this now; the body says why, in words.
+    /// The node cannot serve this request now. The body is the reason as text.
     pub(crate) const UNAVAILABLE: u8 = 29;
-    /// A snapshot; see `peer/snapshot.rs`.
+    /// Snapshot transfer; see `snapshot.rs`.
     pub(crate) const SNAPSHOT_OFFER: u8 = 30;
     pub(crate) const SNAPSHOT_ACCEPT: u8 = 31;
     pub(crate) const SNAPSHOT_PART: u8 = 32;
@@ -54,12 +55,13 @@ const LOG_ID_PRESENT: u8 = 1;
 const VOTE_BYTES: usize = 17;
 /// Term, index, kind and length of an entry.
 const ENTRY_HEAD_BYTES: usize = 21;
-/// A century of elections, one a second, does not take a cluster so many terms ahead of a node.
+/// The largest plausible term increase: more than a century of one election per second.
 const TERM_LEAP_MAX: u64 = 1 << 32;
-/// No log comes so far, and whoever counts on from here does not overflow.
+/// No log reaches this index, and counting on from it cannot overflow.
 pub(crate) const INDEX_MAX: u64 = 1 << 62;
 
-/// Refuses a term that no cluster has come to from `own_term`. Terms never go back: behind the last one nobody could be elected again.
+/// Refuses a term that is implausibly far ahead of `own_term`. Terms never decrease, so reaching
+/// the maximum would prevent all further elections.
 pub(crate) fn check_leap(own_term: u64, vote: &Vote) -> io::Result<()> {
     let term = vote.leader_id.term;
     if term.saturating_sub(own_term) > TERM_LEAP_MAX {
@@ -85,7 +87,7 @@ fn put_log_id(out: &mut BytesMut, log_id: Option<&LogId>) {
     }
 }
 
-/// Takes fields off a body, or says which one is missing.
+/// Reads fields from a body. Errors name the missing field.
 struct Fields(Bytes);
 
 impl Fields {
@@ -130,11 +132,12 @@ impl Fields {
         })
     }
 
-    /// The vote of a node that was asked with this one.
+    /// Reads the vote in a response to a request that carried `asked`.
     fn vote_answering(&mut self, asked: &Vote) -> io::Result<Vote> {
         let mut vote = self.vote()?;
         check_leap(asked.leader_id.term, &vote)?;
-        // openraft would lead on another node's word that it was elected.
+        // Otherwise openraft would become the leader merely because a peer says that it was
+        // elected.
         vote.committed &= vote.leader_id.voted_for != asked.leader_id.voted_for || vote == *asked;
         Ok(vote)
     }
@@ -191,10 +194,10 @@ pub(crate) fn put_append(out: &mut BytesMut, request: &AppendEntriesRequest<Type
     }
 }
 
-/// Reads [`put_append`]'s bytes; payloads share them.
+/// Decodes [`put_append`]. The payloads share the body's buffer.
 ///
 /// # Errors
-/// Any other bytes, entries that do not follow one another, or what no elected leader would say.
+/// The body is malformed, the entries are not consecutive, or no elected leader would send it.
 pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeConfig>> {
     let mut fields = Fields(body);
     let vote = fields.vote()?;
@@ -226,7 +229,8 @@ pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeCo
     check_terms(&request).map(|()| request)
 }
 
-/// openraft takes these for granted: only who was elected appends, and terms never fall along its log, up to its own.
+/// Checks what openraft assumes: only an elected leader appends, and the terms in its log never
+/// decrease or exceed its own.
 fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
     if !request.vote.committed {
         return Err(malformed("entries of a node that was not elected"));
@@ -244,7 +248,7 @@ fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
     Ok(())
 }
 
-/// The kind and body that answer an append.
+/// The body of the response to an append.
 pub(crate) fn put_append_result(out: &mut BytesMut, result: &StreamAppendResult<TypeConfig>) {
     match result {
         Ok(log_id) => put_log_id(out, log_id.as_ref()),
@@ -262,13 +266,13 @@ pub(crate) fn append_result_kind(result: &StreamAppendResult<TypeConfig>) -> u8 
     }
 }
 
-/// What an append allows for an answer.
+/// The parts of a sent append that its response is validated against.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentAppend {
     pub(crate) vote: Vote,
-    /// Where the logs may differ.
+    /// The only position at which the follower may report a conflict.
     previous: Option<LogId>,
-    /// Where they are the same, if not.
+    /// The position that a successful response must acknowledge.
     last: Option<LogId>,
 }
 
@@ -283,10 +287,10 @@ impl SentAppend {
     }
 }
 
-/// Reads [`put_append_result`]'s bytes.
+/// Decodes [`put_append_result`].
 ///
 /// # Errors
-/// Any other bytes or kind, or the answer to something else than was asked.
+/// The body or kind is malformed, or the response does not match the request.
 pub(crate) fn take_append_result(
     result_kind: u8,
     body: Bytes,
@@ -314,10 +318,11 @@ pub(crate) fn put_vote_request(out: &mut BytesMut, request: &VoteRequest<TypeCon
     out.put_u8(u8::from(request.leadership_transfer));
 }
 
-/// Reads [`put_vote_request`]'s bytes.
+/// Decodes [`put_vote_request`].
 ///
 /// # Errors
-/// Any other bytes, or a candidate that calls itself elected: openraft would follow it.
+/// The body is malformed, or the candidate claims to be elected already. openraft would follow such
+/// a candidate.
 pub(crate) fn take_vote_request(body: Bytes) -> io::Result<VoteRequest<TypeConfig>> {
     let mut fields = Fields(body);
     let mut request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
@@ -336,10 +341,10 @@ pub(crate) fn put_vote_response(out: &mut BytesMut, response: &VoteResponse<Type
     out.put_u8(u8::from(response.vote_granted));
 }
 
-/// Reads [`put_vote_response`]'s bytes.
+/// Decodes [`put_vote_response`].
 ///
 /// # Errors
-/// Any other bytes, or a term far ahead of the one that was asked for.
+/// The body is malformed, or its term is implausibly far ahead of the request's.
 pub(crate) fn take_vote_response(
     body: Bytes,
     asked: &Vote,
@@ -358,10 +363,10 @@ pub(crate) fn put_transfer(out: &mut BytesMut, request: &TransferLeaderRequest<T
     put_log_id(out, request.last_log_id());
 }
 
-/// Reads [`put_transfer`]'s bytes.
+/// Decodes [`put_transfer`].
 ///
 /// # Errors
-/// Any other bytes.
+/// The body is malformed.
 pub(crate) fn take_transfer(body: Bytes) -> io::Result<TransferLeaderRequest<TypeConfig>> {
     let mut fields = Fields(body);
     let (from, to) = (fields.vote()?, fields.u64("a node")?);
@@ -370,15 +375,15 @@ pub(crate) fn take_transfer(body: Bytes) -> io::Result<TransferLeaderRequest<Typ
     Ok(TransferLeaderRequest::new(from, to, last_log_id))
 }
 
-/// A vote alone: the body that answers a snapshot.
+/// The body of [`kind::SNAPSHOT_INSTALLED`]: just a vote.
 pub(crate) fn put_vote_alone(out: &mut BytesMut, vote: &Vote) {
     put_vote(out, vote);
 }
 
-/// Reads [`put_vote_alone`]'s bytes.
+/// Decodes [`put_vote_alone`].
 ///
 /// # Errors
-/// Any other bytes, or a term far ahead of the sender's.
+/// The body is malformed, or its term is implausibly far ahead of the sender's.
 pub(crate) fn take_vote_alone(body: Bytes, asked: &Vote) -> io::Result<Vote> {
     let mut fields = Fields(body);
     let vote = fields.vote_answering(asked)?;

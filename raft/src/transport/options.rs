@@ -9,54 +9,56 @@ use bytes::Bytes;
 use crate::transport::{Accept, Dial, PeerClocks};
 use crate::{Belonging, ClusterId, SnapshotPosition};
 
-/// A node as the list of nodes names it.
+/// One node in the configured node list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// Its id.
     pub id: u64,
     /// Where peers reach it, as `host:port`.
     pub peer_address: String,
-    /// Where clients reach it, in the server's words.
+    /// Where clients reach it. Opaque to this crate.
     pub client_address: String,
 }
 
-/// What a node knows of its peers when it starts.
+/// The transport's startup options.
 #[derive(Clone)]
 pub struct PeerOptions {
     /// All nodes that form the cluster at its first start, this one included.
     pub list: Vec<Listed>,
-    /// Whether this node may form a cluster; if not, it waits until one takes it in.
+    /// Whether this node may bootstrap a cluster. If not, it waits to be added to one.
     pub may_form: bool,
-    /// What all nodes of the cluster know and nobody else.
+    /// The shared secret that authenticates peers.
     pub secret: Vec<u8>,
     /// The cluster that the data directory belongs to.
     pub belonging: Arc<Belonging>,
-    /// Where this node listens for peers; [`TcpAccept`], but for simulations.
+    /// Accepts peer connections, for example [`TcpAccept`].
     pub accept: Option<Arc<dyn Accept>>,
-    /// How a connection is made; [`TcpDial`], but for tests.
+    /// Opens peer connections, for example [`TcpDial`].
     pub dial: Arc<dyn Dial>,
-    /// What a cluster that this node forms computes with: see [`ClusterId::seed`].
+    /// The [`ClusterId::seed`] to use if this node bootstraps a cluster.
     pub seed: u64,
-    /// The data directory, where snapshots are and where they are received.
+    /// The data directory, which holds local and received snapshots.
     pub dir: PathBuf,
-    /// Whether the server could have proposed these bytes. What is in the log cannot be passed over, so nothing else gets there.
+    /// Validates a replicated payload. A committed entry cannot be skipped, so invalid ones must be
+    /// kept out of the log.
     pub check_payload: fn(&Bytes) -> io::Result<()>,
-    /// What snapshots are called, and whether one is whole.
+    /// How to find and validate snapshot files.
     pub snapshots: SnapshotFiles,
-    /// Bytes a second that a snapshot is sent with at most; 0 for no bound.
+    /// The rate limit for sending a snapshot; 0 for none.
     pub transfer_bytes_per_second: u64,
     /// Keep a clone to compare this node's clock with those of others.
     pub clocks: PeerClocks,
 }
 
-/// The files that are sent to nodes which the log does not reach, as far as this crate has to do with them.
+/// The operations on snapshot files that snapshot transfer needs from the server.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotFiles {
-    /// The file, in a data directory, of the snapshot that ends with an entry.
+    /// The path, in a data directory, of the snapshot that ends at an index.
     pub path: fn(&Path, u64) -> PathBuf,
-    /// Reads a file to its end. An error if it is damaged: once it is being installed there is no way back.
+    /// Reads a whole file and fails if it is damaged. An installation cannot be undone, so this
+    /// runs first.
     pub check: fn(&Path) -> io::Result<()>,
-    /// Reads its beginning. An error unless the file says that it stands for this cluster's log up to this position.
+    /// Reads a file's header, and fails unless it names this cluster and this log position.
     pub check_place: fn(&Path, ClusterId, &SnapshotPosition) -> io::Result<()>,
 }
 

@@ -1,20 +1,22 @@
-//! Connections whose other end has not proved yet who it is: so many at most, and the newest ones. A node needs a millisecond
-//! for its proof, so that strangers who say nothing cannot keep nodes out.
+//! Limits the number of unauthenticated connections by evicting the oldest.
+//!
+//! A real peer authenticates in about a millisecond, so idle connections cannot lock peers out.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// How many there are at most.
+/// The limit on concurrent handshakes.
 const COUNT_MAX: usize = 256;
 
-/// Those that are under way, oldest first. Clones share them.
+/// The handshakes in progress, oldest first. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingHandshakes(Arc<Mutex<VecDeque<oneshot::Sender<()>>>>);
 
 impl PendingHandshakes {
-    /// Takes one more in. It is to give way once what is returned is ready, and is over when that is dropped.
+    /// Registers a handshake. The receiver resolves if it is evicted. Dropping the receiver frees
+    /// the slot.
     pub(crate) fn begin(&self) -> oneshot::Receiver<()> {
         let (slot, evicted) = oneshot::channel();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,9 +1,11 @@
-//! What a leader has said of its log, held against what it says next.
+//! Checks that the log positions that a leader sends are consistent with each other.
 //!
-//! openraft believes each request: told that an entry is committed which it has not got, or to cut off one that it has applied, it
-//! ends. All positions that one leader names lie in one log, and so does what this node has committed. What cannot is refused here.
+//! openraft trusts every request. It stops if told to commit an entry that it does not have, or to
+//! truncate one that it has applied. All positions from one leader must lie in one log, together
+//! with what this node has committed. Positions that cannot are refused here.
 //!
-//! Always holds: a leader that follows Raft is never refused, and nothing that was said counts beyond the next election.
+//! Invariant: a leader that follows Raft is never refused, and recorded positions are discarded at
+//! the next election.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,25 +15,26 @@ use std::ops::RangeInclusive;
 use crate::transport::frame::malformed;
 use crate::types::{LeaderId, LogId};
 
-/// See the module.
+/// What is known about the current leader's log.
 #[derive(Debug, Default)]
 pub(super) struct PositionCheck {
     leader: Option<LeaderId>,
-    /// For each term, indexes at which that leader's log has entries of it. The ranges rise with the terms.
+    /// For each term, an index range in which the leader's log has that term. The ranges ascend
+    /// with the terms.
     outline: BTreeMap<u64, RangeInclusive<u64>>,
 }
 
 impl PositionCheck {
-    /// The newest term that a leader has spoken in.
+    /// The term of the latest accepted leader.
     pub(super) fn term(&self) -> u64 {
         self.leader.map_or(0, |leader| leader.term)
     }
 
-    /// Notes that these positions are in the log of a leader of [`PositionCheck::term`] or later. `logged` gives the term that this node's log
-    /// has at an index.
+    /// Checks and records positions from a leader of [`PositionCheck::term`] or later. `logged`
+    /// returns the local log's term at an index.
     ///
     /// # Errors
-    /// They cannot be, or the term has another leader.
+    /// The positions cannot all be in one log, or the term has another leader.
     pub(super) fn check(
         &mut self,
         leader: LeaderId,
@@ -39,7 +42,7 @@ impl PositionCheck {
         logged: impl Fn(u64) -> Option<u64>,
     ) -> io::Result<()> {
         if leader.term > self.term() {
-            // openraft hears nothing of a leader that is refused, and goes on with the one before.
+            // Keep the old state until the new leader passes: openraft never sees a refused leader.
             let mut of_new = Self {
                 leader: Some(leader),
                 outline: BTreeMap::new(),
@@ -79,7 +82,7 @@ impl PositionCheck {
         Ok(())
     }
 
-    /// Terms never fall along a log.
+    /// Terms never decrease along a log.
     fn keeps_terms_sorted(&self, term: u64, index: u64) -> bool {
         let before = self.outline.range(..term).next_back();
         let after = self.outline.range((Excluded(term), Unbounded)).next();
@@ -106,7 +109,8 @@ impl PositionCheck {
 mod tests {
     use super::*;
 
-    /// Whether a node whose entries 0 to 9 are of term 2, and 10 to 19 of term 4, believes these positions of a leader.
+    /// Whether the positions are accepted by a node whose entries 0 to 9 have term 2 and 10 to 19
+    /// have term 4.
     fn accepts(
         position_check: &mut PositionCheck,
         leader: (u64, u64),

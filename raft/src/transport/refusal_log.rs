@@ -1,4 +1,4 @@
-//! Why other nodes are refused, or refuse this one, told in the log once in a while: they come again and again.
+//! Logs refused peer connections, with rate limiting because peers keep retrying.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often the log repeats a reason.
+/// How often the same reason is logged again.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
-/// Who has not proved to be a node; those are counted from 1.
+/// Stands for any unauthenticated peer. Real node ids start at 1.
 pub(crate) const UNAUTHENTICATED: u64 = 0;
-/// Of so many nodes at most: ids are what callers say.
+/// The limit on tracked nodes, because callers choose their ids.
 const NODES_TRACKED_MAX: usize = 1024;
 
 /// Which side refuses.
@@ -18,11 +18,11 @@ const NODES_TRACKED_MAX: usize = 1024;
 pub(crate) enum Side {
     /// This node refuses the other.
     Local,
-    /// The other refuses this node, or is not whom this node looks for.
+    /// The other node refuses this one, or is not the expected node.
     Remote,
 }
 
-/// What was told. Clones share it.
+/// The last logged reason per node and side. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RefusalLog(Arc<Mutex<BTreeMap<(Side, u64), Logged>>>);
 
@@ -33,12 +33,12 @@ struct Logged {
 }
 
 impl RefusalLog {
-    /// Tells it, unless that was done a moment ago.
+    /// Logs a refusal, unless the same one was logged recently.
     pub(crate) fn log(&self, side: Side, node: u64, reason: &str) {
         if !self.should_log(side, node, reason) {
             return;
         }
-        // Strangers have a say in it, and a line end would begin a line of theirs.
+        // The reason can contain untrusted text, and a newline would forge a log line.
         let reason = reason.replace(char::is_control, " ");
         match side {
             Side::Local => tracing::warn!(node, "refused a peer: {reason}"),
@@ -50,7 +50,7 @@ impl RefusalLog {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let known = all.get(&(side, node));
-        // A stranger can think of as many reasons as it likes.
+        // An unauthenticated peer can cause any number of different reasons.
         let is_same = |logged: &Logged| node == UNAUTHENTICATED || logged.reason == reason;
         let is_repeat = known.is_some_and(|logged| {
             is_same(logged) && now.duration_since(logged.at) < REPEAT_INTERVAL

@@ -1,4 +1,4 @@
-//! What other nodes ask of this one: a task for each of their connections, on the raft thread.
+//! Serves incoming peer connections, with one task each on the raft thread.
 
 use std::collections::VecDeque;
 use std::io;
@@ -26,10 +26,10 @@ use crate::transport::{
 };
 use crate::types::TypeConfig;
 
-/// Appends taken in and not answered, at most.
+/// The limit on unanswered appends per connection.
 const PENDING_COUNT_MAX: usize = 64;
 
-/// What a connection's task works with. Clones share everything.
+/// The state that connection tasks use. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(crate) local: LocalNode,
@@ -38,12 +38,12 @@ pub(crate) struct Service {
     pub(crate) wal: Wal,
     /// Held while a snapshot is received.
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
-    /// Bounds the connections of strangers.
+    /// Limits unauthenticated connections.
     pub(crate) pending_handshakes: PendingHandshakes,
-    /// Who serves the clients that other nodes pass on.
+    /// Receives forwarded client connections.
     pub(crate) clients: Option<mpsc::UnboundedSender<ClientLink>>,
     pub(crate) leader_contact: LeaderContact,
-    /// Told if this node must stop.
+    /// Receives errors that must stop this node.
     pub(crate) leadership: Arc<Leadership>,
     /// Called for each admitted peer, so that the leader can record a changed address.
     pub(crate) on_admitted: Arc<dyn Fn(&Caller) + Send + Sync>,
@@ -66,16 +66,16 @@ impl Service {
         }
     }
 
-    /// Serves one connection to its end.
+    /// Serves one connection until it closes.
     pub(crate) async fn run_connection(self, stream: Box<dyn PeerStream>) {
         if let Err(error) = self.serve(stream).await {
             match error.kind() {
                 io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
                     tracing::debug!("a peer has gone: {error}");
                 }
-                // The log itself has said so, and the peer comes again and again.
+                // The log has already reported the full disk, and the peer keeps retrying.
                 io::ErrorKind::StorageFull => tracing::debug!("a peer was sent away: {error}"),
-                // It has another secret, or no valid certificate.
+                // A wrong secret or an invalid certificate.
                 io::ErrorKind::PermissionDenied => {
                     self.log_refusal(UNAUTHENTICATED, &error.to_string())
                 }
@@ -106,7 +106,7 @@ impl Service {
         }
     }
 
-    /// Hands a client's connection on to the server.
+    /// Passes a forwarded client connection to the server.
     async fn take_client(&self, link: Link, from: u64) -> io::Result<()> {
         let answering = tokio::time::timeout(CONNECT_MAX, forwarding::answer(link, from)).await;
         let link = answering.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
@@ -114,7 +114,7 @@ impl Service {
         clients.send(link).map_err(io::Error::other)
     }
 
-    /// Greets a caller. `None` if it was refused, which it and the log were told.
+    /// Authenticates and admits a caller. Returns `None` after sending and logging a refusal.
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let (caller, answer) = handshake::answer(link, &self.local.options.secret).await?;
         let admitted = match self.admission.admit(&caller) {
@@ -144,10 +144,10 @@ impl Service {
         self.local.refusal_log.log(Side::Local, node, reason);
     }
 
-    /// One snapshot at a time: two would write one file.
+    /// Receives one snapshot at a time, because two transfers could write the same file.
     async fn serve_snapshot(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
         loop {
-            // A sender that has nothing to send keeps its connection, but no turn.
+            // An idle sender keeps its connection without holding the lock.
             let offered = link.next().await?;
             let Ok(_guard) = self.receiving.try_lock() else {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
@@ -179,7 +179,8 @@ impl Service {
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
             if !may_take && caller.purpose == Purpose::Control {
-                // The disk hangs. Nobody waits for these answers any more, and the next heartbeats are to be heard.
+                // The disk is hanging. The leader has given up on these responses, and new
+                // heartbeats must still get through.
                 return Err(unavailable(&mut link, 0, "its disk does not answer").await);
             }
             tokio::select! {
@@ -197,10 +198,11 @@ impl Service {
                     }
                     answer_append(&mut link, seq, &result)?;
                     if result.is_err() {
-                        // openraft ends its stream here; the caller begins another one.
+                        // openraft ends its stream after an error, and the caller starts a new one.
                         return link.flush().await;
                     }
-                    // Small, so the socket takes it at once; if not, the next exchange goes on with it.
+                    // The response is small, so the socket normally takes it at once. If not, the
+                    // next exchange sends the rest.
                     tokio::select! { biased; sent = link.flush() => sent?, () = std::future::ready(()) => {} }
                 }
                 frame = link.exchange(), if may_take => {
@@ -212,7 +214,7 @@ impl Service {
         }
     }
 
-    /// Answers a frame, or returns the append in it.
+    /// Handles one frame. An append is returned for the caller to pass to openraft.
     async fn take(
         &self,
         link: &mut Link,
@@ -229,7 +231,7 @@ impl Service {
                 if let Err(error) = self.admission.check_append(caller, &mut request).await {
                     return Err(unavailable(link, frame.seq, &error.to_string()).await);
                 }
-                // The answer waits for the disk, and clients need not.
+                // Record the contact now: the response waits for the disk, and clients should not.
                 if self.admission.is_current(&request.vote) {
                     self.leader_contact.note();
                 }
@@ -289,13 +291,14 @@ fn answer_append(
     })
 }
 
-/// Tells a peer that there is no room for what it sends.
+/// Tells the peer that the disk is full.
 async fn full(link: &mut Link, seq: u64) -> io::Error {
     unavailable(link, seq, "the disk is full").await;
     io::ErrorKind::StorageFull.into()
 }
 
-/// Tells the caller that nothing can be done now; the connection ends with the error that is returned.
+/// Tells the peer that the request cannot be served now. Returns the error that closes the
+/// connection.
 async fn unavailable(link: &mut Link, seq: u64, reason: &str) -> io::Error {
     let sent = async {
         link.push(kind::UNAVAILABLE, seq, |out| {

@@ -1,8 +1,12 @@
-//! A snapshot on its way to a node that the log does not reach any more.
+//! Transfers a snapshot to a follower that is too far behind to catch up from the log.
 //!
-//! The sender offers a file; the receiver answers how much of that very file it has already; parts follow until the end; the
-//! receiver reads it through, installs it and answers with its vote, saying every second that it is still at it. A part is held in
-//! memory at a time, on either side. What was synced survives a broken connection and a restart, under a name made from the offer.
+//! 1. The sender offers a file.
+//! 2. The receiver reports how much of that exact file it already has.
+//! 3. The sender streams the rest. Each side holds one part in memory at a time.
+//! 4. The receiver verifies and installs the file, reporting every second that it is busy, and
+//!    responds with its vote.
+//!
+//! The partial file is named after the offer, so synced data survives a reconnect or a restart.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -25,29 +29,32 @@ use crate::transport::{LocalNode, SILENCE_MAX};
 use crate::types::runtime::run_blocking;
 use crate::types::{LogId, TypeConfig, Vote};
 
-/// Bytes of a part; fewer where less than that may be sent in a second.
+/// The size of a part. Smaller if the rate limit allows less per second.
 const PART_BYTES: u64 = 256 << 10;
-/// The receiver syncs so much at a time, and before it writes more: so the log's own syncs never wait long behind it, and the
-/// file's length says how much of it a crash cannot have taken.
+/// The receiver syncs after this many bytes, before it writes more. That keeps the log's syncs from
+/// queuing behind a large one, and lets the file's length show how much is durable.
 const SYNC_BYTES: u64 = 1 << 20;
-/// How far behind itself a sender clears the page cache. The kernel gives back whole folios only, which have up to 2 MiB.
+/// How far back the sender drops the page cache. The kernel frees only whole folios, of up to 2
+/// MiB.
 const CACHED_BYTES_MAX: u64 = 4 << 20;
-/// A sender that sends no part for so long loses its turn: it may have died without a word, and the next leader waits.
+/// The timeout for the next part. The sender may have died silently, and the next leader is
+/// waiting.
 const PART_MAX: Duration = Duration::from_secs(10);
-/// How often a receiver that is busy says so.
+/// How often a busy receiver reports that it is alive.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-/// What a file is called while it is being received.
+/// The name prefix of a partially received file.
 const INCOMING_PREFIX: &str = "incoming-";
 const INCOMING_SUFFIX: &str = ".tmp";
 
-/// What a sender has.
+/// The snapshot that a sender offers.
 #[derive(Debug, Serialize, Deserialize)]
 struct Offer {
     term: u64,
     leader: u64,
     position: SnapshotPosition,
     size: u64,
-    /// When the file was written, in nanoseconds since 1970: with the rest it tells files of one position apart.
+    /// The file's modification time, in Unix nanoseconds. Distinguishes files with the same
+    /// position.
     written_ns: u64,
 }
 
@@ -56,7 +63,7 @@ impl Offer {
         Vote::new_committed(self.term, self.leader)
     }
 
-    /// Refuses what openraft would take for a broken cluster.
+    /// Refuses positions that openraft would treat as a broken invariant.
     fn check(&self) -> io::Result<()> {
         let at = &self.position;
         let terms_rise = [at.membership_term, at.term, self.term].is_sorted();
@@ -69,7 +76,7 @@ impl Offer {
         )))
     }
 
-    /// The name under which its file is received.
+    /// The name of the partial file for this offer.
     fn file_name(&self, from: &[u8; 16]) -> String {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(from);
@@ -84,10 +91,10 @@ impl Offer {
     }
 }
 
-/// Sends the snapshot that `meta` describes. Returns the receiver's vote.
+/// Sends `snapshot`, and returns the receiver's vote.
 ///
 /// # Errors
-/// The file cannot be read, the receiver cannot take it, or the connection breaks.
+/// The file cannot be read, the receiver refuses it, or the connection breaks.
 pub(crate) async fn send(
     link: &mut Link,
     local: &LocalNode,
@@ -162,12 +169,12 @@ fn read_part(mut file: File, at: u64, bytes: u64) -> io::Result<(Vec<u8>, File)>
     file.seek(SeekFrom::Start(at))?;
     let mut part = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default());
     (&mut file).take(bytes).read_to_end(&mut part)?;
-    // Pages that stay in the cache harm nothing but the latency of others.
+    // Best effort: pages left in the cache only affect latency.
     let _ = uncached::forget(&file, at.saturating_sub(CACHED_BYTES_MAX), at);
     Ok((part, file))
 }
 
-/// Sleeps for as long as so many bytes should have taken.
+/// Sleeps until sending `bytes` is within the rate limit.
 async fn pace(began: Instant, bytes: u64, bytes_per_second: u64) {
     if bytes_per_second > 0 {
         let due = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
@@ -181,7 +188,7 @@ async fn flush(link: &mut Link) -> io::Result<()> {
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// The next frame of this kind; the other end may say that it is busy for as long as it likes.
+/// Waits for a frame of the expected kind. Each "busy" frame restarts the timeout.
 async fn answer(link: &mut Link, expected: u8) -> io::Result<Bytes> {
     loop {
         let frame = tokio::time::timeout(SILENCE_MAX, link.exchange())
@@ -204,7 +211,7 @@ async fn answer(link: &mut Link, expected: u8) -> io::Result<Bytes> {
     }
 }
 
-/// A body that is one number.
+/// Decodes a body that is one `u64`.
 fn number(body: &Bytes) -> io::Result<u64> {
     let bytes = body
         .as_ref()
@@ -221,7 +228,8 @@ struct Incoming {
 }
 
 impl Incoming {
-    /// Opens the file of an offer, with what is certain to be there of it, and removes those of others.
+    /// Opens the partial file of an offer, keeping only its synced prefix. Removes other partial
+    /// files.
     fn open(dir: &Path, name: &str, size: u64) -> io::Result<Self> {
         remove_others(dir, name)?;
         let path = dir.join(name);
@@ -255,7 +263,8 @@ impl Incoming {
     }
 }
 
-/// How much of a file of this length was synced for certain. Behind that, a crash or a failed sync may have left anything.
+/// How much of a file of this length is certainly synced. A crash or a failed sync may have left
+/// anything after that.
 const fn synced_bytes(length: u64) -> u64 {
     length.saturating_sub(1) / SYNC_BYTES * SYNC_BYTES
 }
@@ -272,10 +281,10 @@ fn remove_others(dir: &Path, name: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Receives the snapshot that was offered over a greeted link and installs it.
+/// Receives and installs the snapshot offered on an authenticated link.
 ///
 /// # Errors
-/// The offer makes no sense here, the disk fails, or the connection breaks.
+/// The offer is invalid, the disk fails, or the connection breaks.
 pub(crate) async fn receive(
     link: &mut Link,
     offered: Frame,
@@ -343,7 +352,8 @@ pub(crate) async fn receive(
     });
     let installed = installed.await;
     if path.exists() {
-        // openraft needed it no more, or it could not be used: it is offered again if it is still wanted.
+        // The snapshot was no longer needed, or was unusable. The leader offers it again if
+        // necessary.
         std::fs::remove_file(&path)?;
     }
     let vote = installed?;
@@ -353,7 +363,8 @@ pub(crate) async fn receive(
     link.flush().await
 }
 
-/// A node that installed it would end: the leader has one that is whole, or will have the next.
+/// Reports a damaged snapshot. Installing it would stop this node, and the leader has or will have
+/// an intact one.
 fn damaged(error: io::Error) -> io::Error {
     tracing::error!(
         "ALARM: the snapshot that the leader sent is damaged and was not taken: {error}"
@@ -387,7 +398,7 @@ async fn install(
         .map_err(io::Error::other)
 }
 
-/// Does something that may take long, and tells the sender so.
+/// Runs slow work, and sends "busy" frames meanwhile.
 async fn while_busy<T>(
     link: &mut Link,
     work: impl Future<Output = io::Result<T>>,

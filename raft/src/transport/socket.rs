@@ -9,16 +9,16 @@ use futures_util::Stream;
 
 use crate::transport::PeerStream;
 
-/// A stream that is being connected.
+/// A connection attempt in progress.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn PeerStream>>> + Send>>;
 
-/// Makes connections to addresses.
+/// Opens connections to peers.
 pub trait Dial: Send + Sync {
     /// Connects to `address`, a `host:port`.
     fn dial(&self, address: &str) -> Dialing;
 }
 
-/// Connections over TCP.
+/// Opens plain TCP connections.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpDial;
 
@@ -34,19 +34,19 @@ impl Dial for TcpDial {
     }
 }
 
-/// Connections that other nodes make, one after the other.
+/// A stream of accepted peer connections.
 pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Box<dyn PeerStream>>> + Send>>;
 
-/// Takes connections from other nodes.
+/// Accepts connections from peers.
 pub trait Accept: Send + Sync {
-    /// Begins to. Called on the raft thread.
+    /// Starts accepting. Called on the raft thread.
     ///
     /// # Errors
-    /// Nobody can connect to this node.
+    /// The listener cannot be set up.
     fn incoming(&self) -> io::Result<Incoming>;
 }
 
-/// Connections over TCP, to any of these sockets.
+/// Accepts plain TCP connections on any of these listeners.
 #[derive(Debug)]
 pub struct TcpAccept(pub Vec<std::net::TcpListener>);
 

@@ -1,16 +1,17 @@
-//! The cluster that a data directory belongs to: nothing at first, then one cluster for good.
+//! Cluster identity. A data directory starts without a cluster, and then belongs to one
+//! permanently.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-/// What names a cluster, and what its members share from its beginning.
+/// Identifies a cluster, and carries the seed that all its members share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterId {
-    /// Random, made by the node that formed the cluster.
+    /// Chosen at random by the node that bootstrapped the cluster.
     pub id: [u8; 16],
-    /// A number that all members compute with; the server seeds its hash with it.
+    /// The server's hash seed, which is the same on all members.
     pub seed: u64,
 }
 
@@ -22,10 +23,10 @@ impl std::fmt::Display for ClusterId {
     }
 }
 
-/// Makes a belonging durable before it counts.
+/// Stores the cluster identity durably. It takes effect only after this returns.
 pub(crate) type Persist = Box<dyn Fn(&ClusterId) -> io::Result<()> + Send + Sync>;
 
-/// See the module.
+/// The cluster identity of a data directory.
 pub struct Belonging {
     cluster: Mutex<Option<ClusterId>>,
     persist: Persist,
@@ -41,7 +42,7 @@ impl std::fmt::Debug for Belonging {
 }
 
 impl Belonging {
-    /// What the data directory says at start; `persist` writes it there later.
+    /// `cluster` is the identity found at startup. `persist` stores one that is adopted later.
     #[must_use]
     pub fn new(cluster: Option<ClusterId>, persist: Persist) -> Self {
         Self {
@@ -55,10 +56,10 @@ impl Belonging {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on the directory belongs to `cluster`. Returns whether that is new.
+    /// Binds the directory to `cluster`. Returns true if it had no cluster before.
     ///
     /// # Errors
-    /// It belongs to another one, or the fact could not be made durable.
+    /// The directory belongs to another cluster, or the identity could not be stored.
     pub(crate) fn adopt(&self, cluster: ClusterId) -> io::Result<bool> {
         let mut current = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
         match *current {

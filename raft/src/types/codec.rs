@@ -1,4 +1,6 @@
-//! The bytes of entries and of the state record in the log. Changing them is a change of format: new kinds get new numbers.
+//! The on-disk encoding of entries and of the state record.
+//!
+//! Any change here is a format change. A new kind of entry gets a new number.
 
 use std::collections::BTreeMap;
 
@@ -21,16 +23,16 @@ const VOTE_COMMITTED: u8 = 2;
 const STATE_HEAD_BYTES: usize = 19;
 const POSITION_BYTES: usize = 16;
 
-/// What the log's state record holds.
+/// The contents of the log's state record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogStateRecord {
     pub(crate) vote: Option<Vote>,
-    /// Where the newest memberships are in the log. One may be listed that a crash or a truncation took away, so each is
-    /// compared with the entry itself.
+    /// The positions of the latest membership entries. A crash or a truncation may have removed a
+    /// listed entry, so readers check each position against the log.
     pub(crate) memberships: Vec<LogId>,
 }
 
-/// Encodes the log's state record. Of the memberships the newest 255 are kept.
+/// Encodes the state record, keeping the latest 255 membership positions.
 pub(crate) fn encode_state(state: &LogStateRecord) -> Bytes {
     let skip = state.memberships.len().saturating_sub(usize::from(u8::MAX));
     let memberships = state.memberships.get(skip..).unwrap_or_default();
@@ -51,10 +53,10 @@ pub(crate) fn encode_state(state: &LogStateRecord) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes [`encode_state`]'s bytes.
+/// Decodes the output of [`encode_state`].
 ///
 /// # Errors
-/// Any other bytes.
+/// The bytes are malformed.
 pub(crate) fn decode_state(mut bytes: &[u8]) -> Result<LogStateRecord, RaftError> {
     let length = bytes.len();
     let malformed = |reason: &str| RaftError::Decode {
@@ -93,10 +95,10 @@ pub(crate) fn decode_state(mut bytes: &[u8]) -> Result<LogStateRecord, RaftError
     Ok(LogStateRecord { vote, memberships })
 }
 
-/// Gives an entry's kind byte and payload. A proposal's payload is passed on without a copy.
+/// Returns an entry's kind byte and payload. A proposal's payload is not copied.
 ///
 /// # Errors
-/// A membership that JSON cannot hold, which none can be.
+/// The membership cannot be serialized, which does not happen in practice.
 pub(crate) fn encode_payload(payload: &EntryPayload) -> Result<(u8, Bytes), RaftError> {
     Ok(match payload {
         EntryPayload::Normal(Payload(bytes)) => (KIND_NORMAL, bytes.clone()),
@@ -114,10 +116,10 @@ pub(crate) fn encode_payload(payload: &EntryPayload) -> Result<(u8, Bytes), Raft
     })
 }
 
-/// Decodes what [`encode_payload`] gave.
+/// Decodes the output of [`encode_payload`].
 ///
 /// # Errors
-/// Any other kind or bytes.
+/// The kind is unknown or the payload is malformed.
 pub(crate) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload, RaftError> {
     match kind {
         KIND_NORMAL => Ok(EntryPayload::Normal(Payload(bytes))),
@@ -145,7 +147,7 @@ pub(crate) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload, Raf
     }
 }
 
-/// openraft's membership in our words.
+/// Converts from openraft's membership type.
 pub(crate) fn membership_of(members: &Members) -> Membership {
     Membership {
         voters: members.get_joint_config().clone(),
@@ -156,10 +158,10 @@ pub(crate) fn membership_of(members: &Members) -> Membership {
     }
 }
 
-/// Our membership in openraft's words.
+/// Converts to openraft's membership type.
 ///
 /// # Errors
-/// A voter has no node, or there is no voter.
+/// There are no voters, or a voter is not among the nodes.
 pub(crate) fn members_of(membership: &Membership) -> Result<Members, RaftError> {
     let malformed = |reason| RaftError::Decode {
         what: "membership",

@@ -16,13 +16,13 @@ use crate::types::runtime::RaftRuntime;
 pub(crate) type LeaderId = leader_id_std::LeaderId<u64, u64>;
 /// Term and index of an entry.
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// A vote, or the leadership that it became.
+/// A vote. A committed vote names the elected leader.
 pub(crate) type Vote = openraft::Vote<LeaderId>;
-/// An entry of the log.
+/// A Raft log entry.
 pub(crate) type LogEntry = openraft::alias::EntryOf<TypeConfig>;
-/// Who is in the cluster, as openraft keeps it.
+/// openraft's representation of the cluster membership.
 pub(crate) type Members = openraft::Membership<u64, Node>;
-/// [`Members`] with the entry that brought them.
+/// [`Members`] with the id of the entry that holds them.
 pub(crate) type StoredMembers = openraft::alias::StoredMembershipOf<TypeConfig>;
 
 /// See [`RaftTypeConfig`].
@@ -51,7 +51,7 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = openraft::AnyError;
 }
 
-/// A proposal's bytes. Cloning counts a reference: the same buffer serves the log, the cache and the core.
+/// A proposal's bytes. Reference-counted, so the log, its cache and the server share one buffer.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Payload(pub(crate) Bytes);
 
@@ -67,11 +67,14 @@ impl fmt::Display for Payload {
     }
 }
 
-/// What an entry holds. Unlike openraft's own type a blank names its leader, which the core needs to tell its own blank
-/// from another node's (RULES.md 2), also when it is read back years later.
+/// The contents of an entry.
+///
+/// Unlike in openraft's own type, a blank entry names its leader. The server needs that to tell its
+/// own blank entry from another node's, also on replay. See "Batch chain" in
+/// `docs/internals/invariants.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EntryPayload {
-    /// 0 until the log store fills it in; see [`LogStore`](crate::storage::log_store::LogStore).
+    /// `leader` is 0 until [`LogStore`](crate::storage::log_store::LogStore) fills it in.
     Blank {
         leader: u64,
     },

@@ -9,27 +9,27 @@ use thiserror::Error;
 
 use crate::types::TypeConfig;
 
-/// Why the Raft node could not start, or why it died.
+/// Why the Raft node could not start, or why it failed.
 ///
-/// After [`Event::Failed`](crate::Event::Failed) carries one of these nothing more is committed: the process must stop.
+/// Nothing is committed after [`Event::Failed`](crate::Event::Failed), so the process must stop.
 #[derive(Clone, Debug, Error)]
 pub enum RaftError {
     /// The log could not be opened, read or written. A failed write or sync is final.
     #[error("the log failed while {action}: {source}")]
     Log {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// The log's own error, or the operating system's.
+        /// The underlying log or OS error.
         #[source]
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
     /// Entries are in neither the log nor the snapshot, or the two contradict each other.
     #[error("{0}")]
     Gap(String),
-    /// A log entry, a vote or a membership is stored in a form that this version does not know.
+    /// A stored entry, vote or membership has a format that this version does not know.
     #[error("stored {what} cannot be decoded: {reason}")]
     Decode {
-        /// Which item.
+        /// The item that failed to decode.
         what: &'static str,
         /// What was expected and what was found.
         reason: String,
@@ -40,17 +40,17 @@ pub enum RaftError {
     /// The entry was purged, or is not committed yet.
     #[error("entry {index} is not in the log")]
     NotInLog {
-        /// The index asked for.
+        /// The requested index.
         index: u64,
     },
-    /// The operating system refused a thread or a runtime.
+    /// The thread or its runtime could not be created.
     #[error("cannot start the raft thread: {0}")]
     Thread(#[source] Arc<io::Error>),
-    /// The data directory could not be made a part of its cluster.
+    /// The cluster identity could not be stored in the data directory.
     #[error("cannot note this node's cluster in its data directory: {0}")]
     Directory(#[source] Arc<io::Error>),
-    /// This node's log ends before an entry that it has confirmed: its data directory is an older copy of itself, or lost writes
-    /// that the disk had reported as synced.
+    /// This node's log is missing an entry that it acknowledged. Its data directory was restored
+    /// from an older copy, or the disk lost writes that it had reported as synced.
     #[error(
         "the log of node {node} ends before entry {confirmed}, which it has confirmed to node {leader}: its data directory is an older \
          copy, or the disk has lost synced writes. It must not vote any more: start it with --rejoin, and see RAFT REPLACE"
@@ -58,12 +58,13 @@ pub enum RaftError {
     Forgotten {
         /// This node.
         node: u64,
-        /// The leader that knows.
+        /// The leader that received the acknowledgement.
         leader: u64,
-        /// What it was told to be safe here.
+        /// The highest index that this node acknowledged.
         confirmed: u64,
     },
-    /// A cluster knows this node by another data directory, and it was not started to rejoin.
+    /// A cluster knows this node by a different data directory, and the node was not started with
+    /// `--rejoin`.
     #[error(
         "the data directory of node {node} is new, and its cluster knows it by another one (dir_id): the disk was lost, or is not \
          mounted. If it is lost, start the node with --rejoin, and see RAFT REPLACE"
@@ -72,13 +73,14 @@ pub enum RaftError {
         /// This node.
         node: u64,
     },
-    /// openraft stopped by itself: a broken invariant or a storage error that it met.
+    /// openraft stopped because of a broken invariant or a storage error.
     #[error("raft stopped: {0}")]
     Fatal(String),
 }
 
 impl RaftError {
-    /// Whether the log is damaged, or lacks something: not where it could not be read, or another process has it.
+    /// Whether the log is corrupt or incomplete, as opposed to unreadable or locked by another
+    /// process.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Gap(_) | Self::Decode { .. } => true,
@@ -91,10 +93,10 @@ impl RaftError {
     }
 }
 
-/// Why a proposal was not taken. Nothing was appended and no event follows for its token.
+/// Why a proposal was not accepted. Nothing was appended, and no event follows for its token.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum ProposeError {
-    /// The queue of proposals is full; the caller holds its batch and tries again after the next event.
+    /// The proposal queue is full. The caller keeps its batch and retries after the next event.
     #[error("too many proposals are waiting")]
     Full,
     /// The node has been shut down or has failed.
@@ -102,7 +104,7 @@ pub enum ProposeError {
     Stopped,
 }
 
-/// openraft's last word in our terms.
+/// Converts a fatal openraft error.
 pub(crate) fn fatal(error: Fatal<TypeConfig>) -> RaftError {
     match error {
         Fatal::StorageError(error) => log_failed("storing or reading the log", error),

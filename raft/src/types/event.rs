@@ -1,4 +1,4 @@
-//! What the server's core learns from Raft, in log order.
+//! The events that Raft sends to the server, and the data that they carry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,75 +10,81 @@ use tokio::sync::oneshot;
 
 use crate::RaftError;
 
-/// One thing that the core must learn. The queue's order is the log's order.
+/// A notification for the server. Events about entries arrive in log order.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// A committed entry: each exactly once, in log order, those of the replay at start-up included.
+    /// A committed entry. Each is delivered exactly once and in log order, including during startup
+    /// replay.
     Committed(Entry),
-    /// The entry with this payload is durable, as are all before it, and was appended while this node alone decided: they are
-    /// committed, though [`Event::Committed`] has not come yet. Comes for the last proposal of each sync, past openraft's own
-    /// thread: that is one hand-over between threads less for whoever waits.
+    /// The entry with this payload and all earlier ones are committed locally: they are durable,
+    /// and were appended while this node was the sole voter. [`Event::Committed`] follows later.
+    ///
+    /// Sent for the last proposal of each sync. It bypasses the raft thread, which saves waiting
+    /// clients one thread switch.
     Decided {
         /// The payload, as proposed.
         payload: Bytes,
     },
-    /// This node leads in `term`, and everything before its own blank entry has been delivered: this event stands
-    /// directly behind that blank's [`Event::Committed`].
+    /// This node is the leader in `term`, and all earlier entries have been delivered. Directly
+    /// follows the [`Event::Committed`] of the leader's blank entry.
     LeaderStarted {
         /// The term to pass to [`Raft::propose`](crate::Raft::propose).
         term: u64,
     },
-    /// The lease of this node's leadership holds from now on, for the first time or again: what waited for it may go on.
+    /// The leader lease has become valid, for the first time or again. Replies that waited for it
+    /// can be sent.
     LeaseHeld,
-    /// This node no longer leads in `term`. Outstanding proposals are still answered, by `Committed` or `Unknown`.
+    /// This node is no longer the leader in `term`. Outstanding proposals still end in `Committed`
+    /// or `Unknown`.
     LeaderStopped {
         /// The term that has ended for this node.
         term: u64,
     },
-    /// Who leads as far as this node knows, whenever that changes. Not ordered with the entries.
+    /// The known leader has changed. Not ordered with the entries.
     LeaderKnown {
         /// The term.
         term: u64,
-        /// The leader and where it is; `None` while there is none.
+        /// The leader's id and addresses, or `None` while there is no leader.
         leader: Option<(u64, Node)>,
     },
-    /// The log does not reach this node any more: the server takes the state from a snapshot file that was received, gives it its
-    /// name in the data directory, and says so. Entries behind it follow.
+    /// This node is too far behind to catch up from the log, and has received a snapshot. The
+    /// server loads the file, renames it into place and completes the ticket. Later entries follow.
     Install {
-        /// Where it stands in the log.
+        /// The snapshot's position in the log.
         position: SnapshotPosition,
-        /// The file; it is synced.
+        /// The received file, already synced.
         path: PathBuf,
-        /// Whom to tell.
+        /// Reports the outcome.
         ticket: InstallTicket,
     },
-    /// The data directory has become a part of this cluster; comes before the cluster's first entry.
+    /// The data directory has joined this cluster. Precedes the cluster's first entry.
     Joined(crate::ClusterId),
     /// The proposal was never appended, here or anywhere.
     Rejected {
         /// The token given to [`Raft::propose`](crate::Raft::propose).
         token: u64,
-        /// Why.
+        /// Why it was rejected.
         reason: Rejection,
     },
-    /// It will never be known from this event alone whether the proposal is in the log.
+    /// The proposal may or may not be in the log.
     Unknown {
         /// The token given to [`Raft::propose`](crate::Raft::propose).
         token: u64,
     },
-    /// Raft or the log is dead. Nothing follows; the process must stop.
+    /// Raft or the log has failed. No events follow, and the process must stop.
     Failed(RaftError),
 }
 
 /// Why a proposal was rejected before it was appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
-    /// This node does not lead in the proposal's term.
+    /// This node is not the leader in the proposal's term.
     NotLeader {
         /// The leader as far as this node knows.
         leader: Option<u64>,
     },
-    /// It leads, but may not append now: the lease has run out, or leadership is being handed over.
+    /// This node is the leader but may not append: its lease has expired, or a leadership transfer
+    /// is in progress.
     Fenced,
 }
 
@@ -89,18 +95,18 @@ pub struct Entry {
     pub term: u64,
     /// Its position in the log. The first entry of a cluster has index 0.
     pub index: u64,
-    /// What it holds.
+    /// Its contents.
     pub kind: EntryKind,
 }
 
-/// What a log entry holds.
+/// The contents of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryKind {
     /// A proposal's payload, as proposed.
     Normal(Bytes),
     /// The first entry of a leader's term.
     Blank {
-        /// The node that led in the entry's term; 0, which is no node's id, if that was never known here.
+        /// The leader of the entry's term, or 0 (never a valid id) if this node did not know it.
         leader: u64,
     },
     /// The cluster's members from here on.
@@ -110,13 +116,14 @@ pub enum EntryKind {
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The sets of voters: one, or two while the voters are being changed (then each decision needs both majorities).
+    /// The voter sets: one normally, two during joint consensus, when a decision needs a majority
+    /// of both.
     pub voters: Vec<BTreeSet<u64>>,
     /// All members, learners included, and where to reach them.
     pub nodes: BTreeMap<u64, Node>,
 }
 
-/// How a member is reached and recognised (RULES.md 19).
+/// A member's addresses and identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     /// The address for peers, empty for a cluster of one.
@@ -128,7 +135,7 @@ pub struct Node {
     pub dir_id: [u8; 16],
 }
 
-/// What a snapshot says about its place in the log.
+/// A snapshot's position in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotPosition {
     /// The last entry that the snapshot contains.
@@ -137,23 +144,23 @@ pub struct SnapshotPosition {
     pub term: u64,
     /// The members as of that entry.
     pub membership: Membership,
-    /// The entry that brought this membership.
+    /// The index of the entry that holds this membership.
     pub membership_index: u64,
     /// That entry's term.
     pub membership_term: u64,
 }
 
 impl SnapshotPosition {
-    /// Its text, as a snapshot file holds it.
+    /// Encodes the position as it is stored in a snapshot file.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("numbers and strings always have a text")
     }
 
-    /// Reads [`SnapshotPosition::to_json`] back.
+    /// Decodes the output of [`SnapshotPosition::to_json`].
     ///
     /// # Errors
-    /// It is no such text.
+    /// The text is malformed.
     pub fn from_json(text: &[u8]) -> Result<Self, RaftError> {
         serde_json::from_slice(text).map_err(|error| RaftError::Decode {
             what: "a snapshot's position",
@@ -162,10 +169,10 @@ impl SnapshotPosition {
     }
 }
 
-/// Takes the outcome of an installation.
+/// Carries the outcome of a snapshot installation.
 type OutcomeSender = oneshot::Sender<Result<(), String>>;
 
-/// How the server says that a received snapshot is installed. Dropping it says that it never will be.
+/// Lets the server report that a received snapshot is installed. Dropping it reports a failure.
 #[derive(Clone, Debug)]
 pub struct InstallTicket(Arc<Mutex<Option<OutcomeSender>>>);
 
@@ -175,11 +182,11 @@ impl InstallTicket {
         (Self(Arc::new(Mutex::new(Some(sender)))), receiver)
     }
 
-    /// Says whether it is installed. An error stops the node. Only the first call counts.
+    /// Reports the outcome. An error stops the node. Only the first call has an effect.
     pub fn done(&self, outcome: Result<(), String>) {
         let sender = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(sender) = sender {
-            // A raft thread that has gone needs no answer.
+            // The raft thread may have exited already.
             drop(sender.send(outcome));
         }
     }

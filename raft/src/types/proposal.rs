@@ -1,8 +1,8 @@
-//! What openraft holds for a proposal until its outcome is known.
+//! The responder that openraft holds for a proposal until its outcome is known.
 //!
-//! Exactly one of three things happens to it: it is committed and applied (the entry itself reached the core through the
-//! state machine, so nothing is said here), it is rejected before it was appended, or its outcome is unknown. Dropping it
-//! without a call, as openraft does when its core stops, is an unknown outcome.
+//! There are three outcomes: applied, rejected before the append, or unknown. An applied proposal
+//! sends no event from here, because its entry reaches the server through the state machine.
+//! Dropping the responder, as openraft does when it stops, means unknown.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::types::TypeConfig;
 use crate::types::queue::EventQueue;
 use crate::{Event, Rejection};
 
-/// What all proposals share.
+/// State shared by all proposals.
 #[derive(Debug)]
 pub(crate) struct Proposals {
     queue: EventQueue,
@@ -37,7 +37,7 @@ impl Proposals {
     }
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 enum Outcome {
     Applied,
     Rejected(Rejection),
@@ -48,9 +48,10 @@ enum Outcome {
 pub(crate) struct Proposal<T> {
     token: u64,
     shared: Arc<Proposals>,
-    /// Reads the outcome from the result; a plain function, so that a proposal needs no allocation of its own.
+    /// Extracts the outcome from the result. A function pointer, so that a proposal needs no
+    /// allocation.
     outcome_of: fn(T) -> Outcome,
-    /// False once the outcome has been told.
+    /// False once the outcome has been reported.
     open: bool,
     result: PhantomData<fn(T)>,
 }
@@ -114,8 +115,8 @@ fn outcome_of(result: ClientWriteResult<TypeConfig>) -> Outcome {
                 }
             })
         }
-        // The first may be committed by another leader. The others do not occur for a plain write; unknown is the answer
-        // that never invites a retry.
+        // A discarded entry may still be committed by another leader. The other errors do not occur
+        // for a plain write, and "unknown" is the safe answer because it never invites a retry.
         Err(
             ClientWriteError::LogEntryDiscarded(_)
             | ClientWriteError::ChangeMembershipError(_)

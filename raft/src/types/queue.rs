@@ -1,8 +1,8 @@
-//! The one queue from the raft thread to the core, bounded in bytes for committed payloads.
+//! The event queue from the raft thread to the server, bounded by the bytes of committed payloads.
 //!
-//! A lock around a vector, because the core takes all that is queued in one swap: one lock and one wake-up per batch of
-//! events, however many there are. Only the state-machine worker waits for room ([`EventQueue::capacity`]); everything else that
-//! is queued is small and bounded by the number of proposals.
+//! It is a vector behind a lock, and the server takes all events in one swap: one lock and one
+//! wake-up per batch of any size. Only the state machine worker waits for capacity
+//! ([`EventQueue::capacity`]). All other events are small, and bounded by the number of proposals.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -12,23 +12,23 @@ use tokio::sync::Notify;
 
 use crate::{EntryKind, Event};
 
-/// What an event costs beside its payload.
+/// The size of an event without its payload.
 const EVENT_BYTES: usize = size_of::<Event>();
 
 #[derive(Debug)]
 struct Shared {
     queued: Mutex<Vec<Event>>,
-    /// True while `queued` holds something; lets the core look without the lock.
+    /// Whether `queued` is non-empty, so that the server can check without locking.
     filled: AtomicBool,
     queued_bytes: AtomicUsize,
     bytes_max: usize,
-    /// Wakes the core's task.
+    /// Wakes the server's task.
     ready: Notify,
-    /// Wakes its thread from a [`nap`](Events::nap).
+    /// Wakes the server's thread from [`Events::nap`].
     arrived: Condvar,
     /// Wakes the state-machine worker.
     capacity: Notify,
-    /// The core has gone: nothing is queued any more, and nobody waits for room.
+    /// The receiver was dropped: events are discarded, and nothing waits for capacity.
     closed: AtomicBool,
 }
 
@@ -38,13 +38,14 @@ pub(crate) struct EventQueue {
     shared: Arc<Shared>,
 }
 
-/// The core's end of the queue. Dropping it lets the raft thread run on without delivering.
+/// The server's end of the queue. After it is dropped, the raft thread keeps running and discards
+/// events.
 #[derive(Debug)]
 pub struct Events {
     shared: Arc<Shared>,
 }
 
-/// Makes a queue that takes committed payloads up to `bytes_max`.
+/// Creates a queue that holds up to `bytes_max` of committed payloads.
 pub(crate) fn events(bytes_max: usize) -> (EventQueue, Events) {
     let shared = Arc::new(Shared {
         queued: Mutex::new(Vec::new()),
@@ -66,13 +67,13 @@ pub(crate) fn events(bytes_max: usize) -> (EventQueue, Events) {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Vec<Event>> {
-        // A poisoned lock holds a whole vector: pushing cannot leave it half done.
+        // Poisoning is harmless: a panic cannot leave the vector inconsistent.
         self.queued.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl EventQueue {
-    /// Queues one event and wakes the core if it may be asleep. Never waits.
+    /// Queues one event and wakes the server if necessary. Never waits.
     pub(crate) fn push(&self, event: Event) {
         self.push_all(std::iter::once(event));
     }
@@ -103,7 +104,7 @@ impl EventQueue {
         }
     }
 
-    /// Returns when less than the bound is queued, so that the next chunk of committed entries may be pushed.
+    /// Waits until the queue is below its limit, so that the next chunk of entries can be pushed.
     pub(crate) async fn capacity(&self) {
         loop {
             if self.has_capacity() {
@@ -133,10 +134,10 @@ impl Events {
         self.shared.filled.load(Ordering::Acquire)
     }
 
-    /// Puts the calling thread to sleep until something is queued, or `limit` is over.
+    /// Blocks the calling thread until an event is queued or `limit` has passed.
     pub fn nap(&self, limit: Duration) {
         let queued = self.shared.lock();
-        // What there is then is found by the next look.
+        // The caller checks the queue afterwards, so the result is not needed.
         drop(
             self.shared
                 .arrived

@@ -1,9 +1,9 @@
-//! The runtime that openraft runs on: tokio, but for one timer and the channels of [`watch`].
+//! The async runtime for openraft: tokio, with different short sleeps and [`watch`] channels.
 //!
-//! openraft's task that forwards the log's completions sleeps one microsecond when two of them come close together. tokio's
-//! timer has a grain of one millisecond, so that pause would hold every reply back for a millisecond, some percent of the
-//! time under load. Here so short a sleep is one turn of the scheduler instead: what is runnable runs first,
-//! which is the batching that the pause is meant for.
+//! openraft's task that forwards log completions sleeps for one microsecond when two arrive close
+//! together. tokio's timer has a resolution of one millisecond, so under load that would delay a
+//! few percent of the replies by a millisecond. Here such a short sleep yields to the scheduler
+//! instead. Other runnable tasks go first, which gives the batching that the sleep is meant for.
 
 #[cfg(feature = "simulation")]
 pub(crate) mod seeded;
@@ -24,17 +24,17 @@ use openraft::rt::AsyncRuntime;
 )]
 type Tokio = openraft::impls::TokioRuntime;
 
-/// Pauses below this are a turn of the scheduler. Longer ones are left to the timer: openraft's clock, woken a little early by
-/// a turn, would tick again and again until its time has come.
+/// Shorter sleeps yield instead. Longer ones use the timer: woken early by a yield, openraft's
+/// ticker would spin until its deadline.
 const YIELD_MAX: Duration = Duration::from_micros(10);
 
-/// tokio with short sleeps that are short.
+/// tokio, without rounding short sleeps up to a millisecond.
 #[derive(Debug)]
 pub(crate) struct RaftRuntime {
     tokio: Tokio,
 }
 
-/// A sleep, or one turn of the scheduler.
+/// A timer sleep, or one yield to the scheduler.
 pub(crate) enum Sleep {
     /// Not polled yet.
     Yield,
@@ -44,7 +44,7 @@ pub(crate) enum Sleep {
     Timer(Pin<Box<tokio::time::Sleep>>),
 }
 
-/// In a simulation no time goes by in a turn, so that only no time at all may be one.
+/// Simulated time does not advance during a yield, so there only a zero sleep may yield.
 fn is_yield(duration: Duration) -> bool {
     #[cfg(feature = "simulation")]
     if seeded::is_running() {
@@ -157,13 +157,13 @@ impl AsyncRuntime for RaftRuntime {
     }
 }
 
-/// Runs something that may wait for the disk beside the raft thread.
+/// Runs blocking work, such as disk I/O, off the raft thread.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     #[cfg(feature = "simulation")]
     if seeded::is_running() {
-        // When another thread is done is nothing that could be repeated.
+        // Another thread's timing would not be reproducible.
         return work();
     }
     tokio::task::spawn_blocking(work)

@@ -25,7 +25,7 @@ fn options(dir: &Path) -> Options {
     options
 }
 
-/// A node and all that it has said.
+/// A node and the events that it has sent.
 struct Client {
     raft: Raft,
     events: Events,
@@ -349,7 +349,7 @@ fn with_payloads(dir: &Path) -> (Client, u64, Vec<Entry>) {
     (client, term, committed)
 }
 
-/// Says that a snapshot holds all up to `upto`, and waits until the log has dropped it.
+/// Reports a snapshot up to `upto`, and waits for the purge.
 fn purge(client: &Client, upto: u64) {
     client.raft.applied(upto);
     client.raft.snapshot_taken(upto, Some(upto));
@@ -378,7 +378,7 @@ fn committed_entries_can_be_read_back_and_purged_ones_cannot() {
         "beyond what is committed"
     );
     purge(&client, 50);
-    // One that took long to write, and is older than what the log has let go of since.
+    // A slow snapshot that finishes after the log was purged beyond it.
     client.raft.snapshot_taken(20, Some(10));
     assert!(client.raft.read(50..51).is_err());
     assert_eq!(
@@ -484,7 +484,7 @@ fn a_slow_core_holds_back_delivery_but_not_the_log() {
             .propose(term, number, big.clone())
             .expect("there is room");
     }
-    // Nobody drains: the log goes on without the core.
+    // Nothing drains the events, and the log still advances.
     let before = Instant::now();
     while client.raft.status().committed_index < Some(100) {
         assert!(before.elapsed() < TIMEOUT, "{:?}", client.raft.status());
@@ -527,7 +527,7 @@ fn a_task_without_budget_can_propose() {
     let mut client = Client::start(options(dir.path()));
     let term = client.until_leading();
     let raft = client.raft.clone();
-    // More sends in one turn than tokio allows a task before it is told to wait.
+    // More sends in one poll than tokio's cooperative budget allows.
     client.runtime.block_on(async move {
         for number in 0..1000 {
             raft.propose(term, number, payload(number))
@@ -575,7 +575,8 @@ fn a_log_that_fails_ends_the_node_and_nothing_is_committed_after_it() {
         .propose(term, 1, payload(1))
         .expect("there is room");
     client.until_committed(b"payload 1");
-    // The log prepares its next file on a thread of its own: the sync that fails must not be one of those.
+    // The log preallocates its next segment on another thread. The failing sync must not be one of
+    // those.
     let is_log = |(name, _): &&(String, usize)| name.ends_with(".seg");
     while disk.files().iter().filter(is_log).count() < 2 {
         std::thread::yield_now();
@@ -628,7 +629,7 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
     options.wal.segment_bytes = 64 << 10;
     options.wal.seal_after = Duration::from_millis(1);
 
-    // How many payloads the client had been told of when power went, and the disk that was found then.
+    // For each power loss: the number of acknowledged payloads, and the resulting disk image.
     let acked = Arc::new(AtomicUsize::new(0));
     let images: Arc<Mutex<Vec<(usize, SimulatedDisk)>>> = Arc::default();
     let (seen_acked, seen_images) = (Arc::clone(&acked), Arc::clone(&images));
@@ -637,7 +638,7 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
         let change = changes.fetch_add(1, Ordering::AcqRel);
         let mut images = seen_images.lock().expect("not poisoned");
         if images.len() < IMAGES_COUNT_MAX && (change < 40 || change.is_multiple_of(5)) {
-            // The client's count is read first: it may only be too small for the image.
+            // Read the count before taking the image, so that it can only be too low.
             let acked = seen_acked.load(Ordering::Acquire);
             let crash = if change.is_multiple_of(2) {
                 Crash::Random(change)
@@ -657,7 +658,7 @@ fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
                 .propose(term, number, payload(round * 3 + number))
                 .expect("there is room");
         }
-        // openraft has not heard of most of them when this comes.
+        // Most of them have not been submitted to openraft when this arrives.
         let last = payload(round * 3 + 2);
         client.until(|event| matches!(event, Event::Decided { payload } if *payload == last));
         let count = usize::try_from(round * 3 + 3).expect("a few");

@@ -1,22 +1,24 @@
-//! Where the snapshot that a node starts from meets its log. Called by `start`, before openraft sees either.
+//! Reconciles the snapshot with the log at startup, before openraft sees either.
 //!
-//! Always holds afterwards: the log goes on from the snapshot's last entry, or the node does not start.
+//! Afterwards the log continues from the snapshot's last entry, or the node refuses to start.
 
 use crate::storage::log_store::LogStore;
 use crate::types::LogId;
 use crate::types::error::log_failed;
 use crate::{RaftError, SnapshotPosition};
 
-/// Lets the log go on behind a snapshot that reached the disk before it.
+/// Resets the log if the snapshot reached the disk before the log did.
 ///
-/// Among several nodes, entries are committed by the others' disks, and executed and saved here before this node's log has synced
-/// them. After a power cut that log may end earlier, or hold what an earlier leader had put in their place. Nothing behind such an entry
-/// was ever committed (Raft's log matching), so the log is given up as for a snapshot that a leader sends.
+/// In a cluster, entries can be committed by other nodes, and applied and snapshotted here, before
+/// the local log has synced them. After a power failure the log may end early, or hold an earlier
+/// leader's entries at those indexes. By Raft's log matching property nothing after such an entry
+/// was committed, so the log is discarded as for a snapshot from the leader.
 pub(super) fn catch_up(
     store: &LogStore,
     snapshot: Option<&SnapshotPosition>,
 ) -> Result<(), RaftError> {
-    // A vote is synced before any entry of its term is taken: who lacks it has lost more than a power cut takes.
+    // A vote is synced before any entry of its term is accepted. A log without that vote has lost
+    // more than a power failure explains.
     let may_be_ahead = |snapshot: &&SnapshotPosition| {
         snapshot.membership.nodes.len() > 1
             && !store.is_uninitialized()
@@ -40,7 +42,7 @@ pub(super) fn catch_up(
         .map_err(|error| log_failed("going on behind the snapshot", error))
 }
 
-/// The log must continue where the snapshot ends: entries that are in neither are lost (P4: never start partial).
+/// Checks that the log continues where the snapshot ends. A node never starts with partial data.
 pub(super) fn check(
     store: &LogStore,
     snapshot: Option<&SnapshotPosition>,

@@ -1,9 +1,9 @@
-//! Nodes that are started again elsewhere.
+//! Nodes that restart with different addresses.
 
 use super::*;
 
 impl Cluster {
-    /// Starts a node again at another port, announced to clients otherwise. The other nodes are not told.
+    /// Restarts a node with new peer and client addresses, without telling the other nodes.
     fn move_node(&mut self, id: u64) {
         self.stop(id);
         let own = self.list.iter_mut().find(|listed| listed.id == id);
@@ -67,7 +67,7 @@ fn an_unreachable_announced_address_is_ignored() {
     let follower = 3 - leader;
     let before = cluster.nodes[&leader].raft.membership().nodes;
     cluster.stop(follower);
-    // As behind a gateway, or with a wrong list: nobody reaches it where it says that it is.
+    // As behind a gateway or with a wrong list: the announced address is unreachable.
     let mut list = cluster.list.clone();
     let own = list.iter_mut().find(|listed| listed.id == follower);
     let own = own.expect("listed");

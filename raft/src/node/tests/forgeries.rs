@@ -1,4 +1,4 @@
-//! What a caller can do that knows the secret, and says what no node would.
+//! Invalid requests from a peer that knows the cluster secret.
 
 use bytes::BytesMut;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
@@ -10,7 +10,7 @@ use crate::transport::frame::{Frame, Link};
 use crate::transport::message::{self, kind};
 use crate::types::{EntryPayload, LogEntry, LogId, Members, Payload, TypeConfig, Vote};
 
-/// Speaks as node 2, which does not run.
+/// Poses as node 2, which is not running.
 struct Forger {
     fake_peer: FakePeer,
     to: u64,
@@ -89,7 +89,7 @@ fn at(term: u64, index: u64) -> LogId {
     LogId::new(term.into(), index)
 }
 
-/// One entry behind `previous`, said to be committed.
+/// A request with one entry after `previous`, marked as committed.
 fn append_of(
     vote: Vote,
     previous: LogId,
@@ -173,7 +173,7 @@ impl Dice {
         self.0 % bound
     }
 
-    /// Mostly one of those that were spoken of last; else one nearby, of no later term than this.
+    /// Usually a recent position; otherwise a nearby one with a term of at most `term_max`.
     fn position(&mut self, known: &[LogId], term_max: u64) -> LogId {
         let mut recent = known.iter().rev().take(8).cycle();
         let back = self.below(3) * self.below(5);
@@ -275,7 +275,7 @@ fn a_learner_votes_for_a_candidate_that_promoted_it_despite_a_newer_log() {
     let added = applied_at(&cluster.nodes[&4]);
     cluster.stop(2);
     cluster.stop(3);
-    // Until no lease is left.
+    // Wait for all leases to expire.
     std::thread::sleep(Duration::from_secs(2));
     let grants = |to, membership_index| {
         let mut forger = Forger::of(&cluster, to);

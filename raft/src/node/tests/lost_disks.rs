@@ -1,4 +1,4 @@
-//! A data directory that is put back from a copy: its files are in order, and it has forgotten what it confirmed.
+//! Data directories that were wiped, or restored from an old copy that lacks acknowledged entries.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A follower of three whose directory is copied, and the leader.
+/// A three-node cluster, a stopped follower, and a copy of that follower's directory.
 fn with_a_copy() -> (Cluster, u64, tempfile::TempDir) {
     let mut cluster = Cluster::started(3);
     cluster.write("before the copy", &[1, 2, 3]);
@@ -36,7 +36,7 @@ fn a_node_on_an_older_copy_of_its_directory_stops_and_says_why() {
     let (mut cluster, follower, kept) = with_a_copy();
     cluster.start(follower);
     cluster.write("behind the copy", &[1, 2, 3]);
-    // A follower may execute an entry before it has synced and confirmed it.
+    // A follower can apply an entry before it has synced and acknowledged it.
     let leader = cluster.leader();
     cluster.until("all have confirmed it", |nodes| {
         let peers = nodes[&leader].raft.status().peers;
@@ -179,7 +179,7 @@ impl Cluster {
         outcome.expect_err("it is refused").to_string()
     }
 
-    /// Waits until a node cannot go on.
+    /// Waits for a node to fail.
     fn failure_of(&mut self, id: u64) -> RaftError {
         let began = Instant::now();
         let node = self.nodes.get_mut(&id).expect("it runs");

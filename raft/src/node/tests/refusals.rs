@@ -1,4 +1,4 @@
-//! Who is refused, and in which words: what an operator sees who has mixed something up.
+//! Which peers are refused, and the reason that the operator sees.
 
 use super::*;
 use crate::transport::address_book::AddressBook;
@@ -8,7 +8,7 @@ use crate::transport::{LocalNode, MembershipStatus, Purpose};
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
 
-/// A caller that a running cluster does not know, or knows otherwise.
+/// A peer whose identity the test chooses.
 pub(super) struct FakePeer {
     id: u64,
     dir_id: [u8; 16],
@@ -18,7 +18,7 @@ pub(super) struct FakePeer {
 }
 
 impl FakePeer {
-    /// Says all that node 2 would.
+    /// Has the identity of node 2.
     pub(super) fn second_of(cluster: &Cluster) -> Self {
         Self {
             id: 2,
@@ -29,7 +29,7 @@ impl FakePeer {
         }
     }
 
-    /// What node 1 answers who takes it for the node `to` on the directory `expected`.
+    /// Node 1's response to a handshake that expects node `to` with directory `expected`.
     async fn call(&self, cluster: &Cluster, to: u64, expected: [u8; 16]) -> String {
         match self
             .connect(cluster, 1, to, expected, Purpose::Append)
@@ -40,7 +40,7 @@ impl FakePeer {
         }
     }
 
-    /// Greets the node `called` as the node `to` on the directory `expected`.
+    /// Connects to node `called`, expecting node `to` with directory `expected`.
     pub(super) async fn connect(
         &self,
         cluster: &Cluster,
@@ -80,12 +80,12 @@ impl FakePeer {
     }
 }
 
-/// What a node knows that was a member when the cluster was formed, and has heard nothing since.
+/// The status of a founding member that has seen no later membership.
 fn member_of_old(id: u64, dir_id: [u8; 16]) -> MembershipStatus {
     named_at(LogId::new(0.into(), 0), id, dir_id)
 }
 
-/// What a node knows whose newest membership stands here, and names it.
+/// The status of a node whose latest membership is at `log_id` and includes it.
 pub(super) fn named_at(log_id: LogId, id: u64, dir_id: [u8; 16]) -> MembershipStatus {
     let node = crate::Node {
         dir_id,

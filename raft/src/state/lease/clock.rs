@@ -1,16 +1,18 @@
-//! The clock of leases. It goes on while the host is suspended, as the other nodes do (`CLOCK_BOOTTIME`, RULES.md 3).
+//! The lease clock. It uses `CLOCK_BOOTTIME`, which keeps counting while the host is suspended,
+//! because the other nodes keep running too.
 //!
-//! openraft's clock stands still then, so that an answer from before a suspension looks recent behind it: [`Awake`] tells them apart.
+//! openraft's clock stops during a suspension, so an old acknowledgement looks recent afterwards.
+//! [`Awake`] detects that case.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
-/// Shorter suspensions are within the part of a lease that is not used.
+/// Shorter suspensions fit into the lease's safety margin.
 const SUSPENSION_MIN: Duration = Duration::from_millis(10);
 
-/// See the module.
+/// Measures time both with and without suspensions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     origin: Instant,
@@ -25,7 +27,7 @@ impl Clock {
         }
     }
 
-    /// The time since the start, suspensions included.
+    /// The time since the start, including suspensions.
     pub(super) fn now(&self) -> Duration {
         #[cfg(feature = "simulation")]
         if crate::types::runtime::seeded::is_running() {
@@ -34,7 +36,7 @@ impl Clock {
         since_boot().saturating_sub(self.booted_for)
     }
 
-    /// The time since the start, suspensions left out.
+    /// The time since the start, excluding suspensions.
     pub(super) fn running(&self) -> Duration {
         self.origin.elapsed()
     }
@@ -45,16 +47,16 @@ fn since_boot() -> Duration {
     Duration::try_from(now).expect("the host has booted")
 }
 
-/// Since when the host has been running without a suspension.
+/// Tracks the end of the host's latest suspension.
 #[derive(Debug, Default)]
 pub(crate) struct Awake {
     suspended_for: Duration,
-    /// By [`Clock::running`]; `None` if there was no suspension.
+    /// Measured by [`Clock::running`]. `None` if there was no suspension.
     since: Option<Duration>,
 }
 
 impl Awake {
-    /// For how long, given both times of the [`Clock`].
+    /// The time since the latest suspension, given both readings of the [`Clock`].
     pub(super) fn duration(&mut self, now: Duration, running: Duration) -> Duration {
         let suspended_for = now.saturating_sub(running);
         if suspended_for > self.suspended_for + SUSPENSION_MIN {

@@ -1,11 +1,12 @@
-//! Entries that are in the log before openraft appends them.
+//! Single-node early append: entries that are in the log before openraft appends them.
 //!
-//! Where one node is the only member and leads, nothing about a proposal is open: the entry's term is the leader's, its index
-//! the next one. So the core's thread gives it to the log itself, and its sync begins two hand-overs between threads earlier.
-//! openraft hears of it later ([`Outbox`](crate::node::outbox::Outbox)), and appends what is there.
+//! When the leader is the only member, a proposal's term and index are already known. So the
+//! server's thread appends it directly, and the sync starts two thread switches earlier. openraft
+//! gets the proposal later, from the outbox, and its append finds the entry in place.
 //!
-//! Always holds: these entries are the log's end, and the next that openraft appends, in their order. If it means to append
-//! anything else, or to vote for anyone, the node ends: the log holds what clients were told of, and a restart recovers it.
+//! Invariant: these entries are the end of the log, and they are the next ones that openraft
+//! appends, in order. If openraft tries to append anything else, to vote or to truncate, the node
+//! stops. The log still holds every acknowledged write, and a restart recovers it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,27 +17,28 @@ use openraft::storage::IOFlushed;
 use super::{GROUP, LogStore, State, after, record_of};
 use crate::types::{EntryPayload, LogEntry, LogId, Payload, TypeConfig};
 
-/// See the module.
+/// The early appends that openraft has not caught up with, and their sync state.
 #[derive(Default)]
 pub(super) struct EarlyAppends {
-    /// Those that openraft has not appended yet, oldest first.
+    /// Entries that openraft has not appended yet, oldest first.
     entries: VecDeque<(LogId, Bytes)>,
-    /// The index behind the last one that is durable.
+    /// One past the last durable index.
     synced_end: u64,
-    /// Whom to tell when the entry with this index is durable: openraft has appended it before.
+    /// Callbacks of openraft appends that arrived before their entry was durable, by index.
     waiters: VecDeque<(u64, IOFlushed<TypeConfig>)>,
 }
 
 impl EarlyAppends {
-    /// Whether the log has this entry already, which openraft appends.
+    /// Matches an entry that openraft appends with the oldest early append. Returns true if the log
+    /// has the entry already.
     ///
     /// # Panics
-    /// It has another one in this place.
+    /// The log has a different entry at this position.
     pub(super) fn take_matching(&mut self, entry: &LogEntry) -> bool {
         let Some((log_id, payload)) = self.entries.pop_front() else {
             return false;
         };
-        // Not only equal bytes: the same.
+        // The same buffer, not merely equal bytes.
         let is_same =
             |bytes: &Bytes| bytes.as_ptr() == payload.as_ptr() && bytes.len() == payload.len();
         let is_it =
@@ -49,7 +51,7 @@ impl EarlyAppends {
         true
     }
 
-    /// openraft wants to know when all up to `index` is durable. Gives `callback` back if that is so.
+    /// Holds `callback` until `index` is durable. Returns it if that is already the case.
     pub(super) fn wait_for_sync(
         &mut self,
         index: u64,
@@ -62,9 +64,9 @@ impl EarlyAppends {
         None
     }
 
-    /// All up to `index` is durable. Returns those who wait for that.
+    /// Records that everything up to `index` is durable. Returns the callbacks that are now due.
     pub(super) fn synced(&mut self, index: u64) -> Vec<IOFlushed<TypeConfig>> {
-        // Not the highest so far: word of entries that were truncated since may have come last.
+        // Not the maximum: the previous sync may have covered entries that were since truncated.
         self.synced_end = index.saturating_add(1);
         let count = self
             .waiters
@@ -75,12 +77,12 @@ impl EarlyAppends {
             .collect()
     }
 
-    /// The log ends before `end`: whatever comes there next is not durable yet.
+    /// Records a truncation at `end`. Entries appended from there on are not durable yet.
     pub(super) fn truncated(&mut self, end: u64) {
         self.synced_end = self.synced_end.min(end);
     }
 
-    /// Fails if there are such entries: whoever votes or truncates now would not know of them.
+    /// Fails if early appends are pending, because a vote or a truncation would ignore them.
     pub(super) fn ensure_none_pending(&self, action: &str) -> io::Result<()> {
         match self.entries.front() {
             None => Ok(()),
@@ -92,7 +94,7 @@ impl EarlyAppends {
 }
 
 impl State {
-    /// The index behind the last entry.
+    /// One past the last index, including early appends.
     pub(super) fn end(&self) -> u64 {
         after(
             self.early_appends
@@ -105,11 +107,14 @@ impl State {
 }
 
 impl LogStore {
-    /// Appends a proposal of the leader of `term`, if that is this node and it is the only member. The caller sees to it that
-    /// openraft is given no other entry meanwhile, and this one next. False if nothing was appended.
+    /// Appends a proposal if this node is the leader in `term` and the only member. Returns false
+    /// if nothing was appended.
+    ///
+    /// The caller must ensure that openraft gets this entry next, with no other entry in between.
     pub(crate) fn append_early(&self, term: u64, payload: &Bytes) -> bool {
         let mut state = self.lock();
-        // Asked under the lock: a vote is looked at there, too, after the leadership has ended.
+        // Checked under the lock: `save_vote` ends leadership first, and then looks for early
+        // appends under the same lock.
         if !self.leadership.is_single_node_leader(term) {
             return false;
         }
@@ -119,7 +124,7 @@ impl LogStore {
             payload: EntryPayload::Normal(Payload(payload.clone())),
         };
         let on_synced = self.on_synced(log_id.index, Some(payload.clone()), None);
-        // If the log has failed, openraft's own append says so.
+        // If the log has failed, openraft's own append reports it.
         let is_appended = record_of(&entry)
             .is_ok_and(|record| self.wal.append(GROUP, vec![record], on_synced).is_ok());
         if is_appended {

@@ -1,9 +1,11 @@
-//! When openraft hears that this node's log is synced.
+//! Delays telling openraft that the leader's own log is synced.
 //!
-//! What a leader has on its disk commits nothing before a follower has it, too, and followers mostly answer later. So openraft
-//! hears of the leader's own sync together with the next answer, and its thread is woken once for both.
+//! The leader's sync commits nothing until a follower also has the entry, and followers usually
+//! answer later. So the notification is delivered with the next acknowledgement, and the raft
+//! thread wakes once for both.
 //!
-//! Always holds: nothing is kept back that commits what a follower has confirmed, nor across a vote, behind which another node may lead.
+//! Invariant: a notification is never delayed if it would commit an entry that a follower has
+//! acknowledged, nor across a vote, after which another node may be the leader.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,15 +15,15 @@ use crate::types::TypeConfig;
 
 type Callbacks = Vec<IOFlushed<TypeConfig>>;
 
-/// See the module. Clones share it.
+/// Holds openraft's pending flush callbacks. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct FlushNotifier(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// The index behind the last entry that another node has confirmed.
+    /// One past the last index that a follower has acknowledged.
     confirmed_end: u64,
-    /// Behind the last that is durable here, and behind the last of which openraft has heard that.
+    /// One past the last index that is durable locally, and past the last one reported to openraft.
     synced_end: u64,
     notified_end: u64,
     callbacks: Callbacks,
@@ -32,27 +34,30 @@ impl FlushNotifier {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All up to `index` is durable here, which `callbacks` are to say: now, or if that `can_wait`, with an answer.
+    /// Records that everything up to `index` is durable locally. Runs `callbacks` now, or with the
+    /// next acknowledgement if `can_wait` allows it.
     pub(super) fn synced(&self, index: u64, callbacks: Callbacks, can_wait: impl FnOnce() -> bool) {
         let mut state = self.lock();
         state.callbacks.extend(callbacks);
         state.synced_end = index.saturating_add(1);
-        // A group commit speaks for several entries, of which a follower may have confirmed only the first.
+        // A group commit covers several entries, and a follower may have acknowledged only the
+        // first.
         let commits = state.confirmed_end > state.notified_end;
-        // Asked under the lock: who ends the leadership calls `notify` behind it.
+        // Checked under the lock: whatever ends leadership calls `notify` afterwards.
         if commits || !can_wait() {
             notify(state);
         }
     }
 
-    /// Another node has all up to `index` on its disk.
+    /// Records that a follower has synced everything up to `index`.
     pub(crate) fn confirmed(&self, index: u64) {
         let mut state = self.lock();
         state.confirmed_end = state.confirmed_end.max(index.saturating_add(1));
         notify(state);
     }
 
-    /// Tells all that was kept back. What follows may be another log, from any of these entries on.
+    /// Runs all delayed callbacks and resets the indexes: a new leader may replace any of these
+    /// entries.
     pub(super) fn notify_before_vote(&self) {
         let mut state = self.lock();
         (state.confirmed_end, state.synced_end) = (0, 0);

@@ -40,8 +40,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, READ_BYTES_MAX)
     }
 
-    // The state machine reads through this: one bounded chunk at a time, however long the range is. Between chunks that came
-    // from the files the other tasks of the raft thread have a turn.
+    // The state machine reads through this, one bounded chunk at a time. Yielding between chunks
+    // lets the other tasks on the raft thread run.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,

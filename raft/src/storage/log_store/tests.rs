@@ -1,4 +1,4 @@
-//! openraft's own storage suite over the real log in a temporary directory, and what it leaves out.
+//! Runs openraft's storage suite on the real log, and tests what the suite does not cover.
 
 use std::sync::Mutex;
 
@@ -15,7 +15,7 @@ use crate::state::lease::Lease;
 use crate::types::{Members, Payload, StoredMembers, Vote};
 use std::time::Duration;
 
-/// A state machine that only remembers, as the suite wants one; the crate's own holds nothing.
+/// The suite needs a state machine that keeps state, which the production one does not.
 #[derive(Clone, Default)]
 struct Remembering {
     remembered: Arc<Mutex<Remembered>>,
@@ -235,7 +235,7 @@ fn the_memberships_found_at_a_start_are_those_of_the_whole_log() {
         append(&mut store, 1, normal());
     }
     let kept = append(&mut store, 1, EntryPayload::Membership(members(&[1, 2])));
-    // One that the next leader replaces by another entry at its place, and then one at the same place in a later term.
+    // The next leader overwrites this membership with a normal entry.
     append(&mut store, 1, EntryPayload::Membership(members(&[1, 3])));
     run(store.truncate_after(Some(LogId::new(1.into(), kept)))).expect("truncated");
     index = kept + 1;
@@ -272,7 +272,7 @@ fn the_memberships_found_at_a_start_are_those_of_the_whole_log() {
     }
 }
 
-/// A store whose node leads alone in term 1, with its blank.
+/// A store whose node is the single-node leader in term 1, with its blank entry appended.
 async fn leading(dir: &TempDir) -> LogStore {
     let mut store = open(dir);
     let vote = Vote {
@@ -370,11 +370,11 @@ async fn append_eighths(store: &mut LogStore, range: std::ops::Range<u64>) {
     appended.expect("the log works");
 }
 
-/// Nine entries that have left memory.
+/// A store with nine entries that are on disk but no longer in memory.
 async fn on_disk_only(dir: &TempDir) -> LogStore {
     let mut store = open(dir);
     append_eighths(&mut store, 0..9).await;
-    // After a pause all are taken to have what is durable.
+    // The log evicts durable entries from memory after an idle period.
     while !store.wal.has_left_memory(GROUP, 8) {
         std::thread::sleep(Duration::from_millis(1));
     }

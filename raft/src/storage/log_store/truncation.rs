@@ -1,4 +1,5 @@
-//! How the log loses entries, at either end: for openraft, and at a start whose snapshot is ahead of the log.
+//! Truncates and purges the log: for openraft, and at startup when the snapshot is ahead of the
+//! log.
 
 use std::io;
 
@@ -9,7 +10,7 @@ use super::{GROUP, LogStore, after};
 use crate::types::LogId;
 
 impl LogStore {
-    /// Drops the entries behind this one; all without one.
+    /// Drops the entries after `last`, or all entries if it is `None`.
     pub(super) fn truncate_suffix(&self, last: Option<LogId>) -> Result<(), io::Error> {
         self.wal
             .truncate_after(GROUP, last.map(|last| last.index))
@@ -27,8 +28,8 @@ impl LogStore {
         Ok(())
     }
 
-    /// Drops all entries; then the log goes on behind this one, which it does not have. What may never have been committed is cut
-    /// off first, so that no archive takes it for history.
+    /// Drops all entries and continues the log after `last`, which is not in the log. Entries that
+    /// may be uncommitted are truncated first, so that the archive does not record them as history.
     pub(crate) fn reset_to(&self, last: LogId) -> Result<(), io::Error> {
         let committed = self.hinted_commit()?.filter(|it| it.index < last.index);
         let (_, purged) = self.ends();
@@ -36,7 +37,7 @@ impl LogStore {
         self.purge_through(last)
     }
 
-    /// The entry that `save_committed` named last before this start, if the log has it.
+    /// The last commit hint saved before this start, if the log has that entry.
     fn hinted_commit(&self) -> Result<Option<LogId>, io::Error> {
         let mut hint = self.wal.bounds(GROUP).committed_hint.unwrap_or_default();
         let (Ok(term), Ok(index)) = (hint.try_get_u64_le(), hint.try_get_u64_le()) else {
@@ -53,7 +54,7 @@ impl LogStore {
         Ok(entries.first().map(|entry| entry.log_id.leader_id.term))
     }
 
-    /// Forgets all entries up to this one, which need not be there; then the log goes on behind it.
+    /// Drops all entries up to `upto`, which need not be in the log. The log continues after it.
     pub(crate) fn purge_through(&self, upto: LogId) -> Result<(), io::Error> {
         let position = LogPosition {
             index: upto.index,

@@ -1,4 +1,4 @@
-//! One stream of entries to a follower.
+//! One pipelined replication stream to a follower.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,13 +17,14 @@ use crate::transport::membership_status::Confirmed;
 use crate::transport::message::{self, SentAppend, kind};
 use crate::types::{LogId, TypeConfig};
 
-/// Bytes of requests without an answer, at most. Each answer, a heartbeat's too, waits until all before it is on the follower's disk:
-/// more than a slow disk writes within a lease would have a large write fence its own leader.
+/// The limit on unacknowledged bytes. Every response, even to a heartbeat, waits until all earlier
+/// entries are on the follower's disk. With more in flight than a slow disk writes within a lease,
+/// a large write would fence its own leader.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
-/// Requests without an answer, at most: as many as openraft's other end takes in.
+/// The limit on unacknowledged requests, which matches what the receiver queues.
 const IN_FLIGHT_COUNT_MAX: usize = 64;
 
-/// An append that has no answer yet.
+/// An unacknowledged append.
 struct InFlight {
     seq: u64,
     asked: SentAppend,
@@ -32,15 +33,16 @@ struct InFlight {
     sent_at: Instant,
 }
 
-/// While the oldest request has waited for longer than this, no other is taken from openraft.
+/// No new request is taken from openraft while the oldest has been in flight for longer than this.
 ///
-/// openraft counts an answer for each request in flight that ends no later than what the answer confirms, and takes the sending
-/// time of the newest of them for the lease. After a pause of the process, the answer to a request from before it thus vouched
-/// for one from behind it, which no follower had seen: a leader that had been replaced meanwhile answered reads. This bounds
-/// the error; it lies well within the part of the lease that is not used.
+/// openraft applies a response to every request in flight that ends at or before the acknowledged
+/// index, and renews the lease from the newest one's send time. After a process pause, the response
+/// to a request sent before the pause could vouch for one sent after it, which no follower has
+/// seen. A deposed leader would then serve reads. This limit bounds the error to well within the
+/// lease's safety margin.
 const LATE: Duration = Duration::from_millis(100);
 
-/// The next request. None comes while an answer is late: then the answer wakes this task.
+/// The next request. Stays pending while a response is late; that response wakes the task.
 async fn next_unless_late<S: Stream + Unpin>(
     input: &mut S,
     sent_at: Option<Instant>,
@@ -54,14 +56,16 @@ async fn next_unless_late<S: Stream + Unpin>(
     .await
 }
 
-/// A request without entries only tells the follower what is committed. So long it waits for one with entries, which tells that, too.
+/// How long a request that only updates the commit index waits for one with entries, which carries
+/// the index too.
 ///
-/// Under load nearly all of them are saved: for each of them the follower would wake, execute, answer, and wake this node, while
-/// a client waits here for its reply. A follower's own reads are behind by this much more.
+/// Under load this saves nearly all such requests. Each would make the follower wake, apply and
+/// respond, and wake this node while a client waits for its reply. The cost is that follower reads
+/// are this much staler.
 const COMMIT_HOLD: Duration = Duration::from_millis(1);
 
-/// While entries follow each other closely, a follower hears of commits this often, and executes several batches at once:
-/// to wake its core for each takes a processor from the next sync.
+/// Under continuous writes, a follower learns the commit index only this often, and applies several
+/// batches at once. Waking its server thread for each batch would take a CPU from the next sync.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(16);
 
 /// A request that waits for [`COMMIT_HOLD`].
@@ -70,14 +74,15 @@ struct Held {
     due: Instant,
 }
 
-/// For how long nothing is taken from openraft for a follower that has just got entries, and that no majority needs
-/// ([`QuorumFollowers`](crate::state::quorum_followers::QuorumFollowers)): then it gets several in one request.
+/// How long entries accumulate for a follower that is not one of the
+/// [`QuorumFollowers`](crate::state::quorum_followers::QuorumFollowers). It then gets them in one
+/// request.
 const BATCH_INTERVAL: Duration = Duration::from_millis(16);
 
-/// See [`BATCH_INTERVAL`].
+/// A running [`BATCH_INTERVAL`].
 struct Batching {
     until: Instant,
-    /// When it is asked whether the follower is needed.
+    /// When to check next whether the quorum needs this follower.
     next_check: Instant,
 }
 
@@ -89,16 +94,16 @@ pub(super) struct Appends<'s, S> {
     /// The last entry that this stream has sent.
     last_sent: Option<LogId>,
     held: Option<Held>,
-    /// What the last request said is committed, and since when requests say that.
+    /// The commit index in the last request, and when it was first sent.
     sent_commit: Option<(Option<LogId>, Instant)>,
     batching: Option<Batching>,
     lag_threshold: LagThreshold,
-    /// The requests of this stream that have no answer yet.
+    /// This stream's unacknowledged requests.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
-    /// When the other end is taken for gone, while it owes answers.
+    /// When the follower is considered gone, if requests are still in flight.
     deadline: Instant,
-    /// Comes when something of this stream is due, or earlier.
+    /// Fires at or before the next deadline of this stream.
     timer: Pin<Box<Sleep>>,
     is_timer_set: bool,
     ended: bool,
@@ -106,8 +111,8 @@ pub(super) struct Appends<'s, S> {
 
 impl<S> Drop for Appends<'_, S> {
     fn drop(&mut self) {
-        // Until there is another stream this follower confirms nothing, and is never late.
-        // A heartbeat's stream says nothing of that.
+        // Without a stream this follower acknowledges nothing, yet would never count as lagging.
+        // Heartbeat streams send no entries, so their end does not matter.
         if self.last_sent.is_some() {
             self.peer.quorum_followers.leave(self.peer.target);
         }
@@ -115,7 +120,7 @@ impl<S> Drop for Appends<'_, S> {
 }
 
 impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s, S> {
-    /// The peer has a link.
+    /// The peer must be connected.
     pub(super) fn new(peer: &'s mut Peer, input: S) -> Self {
         Self {
             peer,
@@ -135,7 +140,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    /// The next answer; `None` when the input has ended and all is answered.
+    /// The next response. `None` once the input has ended and every request is answered.
     pub(super) async fn next(&mut self) -> Option<Rpc<StreamAppendResult<TypeConfig>>> {
         if self.ended || (self.input_ended && self.in_flight.is_empty() && self.held.is_none()) {
             return None;
@@ -143,7 +148,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         match self.advance().await {
             Ok(Some(result)) => {
                 if result.is_err() {
-                    // The other end stops here, too; what follows on this link would not be answered.
+                    // The follower ends its stream too, so later requests on this link would go
+                    // unanswered.
                     self.peer.link = None;
                     self.ended = true;
                 }
@@ -193,8 +199,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    /// Sets the alarm for what is due first. One that is set for an earlier time stays, and is set again when it has come: each
-    /// change wakes this thread's runtime, and nearly all that is held leaves before its time.
+    /// Sets the timer for the earliest deadline. A timer that is already set earlier is left alone
+    /// and rearmed when it fires: every reset wakes the runtime, and most held requests are sent
+    /// before their deadline.
     fn set_timer(&mut self) {
         let answer_due = (!self.in_flight.is_empty()).then_some(self.deadline);
         let held_due = self.held.as_ref().map(|held| held.due);
@@ -234,8 +241,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    /// A request that was taken in time may come from behind a pause of the process all the same: sent or held, an older
-    /// answer would vouch for it (see [`LATE`]).
+    /// Fails if the process was paused after a request was taken. Whether that request is sent or
+    /// held, an older response would vouch for it (see [`LATE`]).
     fn check_for_pause(&self) -> io::Result<()> {
         let oldest = self.in_flight.front();
         if oldest.is_none_or(|oldest| oldest.sent_at.elapsed() <= 2 * LATE) {
@@ -247,17 +254,18 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
 
     fn send_or_hold(&mut self, mut request: AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         self.check_for_pause()?;
-        // What is held is older, and says nothing that this one does not say.
+        // This request supersedes the held one.
         let held = self.held.take();
         if let Some(last) = request.entries.last().map(|entry| entry.log_id) {
             if !self.peer.retention.reaches(last.index) {
                 return Err(io::Error::other("it lags further than the log is kept"));
             }
             self.last_sent = Some(last);
-            // One that is behind what is committed has to catch up.
+            // A follower behind the commit index is catching up, and is not batched.
             let is_recent = Some(last) >= request.leader_commit;
             let now = Instant::now();
-            // These entries are still to be committed, and the request that says so makes up for what is left out here.
+            // The commit index can be withheld here: these entries are uncommitted, so a later
+            // request will carry a newer one.
             if Some(last) > request.leader_commit
                 && let Some((committed, since)) = self.sent_commit
                 && now < since + COMMIT_INTERVAL
@@ -278,7 +286,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             });
             return Ok(());
         }
-        // Others ask how far the follower's log is like this one.
+        // This is a probe for where the follower's log matches, so it cannot wait.
         if request.prev_log_id.is_none() || request.prev_log_id != self.last_sent {
             return self.send(&request);
         }
@@ -334,7 +342,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             self.peer.peer_disks.note_report(self.peer.target, is_full);
             return Ok(None);
         }
-        // Otherwise it is the answer to a request of a stream that was dropped.
+        // A lower sequence number is a response for a stream that was dropped.
         let Some(answered) = self
             .in_flight
             .pop_front_if(|oldest| oldest.seq <= frame.seq)
@@ -375,7 +383,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    /// openraft takes for granted that a follower keeps what it has confirmed. One that has not stops at the next greeting.
+    /// openraft assumes that a follower keeps what it has acknowledged, so it must not see this
+    /// conflict. The follower stops at its next handshake.
     fn check_conflict(&self, term: u64, index: u64) -> io::Result<()> {
         let local = self.peer.local.as_ref();
         let confirmed =

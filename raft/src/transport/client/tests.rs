@@ -1,4 +1,4 @@
-//! What goes over the link for what openraft asks.
+//! Tests of which requests a replication stream sends, and when.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ fn log_id(index: u64) -> LogId {
     LogId::new(1.into(), index)
 }
 
-/// A request of the leader of term 1 with one entry behind `previous`, or without any.
+/// A request in term 1 with zero or one entries after `previous`.
 fn request(previous: u64, entries: usize, committed: u64) -> AppendEntriesRequest<TypeConfig> {
     let entry = LogEntry {
         log_id: log_id(previous + 1),
@@ -37,7 +37,8 @@ async fn received(requests: Vec<AppendEntriesRequest<TypeConfig>>) -> Vec<(usize
     received_in(&QuorumFollowers::default(), requests).await
 }
 
-/// Sends these requests to a follower that has all that it is asked for; returns what it got: how many entries, and what is committed.
+/// Sends the requests to a follower that accepts everything. Returns the entry count and commit
+/// index of each request that it received.
 async fn received_in(
     quorum_followers: &QuorumFollowers,
     requests: Vec<AppendEntriesRequest<TypeConfig>>,

@@ -1,4 +1,4 @@
-//! Messages survive their bytes, and other bytes are refused.
+//! Messages round-trip, and malformed ones are refused.
 
 use super::*;
 use crate::types::{EntryPayload, Payload};
@@ -20,7 +20,7 @@ fn bytes_of(put: impl FnOnce(&mut BytesMut)) -> Bytes {
     out.freeze()
 }
 
-/// What each cut of the bytes gives must be an error.
+/// Asserts that every proper prefix, and one extra byte, is refused.
 fn refuses_cuts<T>(bytes: &Bytes, take: impl Fn(Bytes) -> io::Result<T>) {
     for cut in 0..bytes.len() {
         assert!(
@@ -109,7 +109,7 @@ fn what_no_leader_would_append_is_refused() {
     }
 }
 
-/// Node 3 has sent entry 5 behind entry 4, in term 4.
+/// Node 3 has sent entry 5 after entry 4, in term 4.
 fn asked() -> SentAppend {
     SentAppend {
         vote: vote(4),

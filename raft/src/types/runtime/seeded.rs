@@ -10,7 +10,7 @@ thread_local! {
     static STATE: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// A simulation begins on this thread, with this seed; or ends.
+/// Starts a simulation on this thread with the given seed. `None` ends it.
 pub fn seed(seed: Option<u64>) {
     STATE.set(seed);
 }
@@ -21,7 +21,7 @@ pub fn is_running() -> bool {
     STATE.get().is_some()
 }
 
-/// Where openraft's chance comes from: the thread's seed in a simulation, the operating system elsewhere.
+/// openraft's random number generator: seeded in a simulation, from the OS otherwise.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Chance;
 

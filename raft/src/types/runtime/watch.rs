@@ -1,7 +1,9 @@
-//! openraft's watch channels: a value, its version, and those who wait for the next one.
+//! Watch channels for openraft: a value, its version, and receivers that wait for the next version.
 //!
-//! An entry passes a dozen of them, and most have one receiver or none. tokio's are made for many: each send takes eight locks,
-//! and who is woken first is left to a chance that no simulation can seed. Here receivers are woken in the order in which they wait.
+//! Each entry passes through about a dozen of these, most with at most one receiver. tokio's watch
+//! channel is built for many receivers: a send takes eight locks, and the wake-up order is random
+//! in a way that a simulation cannot seed. This one wakes receivers in the order in which they
+//! waited.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -10,7 +12,7 @@ use openraft::async_runtime::watch::{self, RecvError, SendError};
 use openraft::{OptionalSend, OptionalSync};
 use tokio::sync::Notify;
 
-/// The kind of channel.
+/// Selects this implementation in the runtime.
 #[derive(Debug)]
 pub(crate) struct OrderedWatch;
 
@@ -35,7 +37,7 @@ impl<T> Channel<T> {
     }
 }
 
-/// Sends. The channel is closed when the last one is dropped.
+/// The sending half. The channel closes when the last sender is dropped.
 pub(crate) struct Sender<T>(Arc<Channel<T>>);
 
 impl<T> Clone for Sender<T> {
@@ -53,10 +55,10 @@ impl<T> Drop for Sender<T> {
     }
 }
 
-/// Receives.
+/// The receiving half.
 pub(crate) struct Receiver<T> {
     channel: Arc<Channel<T>>,
-    /// The last version of which it has heard.
+    /// The last version that this receiver has seen.
     seen: u64,
 }
 
@@ -128,7 +130,8 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<OrderedWatch, T> for Sen
 impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<OrderedWatch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // In this order: the bell is heard for all that is sent after the look, and a last value counts before the end.
+            // The order matters. Registering first catches every send after the check, and reading
+            // the version after `is_closed` delivers the last value before the close.
             let notified = self.channel.changed.notified();
             let is_closed = self.channel.senders_count.load(SeqCst) == 0;
             let version = self.channel.version.load(SeqCst);
@@ -137,7 +140,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<OrderedWatch, T> for R
                 return Ok(());
             }
             if is_closed {
-                // Who asks again and again must not keep the thread.
+                // A caller that retries in a loop must not monopolize the thread.
                 tokio::task::coop::consume_budget().await;
                 return Err(RecvError(()));
             }
