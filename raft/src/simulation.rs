@@ -76,7 +76,7 @@ pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, Raf
     tokio::spawn(async move {
         running.await;
         if let Err(error) = closing.close() {
-            tracing::debug!("the log is not closed: {error}");
+            tracing::debug!("cannot close the log: {error}");
         }
     });
     let (raft, events) = handle_parts.into_handle(openraft, None);

@@ -126,9 +126,15 @@ impl AddressChanges {
         let pause = self.outbox.pause(&self.raft);
         let moved = ChangeMembers::SetNodes(BTreeMap::from([(addresses.id, node)]));
         match commit(&self.raft, moved, true).await {
-            Ok(()) => tracing::info!(node = addresses.id, "a member has moved to {description}"),
+            Ok(()) => tracing::info!(
+                node = addresses.id,
+                "member address changed to {description}"
+            ),
             // The member will announce itself again.
-            Err(error) => tracing::debug!(node = addresses.id, "its move is not written: {error}"),
+            Err(error) => tracing::debug!(
+                node = addresses.id,
+                "cannot record the address change: {error}"
+            ),
         }
         drop(pause);
     }
@@ -158,7 +164,7 @@ impl AddressChanges {
                     .is_some();
                 if is_lost && has_state && !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
-                        "this node was removed from the cluster; to have it taken in again, start it with --rejoin and use RAFT ADD"
+                        "this node was removed from the cluster; to add it again, start it with --rejoin and run RAFT ADD"
                     );
                 }
                 continue;
@@ -193,7 +199,7 @@ impl AddressChanges {
         for (id, node) in nodes.iter().filter(|(id, _)| **id != own.id) {
             let called = self.local.connect_member(*id, node, Purpose::Control);
             if let Err(error) = called.await {
-                tracing::debug!(node = id, "not reached: {error}");
+                tracing::debug!(node = id, "cannot reach the member: {error}");
             }
         }
     }

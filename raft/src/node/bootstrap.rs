@@ -63,23 +63,23 @@ impl Wait {
     fn describe(&self, id: u64) -> String {
         match self {
             Self::Unreachable(why) => format!("node {id} does not answer: {why}"),
-            Self::OtherList => format!("node {id} was started with another list of nodes"),
+            Self::OtherList => format!("node {id} was started with a different node list"),
             Self::InCluster(cluster) => format!(
-                "node {id} is in cluster {cluster}; its leader calls this node if the membership names it \
-                 (RAFT ADD on any of its nodes does that)"
+                "node {id} is in cluster {cluster}; this node joins once it is a member \
+                 (run RAFT ADD on any node of that cluster)"
             ),
             Self::Replaced(cluster) => format!(
-                "cluster {cluster} knows node {id} by another data directory (RAFT REPLACE on any of its nodes takes it in)"
+                "cluster {cluster} knows node {id} by another data directory (run RAFT REPLACE on any node of that cluster)"
             ),
-            Self::Bootstraps => format!("node {id} forms the cluster"),
-            Self::Rejoins => format!("node {id} waits to be taken in (RAFT REPLACE)"),
+            Self::Bootstraps => format!("waiting for node {id} to bootstrap the cluster"),
+            Self::Rejoins => format!("node {id} is waiting to rejoin a cluster (run RAFT REPLACE)"),
             Self::NeedsInit => format!(
-                "node {id} lists fewer than {LISTED_COUNT_MIN} nodes, and cannot tell a first start from lost disks \
-                 (RAFT INIT here makes them a new, empty cluster)"
+                "node {id} lists fewer than {LISTED_COUNT_MIN} nodes and cannot tell a first start \
+                 from lost disks (run RAFT INIT here to create a new, empty cluster)"
             ),
             Self::NoLogYet(cluster) => format!(
-                "node {id} is in cluster {cluster}, and waits for its leader; if RAFT INIT was broken off instead, \
-                 empty the data directory, which holds nothing yet"
+                "node {id} is in cluster {cluster} and is waiting for its leader; if RAFT INIT was \
+                 interrupted, empty the data directory, which holds no data yet"
             ),
         }
     }
@@ -149,7 +149,7 @@ pub(crate) async fn run_on_request(local: &LocalNode, raft: &OpenRaft) -> Result
         }
         Some(cluster) => Err(refused(Wait::NoLogYet(cluster).describe(local.id))),
         None if local.options.may_form && !needs_init(local) => {
-            Err(refused("the listed nodes form a cluster by themselves"))
+            Err(refused("the listed nodes bootstrap automatically"))
         }
         None => {
             let members = probed.map_err(|waits| refused(describe_all(&waits)))?;
@@ -174,7 +174,8 @@ pub(crate) fn warn_of_unlisted(local: &LocalNode, members: &Members) {
     if !unlisted.is_empty() {
         tracing::warn!(
             nodes = ?unlisted,
-            "`cluster` lacks members: list them for the next start, so that this node asks them if it has lost its disk"
+            "some members are missing from the `cluster` option: add them before the next start, \
+                 so that this node can ask them if it loses its disk"
         );
     }
 }
@@ -256,7 +257,7 @@ async fn initialize(
     members: BTreeMap<u64, Node>,
 ) -> Result<(), RaftError> {
     let cluster = local.own_or_new_cluster()?;
-    tracing::info!(%cluster, nodes = members.len(), "forming a cluster");
+    tracing::info!(%cluster, nodes = members.len(), "bootstrapping a new cluster");
     match raft.initialize(members).await {
         // `NotAllowed` means that a leader reached this node first, so it has a membership too.
         Ok(()) | Err(OpenRaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),

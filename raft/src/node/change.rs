@@ -59,19 +59,19 @@ pub enum ChangeError {
     #[error("this node does not lead")]
     NotLeader,
     /// The node was started without peers.
-    #[error("this node was started without peers: give it --cluster with its own address")]
+    #[error("this node was started without peers: restart it with --cluster and its own address")]
     Alone,
     /// There is no such member.
-    #[error("node {0} is no member of the cluster")]
+    #[error("node {0} is not a member of the cluster")]
     NoMember(u64),
     /// The node is already a member.
-    #[error("node {0} is a member of the cluster already")]
+    #[error("node {0} is already a member of the cluster")]
     IsMember(u64),
     /// The last voter cannot be removed.
     #[error("node {0} is the only voter")]
     LastVoter(u64),
     /// Leadership can be transferred only to a voter other than the leader.
-    #[error("node {0} is no other voter")]
+    #[error("node {0} is not a voter, or is already the leader")]
     NoVoter(u64),
     /// The other node is unreachable, or in the wrong state.
     #[error("node {id} at {address}: {reason}")]
@@ -87,9 +87,7 @@ pub enum ChangeError {
     #[error("node {0} {1}")]
     NotReady(u64, &'static str),
     /// The change may be in the log, and may or may not commit.
-    #[error(
-        "no majority answers: the change may be made once one does, which RAFT STATUS will show"
-    )]
+    #[error("no quorum: the change may still commit once a majority answers; check RAFT STATUS")]
     Unknown,
     /// The change was refused, for this reason.
     #[error("{0}")]

@@ -118,7 +118,7 @@ impl Raft {
         }
         assert!(
             payload.len() <= PAYLOAD_BYTES_MAX,
-            "a payload of {} bytes does not fit into the log",
+            "a payload of {} bytes exceeds the log's limit",
             payload.len()
         );
         let request = Request {

@@ -44,7 +44,7 @@ pub(crate) type ChangeLock = Arc<tokio::sync::Mutex<()>>;
 
 async fn wait_for(change_lock: &ChangeLock) -> Result<MutexGuard<'_, ()>, ChangeError> {
     let waited = tokio::time::timeout(OTHER_CHANGE_MAX, change_lock.lock()).await;
-    waited.map_err(|_| refused("another change of the cluster does not come to its end"))
+    waited.map_err(|_| refused("timed out waiting for another cluster change"))
 }
 
 /// Runs a change to completion. Without a quorum that can take forever, so `done` may be called
@@ -66,8 +66,8 @@ pub(crate) async fn run_to_completion(
     }
     done(Err(ChangeError::Unknown));
     match changing.await {
-        Ok(()) => tracing::info!("the change that waited for a majority was made"),
-        Err(error) => tracing::warn!(%error, "the change that waited for a majority has ended"),
+        Ok(()) => tracing::info!("the cluster change that waited for a quorum committed"),
+        Err(error) => tracing::warn!(%error, "the cluster change that waited for a quorum failed"),
     }
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn change(
         Change::Replace { id, peer_address } => {
             let local = local.ok_or(ChangeError::Alone)?;
             if replace(&raft, &local, id, peer_address).await? {
-                drop(guard); // it may take long to catch up
+                drop(guard); // Catching up can take long.
                 promote_when_caught_up(&raft, &local, &change_lock, id).await?;
             }
             Ok(())
@@ -217,7 +217,7 @@ async fn add(
     let (_, info) = probed.map_err(|error| failed(error.to_string()))?;
     if let Some(cluster) = info.cluster {
         return Err(failed(format!(
-            "its directory belongs to cluster {cluster}; give it an empty one"
+            "its directory belongs to cluster {cluster}; start it with an empty directory"
         )));
     }
     // A former single node has no address in the membership yet, and the new node needs one.
@@ -299,7 +299,7 @@ async fn replace(
 ) -> Result<bool, ChangeError> {
     if *raft.node_id() == id {
         return Err(refused(format!(
-            "node {id} leads, and only another leader can replace it"
+            "node {id} is the leader; only another leader can replace it"
         )));
     }
     let lost = member(raft, id)?;
@@ -308,10 +308,10 @@ async fn replace(
     let probed = local.connect(id, &address, None, Purpose::Probe).await;
     let reason = match probed {
         Ok((_, info)) if info.dir_id == lost.dir_id && was_voter => {
-            Some("it is that member, and votes".to_owned())
+            Some("it still has its data directory and is a voter".to_owned())
         }
         Ok((_, info)) if info.dir_id == lost.dir_id => Some(format!(
-            "it is that member; RAFT PROMOTE {id} gives it a vote"
+            "it still has its data directory; run RAFT PROMOTE {id} to make it a voter"
         )),
         Ok((_, info)) => info.cluster.map(|cluster| {
             format!("its directory belongs to cluster {cluster}; start it with --rejoin")
@@ -348,7 +348,7 @@ async fn promote_when_caught_up(
     };
     votes.await.map_err(|error| {
         refused(format!(
-            "node {id} was taken in, but has no vote yet: {error}; RAFT PROMOTE {id} gives it one"
+            "node {id} was added but has no vote yet: {error}; run RAFT PROMOTE {id}"
         ))
     })
 }
@@ -404,7 +404,7 @@ async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeE
         Ok(())
     };
     let ready = tokio::time::timeout(CATCH_UP_MAX, is_ready).await;
-    let lacking = ChangeError::NotReady(id, "does not answer, or lacks a part of the log");
+    let lacking = ChangeError::NotReady(id, "does not answer, or has not caught up");
     ready.unwrap_or(Err(lacking))
 }
 
@@ -424,7 +424,7 @@ async fn caught_up(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
                 return Ok(());
             }
         }
-        member(raft, id)?; // it may have been removed meanwhile
+        member(raft, id)?; // It may have been removed meanwhile.
         metrics.changed().await.map_err(refused)?;
     }
 }
@@ -478,6 +478,6 @@ async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(
         raft.trigger().elect(false).await.map_err(refused)?;
     }
     Err(refused(format!(
-        "node {to} does not lead after {TRANSFER_MAX:?}"
+        "node {to} did not become the leader within {TRANSFER_MAX:?}"
     )))
 }

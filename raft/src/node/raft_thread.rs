@@ -163,7 +163,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
         task.abort();
     }
     if let Err(error) = raft.shutdown().await {
-        tracing::error!("openraft's core did not stop in order: {error}");
+        tracing::error!("openraft did not shut down cleanly: {error}");
     }
     watching.abort();
 }
@@ -318,7 +318,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     let (_, purged) = parts.store.ends();
     if purged.is_some_and(|purged| purged.index > index) {
         // The leader sent a newer snapshot while this one was being written.
-        tracing::debug!(index, "a snapshot was taken that is superseded");
+        tracing::debug!(index, "ignoring a superseded snapshot");
         return;
     }
     let log_id = match parts.delivered.end_of_snapshot(index) {
@@ -338,7 +338,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     parts.delivered.set_snapshot(log_id);
     if let Err(error) = register_snapshot(raft, log_id, purge_through).await {
         // openraft has stopped. The metrics watcher reports why.
-        tracing::debug!("the log is not purged: {error}");
+        tracing::debug!("cannot purge the log: {error}");
     } else if let Some(index) = purge_through {
         parts.store.retention.give_up_through(index);
     }

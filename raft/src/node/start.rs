@@ -213,11 +213,11 @@ fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
         Loss::Tail => options.wal.on_damage = OnDamage::Cut,
         Loss::All => {
             if options.snapshot.is_none() {
-                let reason = "without the log and without a snapshot nothing would be left";
+                let reason = "cannot discard the log: there is no snapshot to start from";
                 return Err(RaftError::Options(reason.to_owned()));
             }
             set_aside(&options.wal.directory)
-                .map_err(|error| log_failed("putting the damaged log aside", error))?;
+                .map_err(|error| log_failed("moving the damaged log aside", error))?;
             options.wal.create = Create::IfMissing;
         }
     }
@@ -230,7 +230,7 @@ fn set_aside(directory: &Path) -> std::io::Result<()> {
         return Ok(());
     }
     if holdfast_wal::is_in_use(directory)? {
-        return Err(std::io::Error::other("another process has it"));
+        return Err(std::io::Error::other("it is in use by another process"));
     }
     let name = |number: u32| {
         let mut name = directory.as_os_str().to_owned();
@@ -240,7 +240,7 @@ fn set_aside(directory: &Path) -> std::io::Result<()> {
     let free = (1..).map(name).find(|name| !name.exists());
     let aside = free.ok_or(std::io::ErrorKind::AlreadyExists)?;
     std::fs::rename(directory, &aside)?;
-    tracing::warn!(aside = %aside.display(), "the damaged log was put aside");
+    tracing::warn!(aside = %aside.display(), "moved the damaged log aside");
     let parent = directory.parent().filter(|it| !it.as_os_str().is_empty());
     std::fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
@@ -264,14 +264,14 @@ fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result
         last_index = last.map(|last| last.index),
         snapshot_index = options.snapshot.as_ref().map(|snapshot| snapshot.index),
         ?cut,
-        "ALARM: data loss was accepted: acknowledged writes behind this are gone"
+        "ALARM: data loss was accepted: acknowledged writes after this index are lost"
     );
     match &options.snapshot {
         Some(snapshot) if last.is_none_or(|last| last.index < snapshot.index) => {
             let log_id = LogId::new(snapshot.term.into(), snapshot.index);
             store
                 .purge_through(log_id)
-                .map_err(|error| log_failed("going on behind the snapshot", error))
+                .map_err(|error| log_failed("resetting the log to the snapshot", error))
         }
         _ => Ok(()),
     }
@@ -279,7 +279,7 @@ fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result
 
 fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
     if store.is_uninitialized() {
-        let reason = "there is nothing here to make a new cluster of: the log is empty";
+        let reason = "cannot force a new cluster: the log is empty";
         return Err(RaftError::Options(reason.to_owned()));
     }
     let own = |peers: &crate::PeerOptions| {
@@ -298,9 +298,7 @@ fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
         dir_id: options.wal.log_id,
     };
     if options.force_alone {
-        tracing::warn!(
-            "forcing a new cluster: what only other nodes had is lost, if they had anything"
-        );
+        tracing::warn!("forcing a new cluster: any entries that only other nodes had are lost");
     }
     store.force_alone(options.node_id, node)
 }
@@ -354,7 +352,7 @@ fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>
         }
     });
     if let Err(error) = wal.close() {
-        tracing::error!("the log was not sealed: {error}");
+        tracing::error!("cannot seal the log: {error}");
         leadership.failed(log_failed("sealing the log", error));
     }
 }
@@ -362,6 +360,6 @@ fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>
 /// Sends the result of the build to the starting thread.
 fn report(built: &SyncSender<Result<OpenRaft, RaftError>>, result: Result<OpenRaft, RaftError>) {
     if built.send(result).is_err() {
-        tracing::error!("nobody waits for the raft thread to start");
+        tracing::error!("the thread that started raft has exited");
     }
 }

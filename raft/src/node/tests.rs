@@ -343,7 +343,7 @@ impl Cluster {
     fn until(&mut self, what: &str, is_so: impl Fn(&BTreeMap<u64, Node>) -> bool) {
         let began = Instant::now();
         while !is_so(&self.nodes) {
-            assert!(began.elapsed() < TIMEOUT, "in vain: {what}");
+            assert!(began.elapsed() < TIMEOUT, "timed out waiting for: {what}");
             for node in self.nodes.values_mut() {
                 node.drain_events();
             }

@@ -46,10 +46,9 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
         note_acks(&data.borrow_watched(), &leadership, &mut stall);
     }
     let state = raft.metrics().borrow_watched().running_state.clone();
-    let error = state.err().map_or_else(
-        || RaftError::Fatal("openraft's core has gone".to_owned()),
-        fatal,
-    );
+    let error = state
+        .err()
+        .map_or_else(|| RaftError::Fatal("openraft exited".to_owned()), fatal);
     leadership.failed(error);
 }
 

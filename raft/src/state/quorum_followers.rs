@@ -251,7 +251,7 @@ mod tests {
         quorum_followers.leave(3);
         assert!(
             quorum_followers.needs_more_followers(late, QUICK),
-            "nobody is left in front"
+            "no quorum follower is left"
         );
         assert!(quorum_followers.sent(2, late, QUICK));
         assert!(!quorum_followers.sent(3, late, QUICK));

@@ -335,7 +335,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     state.first = index;
                 } else {
                     let due = after(state.last);
-                    assert!(index == due, "entry {index} is appended where {due} is due");
+                    assert!(index == due, "appending entry {index}, expected {due}");
                 }
                 state.last = Some(entry.log_id);
                 if state.early_appends.take_matching(&entry) {

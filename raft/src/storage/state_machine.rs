@@ -195,7 +195,7 @@ impl StateMachine {
         let expected = previous.map_or(0, |previous| previous.index.saturating_add(1));
         assert!(
             log_id.index == expected,
-            "entry {} is applied where {expected} is due",
+            "applying entry {}, expected {expected}",
             log_id.index
         );
 

@@ -56,7 +56,7 @@ impl Admission {
     pub(crate) fn check_vote(&self, caller: &Caller, vote: &Vote) -> io::Result<()> {
         let named = vote.leader_id.voted_for;
         if named != caller.id || named == self.local.id {
-            return Err(malformed(format!("it speaks as node {named}")));
+            return Err(malformed(format!("it claims to be node {named}")));
         }
         message::check_leap(self.store.current_term(), vote)
     }
@@ -217,7 +217,7 @@ impl Admission {
         });
         if removed.await.map_err(|error| error.to_string())? {
             return Err(format!(
-                "node {id} was removed from the cluster; to take it in again, start it with --rejoin and see RAFT ADD"
+                "node {id} was removed from the cluster; to add it again, start it with --rejoin and run RAFT ADD"
             ));
         }
         Ok(())

@@ -180,7 +180,7 @@ fn expect(frame: Frame, answer_kind: u8) -> io::Result<Frame> {
         ));
     }
     Err(malformed(format!(
-        "kind {} answers, where {answer_kind} is due",
+        "got frame kind {}, expected {answer_kind}",
         frame.kind
     )))
 }
@@ -294,7 +294,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             Ok(vote) => Ok(SnapshotResponse::new(vote)),
             Err(error) => {
                 if error.kind() != io::ErrorKind::ConnectionRefused {
-                    tracing::warn!(node = self.target, "the snapshot was not sent: {error}");
+                    tracing::warn!(node = self.target, "cannot send the snapshot: {error}");
                 }
                 Err(self.drop_link(&error).into())
             }

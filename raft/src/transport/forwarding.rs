@@ -49,7 +49,7 @@ pub(crate) async fn call(
     if early.is_empty() {
         Ok(stream)
     } else {
-        Err(malformed("an answer came before the first command"))
+        Err(malformed("received a reply before the first command"))
     }
 }
 
@@ -60,7 +60,10 @@ pub(crate) async fn call(
 pub(crate) async fn answer(mut link: Link, from: u64) -> io::Result<ClientLink> {
     let frame = link.next().await?;
     if frame.kind != kind::CLIENT {
-        return Err(malformed(format!("kind {} introduces nobody", frame.kind)));
+        return Err(malformed(format!(
+            "got frame kind {}, expected a client introduction",
+            frame.kind
+        )));
     }
     let (stream, early) = link.into_stream();
     Ok(ClientLink {

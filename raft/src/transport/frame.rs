@@ -117,7 +117,7 @@ impl Link {
         if !(KIND_AND_SEQ_BYTES..=self.frame_bytes_max).contains(&length) {
             let most = self.frame_bytes_max;
             return Err(malformed(format!(
-                "a frame of {length} bytes, where at most {most} are taken"
+                "invalid frame length {length} (the limit is {most})"
             )));
         }
         let Some(covered) = rest.get(..length) else {
@@ -126,7 +126,7 @@ impl Link {
         let found = crc32fast::hash(covered);
         if found != checksum {
             return Err(malformed(format!(
-                "a frame's checksum is {checksum:08x}, its bytes have {found:08x}"
+                "frame checksum mismatch: expected {checksum:08x}, computed {found:08x}"
             )));
         }
         self.input.advance(HEAD_BYTES);
@@ -307,7 +307,7 @@ mod tests {
         let refused = receiver
             .next()
             .await
-            .expect_err("too long before the greeting");
+            .expect_err("too long before the handshake");
         assert_eq!(refused.kind(), io::ErrorKind::InvalidData);
     }
 }

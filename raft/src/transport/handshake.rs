@@ -132,7 +132,7 @@ fn nonce() -> io::Result<Nonce> {
 }
 
 fn to_json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("numbers and strings always have a text")
+    serde_json::to_vec(value).expect("numbers and strings always serialize")
 }
 
 async fn send(link: &mut Link, frame_kind: u8, text: &[u8]) -> io::Result<()> {
@@ -151,12 +151,12 @@ async fn receive<T: for<'de> Deserialize<'de>>(
     }
     if frame.kind != expected {
         return Err(malformed(format!(
-            "kind {} in a greeting, where {expected} is due",
+            "got frame kind {} in the handshake, expected {expected}",
             frame.kind
         )));
     }
     let value = serde_json::from_slice(&frame.body)
-        .map_err(|error| malformed(format!("a greeting: {error}")))?;
+        .map_err(|error| malformed(format!("invalid handshake: {error}")))?;
     Ok((value, frame))
 }
 
@@ -206,7 +206,7 @@ pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller
     let (hello, frame) = receive::<Hello>(link, kind::HELLO).await?;
     if hello.version != PROTOCOL_VERSION {
         let reason = format!(
-            "this node speaks version {PROTOCOL_VERSION} of the peers' protocol, node {} version {}",
+            "this node uses peer protocol version {PROTOCOL_VERSION}, node {} version {}",
             hello.from, hello.version
         );
         send(link, kind::REFUSED, reason.as_bytes()).await?;

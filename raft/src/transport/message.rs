@@ -125,7 +125,7 @@ impl Fields {
             term: self.0.get_u64_le(),
             voted_for: self.0.get_u64_le(),
         };
-        let committed = self.flag("a vote's mark")?;
+        let committed = self.flag("a vote's committed flag")?;
         Ok(Vote {
             leader_id,
             committed,
@@ -143,7 +143,7 @@ impl Fields {
     }
 
     fn log_id(&mut self) -> io::Result<Option<LogId>> {
-        if !self.flag("a position's mark")? {
+        if !self.flag("a position's presence flag")? {
             return Ok(None);
         }
         let term = self.u64("a position's term")?;
@@ -171,7 +171,7 @@ impl Fields {
         if self.0.is_empty() {
             return Ok(());
         }
-        Err(malformed(format!("{} bytes too many", self.0.len())))
+        Err(malformed(format!("{} trailing bytes", self.0.len())))
     }
 }
 
@@ -212,7 +212,7 @@ pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeCo
         let entry = fields.entry()?;
         if entry.log_id.index != next {
             return Err(malformed(format!(
-                "entry {} stands where {next} is due",
+                "got entry {}, expected {next}",
                 entry.log_id.index
             )));
         }
@@ -233,7 +233,7 @@ pub(crate) fn take_append(body: Bytes) -> io::Result<AppendEntriesRequest<TypeCo
 /// decrease or exceed its own.
 fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
     if !request.vote.committed {
-        return Err(malformed("entries of a node that was not elected"));
+        return Err(malformed("append from a node that was not elected"));
     }
     let own = request.vote.leader_id.term;
     let of_entries = request.entries.iter().map(|entry| &entry.log_id);
@@ -242,7 +242,7 @@ fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
     let committed = request.leader_commit.map_or(0, |last| last.leader_id.term);
     if !terms.chain([own]).is_sorted() || committed > own {
         return Err(malformed(format!(
-            "terms that fall, or lie beyond the leader's {own}"
+            "entry terms decrease, or exceed the leader's term {own}"
         )));
     }
     Ok(())
@@ -305,10 +305,14 @@ pub(crate) fn take_append_result(
         kind::HIGHER_VOTE => Some(fields.vote_answering(&asked.vote)?)
             .filter(|vote| vote.leader_id.term > asked.vote.leader_id.term)
             .map(|vote| Err(StreamAppendError::HigherVote(vote))),
-        other => return Err(malformed(format!("kind {other} answers an append"))),
+        other => {
+            return Err(malformed(format!(
+                "frame kind {other} is not an append response"
+            )));
+        }
     };
     fields.end()?;
-    result.ok_or_else(|| malformed("the answer to an append that was not sent"))
+    result.ok_or_else(|| malformed("the response does not match the append"))
 }
 
 /// The body of [`kind::VOTE`] and [`kind::PRE_VOTE`].
@@ -326,10 +330,12 @@ pub(crate) fn put_vote_request(out: &mut BytesMut, request: &VoteRequest<TypeCon
 pub(crate) fn take_vote_request(body: Bytes) -> io::Result<VoteRequest<TypeConfig>> {
     let mut fields = Fields(body);
     let mut request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
-    request.leadership_transfer = fields.flag("a transfer's mark")?;
+    request.leadership_transfer = fields.flag("the transfer flag")?;
     fields.end()?;
     if request.vote.committed {
-        return Err(malformed("a candidate that is elected already"));
+        return Err(malformed(
+            "vote request from a node that claims to be elected",
+        ));
     }
     Ok(request)
 }
@@ -351,7 +357,7 @@ pub(crate) fn take_vote_response(
 ) -> io::Result<VoteResponse<TypeConfig>> {
     let mut fields = Fields(body);
     let (vote, last_log_id) = (fields.vote_answering(asked)?, fields.log_id()?);
-    let granted = fields.flag("a grant's mark")?;
+    let granted = fields.flag("the granted flag")?;
     fields.end()?;
     Ok(VoteResponse::new(vote, last_log_id, granted))
 }

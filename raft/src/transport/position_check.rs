@@ -53,7 +53,7 @@ impl PositionCheck {
         }
         if self.leader != Some(leader) {
             return Err(malformed(format!(
-                "it does not lead in term {}",
+                "it is not the leader of term {}",
                 leader.term
             )));
         }

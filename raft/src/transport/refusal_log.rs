@@ -42,7 +42,7 @@ impl RefusalLog {
         let reason = reason.replace(char::is_control, " ");
         match side {
             Side::Local => tracing::warn!(node, "refused a peer: {reason}"),
-            Side::Remote => tracing::warn!(node, "a peer does not take this node in: {reason}"),
+            Side::Remote => tracing::warn!(node, "a peer refused this node: {reason}"),
         }
     }
 

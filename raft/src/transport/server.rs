@@ -71,10 +71,10 @@ impl Service {
         if let Err(error) = self.serve(stream).await {
             match error.kind() {
                 io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-                    tracing::debug!("a peer has gone: {error}");
+                    tracing::debug!("a peer disconnected: {error}");
                 }
                 // The log has already reported the full disk, and the peer keeps retrying.
-                io::ErrorKind::StorageFull => tracing::debug!("a peer was sent away: {error}"),
+                io::ErrorKind::StorageFull => tracing::debug!("closed a peer connection: {error}"),
                 // A wrong secret or an invalid certificate.
                 io::ErrorKind::PermissionDenied => {
                     self.log_refusal(UNAUTHENTICATED, &error.to_string())
@@ -93,7 +93,7 @@ impl Service {
         let admitted = tokio::select! {
             biased;
             admitted = tokio::time::timeout(CONNECT_MAX, self.handshake(&mut link)) => admitted,
-            _ = evicted => return Err(io::Error::other("too many others came while it said nothing")),
+            _ = evicted => return Err(io::Error::other("too many pending handshakes")),
         };
         let Some(caller) = admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? else {
             return Ok(());
@@ -181,7 +181,7 @@ impl Service {
             if !may_take && caller.purpose == Purpose::Control {
                 // The disk is hanging. The leader has given up on these responses, and new
                 // heartbeats must still get through.
-                return Err(unavailable(&mut link, 0, "its disk does not answer").await);
+                return Err(unavailable(&mut link, 0, "its disk is not responding").await);
             }
             tokio::select! {
                 biased;
@@ -189,7 +189,7 @@ impl Service {
                     let result = match answer {
                         Some(Ok(result)) => result,
                         Some(Err(fatal)) => return Err(io::Error::other(fatal)),
-                        None => return Err(io::Error::other("openraft answers no more")),
+                        None => return Err(io::Error::other("openraft has stopped")),
                     };
                     let seq = pending.pop_front().unwrap_or_default();
                     let is_full = self.wal.is_exhausted();
@@ -253,7 +253,7 @@ impl Service {
                     })?,
                 }
             }
-            other => return Err(malformed(format!("kind {other} asks nothing"))),
+            other => return Err(malformed(format!("frame kind {other} is not a request"))),
         }
         link.flush().await?;
         Ok(None)
@@ -263,7 +263,7 @@ impl Service {
         let mut request = message::take_vote_request(frame.body)?;
         self.admission.check_vote(caller, &request.vote)?;
         if !self.admission.may_vote() {
-            let reason = b"this node has just started and may have promised its vote";
+            let reason = b"this node has just started and waits for any earlier lease to expire";
             return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));
         }
         self.admission

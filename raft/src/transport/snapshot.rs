@@ -71,7 +71,7 @@ impl Offer {
             return Ok(());
         }
         Err(malformed(format!(
-            "the snapshot at {} of term {} cannot be of this log",
+            "invalid snapshot position: index {}, term {}",
             at.index, at.term
         )))
     }
@@ -120,7 +120,7 @@ pub(crate) async fn send(
     let mut at = number(&answer(link, kind::SNAPSHOT_ACCEPT).await?)?;
     if at > size {
         return Err(malformed(format!(
-            "{at} bytes of {size} are said to be there"
+            "the receiver claims to have {at} of {size} bytes"
         )));
     }
     tracing::info!(
@@ -142,7 +142,7 @@ pub(crate) async fn send(
         if part.is_empty() {
             return Err(io::Error::new(
                 io::ErrorKind::UnexpectedEof,
-                "the snapshot has become shorter",
+                "the snapshot file was truncated",
             ));
         }
         at += part.len() as u64;
@@ -204,7 +204,7 @@ async fn answer(link: &mut Link, expected: u8) -> io::Result<Bytes> {
             found if found == expected => return Ok(frame.body),
             found => {
                 return Err(malformed(format!(
-                    "kind {found} in a transfer, where {expected} is due"
+                    "got frame kind {found} in a snapshot transfer, expected {expected}"
                 )));
             }
         }
@@ -216,7 +216,7 @@ fn number(body: &Bytes) -> io::Result<u64> {
     let bytes = body
         .as_ref()
         .try_into()
-        .map_err(|_| malformed("a number of another size"))?;
+        .map_err(|_| malformed("expected an 8-byte number"))?;
     Ok(u64::from_le_bytes(bytes))
 }
 
@@ -295,7 +295,7 @@ pub(crate) async fn receive(
 ) -> io::Result<()> {
     if offered.kind != kind::SNAPSHOT_OFFER {
         return Err(malformed(format!(
-            "kind {} begins a transfer",
+            "got frame kind {}, expected a snapshot offer",
             offered.kind
         )));
     }
@@ -324,7 +324,7 @@ pub(crate) async fn receive(
                 let end = incoming.length.checked_add(frame.body.len() as u64);
                 if end != Some(frame.seq) || frame.seq > size {
                     return Err(malformed(format!(
-                        "a part ends at {}, where {end:?} is due",
+                        "a snapshot part ends at byte {}, expected {end:?}",
                         frame.seq
                     )));
                 }
@@ -333,7 +333,7 @@ pub(crate) async fn receive(
             kind::SNAPSHOT_END if incoming.length == size => break,
             other => {
                 return Err(malformed(format!(
-                    "kind {other} after {} bytes of {size}",
+                    "unexpected frame kind {other} after {} of {size} snapshot bytes",
                     incoming.length
                 )));
             }
@@ -367,7 +367,7 @@ pub(crate) async fn receive(
 /// an intact one.
 fn damaged(error: io::Error) -> io::Error {
     tracing::error!(
-        "ALARM: the snapshot that the leader sent is damaged and was not taken: {error}"
+        "ALARM: the snapshot that the leader sent is damaged and was rejected: {error}"
     );
     io::Error::new(
         error.kind(),

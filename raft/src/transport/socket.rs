@@ -64,7 +64,7 @@ fn incoming_at(listener: &std::net::TcpListener) -> io::Result<Incoming> {
     let accept = |listener: tokio::net::TcpListener| async move {
         let accepted = listener.accept().await.map(|(stream, address)| {
             if let Err(error) = stream.set_nodelay(true) {
-                tracing::debug!(%address, "a peer's socket takes no option: {error}");
+                tracing::debug!(%address, "cannot set TCP_NODELAY on a peer socket: {error}");
             }
             let stream: Box<dyn PeerStream> = Box::new(stream);
             stream

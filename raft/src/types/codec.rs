@@ -45,7 +45,7 @@ pub(crate) fn encode_state(state: &LogStateRecord) -> Bytes {
     });
     bytes.put_u64_le(state.vote.map_or(0, |vote| vote.leader_id.term));
     bytes.put_u64_le(state.vote.map_or(0, |vote| vote.leader_id.voted_for));
-    bytes.put_u8(u8::try_from(memberships.len()).expect("cut to 255 above"));
+    bytes.put_u8(u8::try_from(memberships.len()).expect("limited to 255 above"));
     for position in memberships {
         bytes.put_u64_le(position.leader_id.term);
         bytes.put_u64_le(position.index);
@@ -88,7 +88,7 @@ pub(crate) fn decode_state(mut bytes: &[u8]) -> Result<LogStateRecord, RaftError
     };
     let count = usize::from(bytes.get_u8());
     if bytes.len() != count * POSITION_BYTES {
-        return Err(malformed("the count of memberships is not theirs"));
+        return Err(malformed("the membership count does not match the length"));
     }
     let position = |bytes: &mut &[u8]| LogId::new(bytes.get_u64_le().into(), bytes.get_u64_le());
     let memberships = (0..count).map(|_| position(&mut bytes)).collect();
@@ -168,7 +168,7 @@ pub(crate) fn members_of(membership: &Membership) -> Result<Members, RaftError> 
         reason,
     };
     if membership.voters.is_empty() {
-        return Err(malformed("nobody votes".to_owned()));
+        return Err(malformed("no voters".to_owned()));
     }
     Members::new(membership.voters.clone(), membership.nodes.clone())
         .map_err(|error| malformed(error.to_string()))

@@ -47,13 +47,14 @@ pub enum RaftError {
     #[error("cannot start the raft thread: {0}")]
     Thread(#[source] Arc<io::Error>),
     /// The cluster identity could not be stored in the data directory.
-    #[error("cannot note this node's cluster in its data directory: {0}")]
+    #[error("cannot store the cluster id in the data directory: {0}")]
     Directory(#[source] Arc<io::Error>),
     /// This node's log is missing an entry that it acknowledged. Its data directory was restored
     /// from an older copy, or the disk lost writes that it had reported as synced.
     #[error(
-        "the log of node {node} ends before entry {confirmed}, which it has confirmed to node {leader}: its data directory is an older \
-         copy, or the disk has lost synced writes. It must not vote any more: start it with --rejoin, and see RAFT REPLACE"
+        "the log of node {node} ends before entry {confirmed}, which it acknowledged to node {leader}: \
+         its data directory is an older copy, or the disk lost synced writes. The node must not \
+         vote: start it with --rejoin, then run RAFT REPLACE"
     )]
     Forgotten {
         /// This node.
@@ -66,8 +67,9 @@ pub enum RaftError {
     /// A cluster knows this node by a different data directory, and the node was not started with
     /// `--rejoin`.
     #[error(
-        "the data directory of node {node} is new, and its cluster knows it by another one (dir_id): the disk was lost, or is not \
-         mounted. If it is lost, start the node with --rejoin, and see RAFT REPLACE"
+        "the data directory of node {node} is new, but its cluster knows it by another one \
+         (dir_id): the disk was lost or is not mounted. If it was lost, start the node with \
+         --rejoin, then run RAFT REPLACE"
     )]
     Wiped {
         /// This node.

@@ -154,7 +154,7 @@ impl SnapshotPosition {
     /// Encodes the position as it is stored in a snapshot file.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("numbers and strings always have a text")
+        serde_json::to_vec(self).expect("numbers and strings always serialize")
     }
 
     /// Decodes the output of [`SnapshotPosition::to_json`].

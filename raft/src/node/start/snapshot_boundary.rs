@@ -35,11 +35,11 @@ pub(super) fn catch_up(
     tracing::info!(
         snapshot_index = snapshot.index,
         last_index = last.map(|last| last.index),
-        "the snapshot is newer than the log, which goes on behind it"
+        "the snapshot is ahead of the log; resetting the log to it"
     );
     store
         .reset_to(LogId::new(snapshot.term.into(), snapshot.index))
-        .map_err(|error| log_failed("going on behind the snapshot", error))
+        .map_err(|error| log_failed("resetting the log to the snapshot", error))
 }
 
 /// Checks that the log continues where the snapshot ends. A node never starts with partial data.
@@ -55,19 +55,19 @@ pub(super) fn check(
             Ok(())
         } else {
             refuse(format!(
-                "the snapshot is gone: only it had the first {purged_end} entries, the log has those behind them"
+                "the snapshot is gone: the first {purged_end} entries were purged from the log and cannot be restored without it"
             ))
         };
     };
     if store.is_uninitialized() {
         return refuse(format!(
-            "the log is gone: there is a snapshot up to entry {}, and nothing behind it",
+            "the log is gone: found a snapshot up to entry {}, but no log",
             snapshot.index
         ));
     }
     if snapshot.index.saturating_add(1) < purged_end {
         return refuse(format!(
-            "entries are missing: the snapshot ends at entry {}, and the log begins behind its first {purged_end}",
+            "entries are missing: the snapshot ends at entry {}, but the log starts at entry {purged_end}",
             snapshot.index
         ));
     }
@@ -126,7 +126,13 @@ mod tests {
             (3, 2, 5, Some(6), "the same, of a later leader's entries"),
             (3, 4, 20, Some(21), "entries were not synced"),
             (3, 5, 5, None, "a vote would have been synced"),
-            (1, 4, 5, None, "a node alone commits by its own disk"),
+            (
+                1,
+                4,
+                5,
+                None,
+                "a single node commits only what it has synced",
+            ),
         ] {
             let dir = tempfile::tempdir().expect("a directory");
             let mut store = open(&dir);

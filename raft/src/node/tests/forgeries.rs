@@ -115,8 +115,14 @@ fn invalid_appends_are_refused_and_the_cluster_continues() {
     let mut forger = Forger::of(&cluster, 1);
     for (request, reason) in [
         (append_of(vote(term, 2), last, JUNK), "it is junk"),
-        (append_of(vote(term, 1), last, b"text"), "speaks as node 1"),
-        (append_of(vote(term, 3), last, b"text"), "speaks as node 3"),
+        (
+            append_of(vote(term, 1), last, b"text"),
+            "claims to be node 1",
+        ),
+        (
+            append_of(vote(term, 3), last, b"text"),
+            "claims to be node 3",
+        ),
         (append_of(vote(1 << 40, 2), last, b"text"), "too far ahead"),
         (
             append_of(vote(term, 2), at(term, index), b"text"),

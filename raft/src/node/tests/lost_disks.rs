@@ -115,10 +115,14 @@ fn a_single_listed_node_bootstraps_only_on_request_and_only_once() {
 fn init_is_refused_with_three_listed_nodes_or_when_rejoining() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
-    assert!(cluster.refusal_to_form(1).contains("by themselves"));
+    assert!(
+        cluster
+            .refusal_to_form(1)
+            .contains("bootstrap automatically")
+    );
     cluster.may_form = false;
     cluster.start_with(2, cluster.list[1..2].to_vec());
-    assert!(cluster.refusal_to_form(2).contains("waits to be taken in"));
+    assert!(cluster.refusal_to_form(2).contains("is waiting to rejoin"));
     cluster.assert_that_nothing_is_formed();
 }
 

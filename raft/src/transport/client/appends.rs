@@ -219,7 +219,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     fn on_timer(&mut self) -> io::Result<()> {
         let now = Instant::now();
         if !self.in_flight.is_empty() && now >= self.deadline {
-            let reason = "no answer for too long";
+            let reason = "timed out waiting for a response";
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
         if let Some(batching) = &mut self.batching
@@ -258,7 +258,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         let held = self.held.take();
         if let Some(last) = request.entries.last().map(|entry| entry.log_id) {
             if !self.peer.retention.reaches(last.index) {
-                return Err(io::Error::other("it lags further than the log is kept"));
+                return Err(io::Error::other(
+                    "the follower needs entries that are being purged",
+                ));
             }
             self.last_sent = Some(last);
             // A follower behind the commit index is catching up, and is not batched.
@@ -351,7 +353,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         };
         if answered.seq != frame.seq {
             return Err(malformed(format!(
-                "answer {} came before answer {}",
+                "got response {}, expected {}",
                 frame.seq, answered.seq
             )));
         }
@@ -391,7 +393,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             local.and_then(|local| local.membership_status.confirmed_by(&self.peer.node.dir_id));
         if confirmed >= Some(Confirmed { term, index }) {
             return Err(malformed(format!(
-                "it lacks entry {index}, which it has confirmed"
+                "the follower is missing entry {index}, which it acknowledged"
             )));
         }
         Ok(())

@@ -122,7 +122,7 @@ async fn a_follower_outside_the_quorum_gets_batched_requests() {
         received_in(&quorum_followers, requests).await;
         began.elapsed()
     };
-    assert_eq!(time_for(4).await, Duration::ZERO, "it is in front");
+    assert_eq!(time_for(4).await, Duration::ZERO, "it is a quorum follower");
     assert!(
         quorum_followers.needs_more_followers(Instant::now(), LagThreshold::default()),
         "its stream has ended"
