@@ -256,6 +256,18 @@ async fn initialize(
     raft: &OpenRaft,
     members: BTreeMap<u64, Node>,
 ) -> Result<(), RaftError> {
+    // Either mistake could create an empty cluster next to one that has data.
+    assert!(
+        local.options.may_form,
+        "a rejoining node must not bootstrap"
+    );
+    for listed in &local.options.list {
+        assert!(
+            members.contains_key(&listed.id),
+            "bootstrapping without the consent of listed node {}",
+            listed.id
+        );
+    }
     let cluster = local.own_or_new_cluster()?;
     tracing::info!(%cluster, nodes = members.len(), "bootstrapping a new cluster");
     match raft.initialize(members).await {

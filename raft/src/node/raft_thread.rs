@@ -349,6 +349,10 @@ async fn register_snapshot(
     log_id: LogId,
     purge_through: Option<u64>,
 ) -> Result<(), Fatal<TypeConfig>> {
+    assert!(
+        purge_through.is_none_or(|through| through <= log_id.index),
+        "purging through {purge_through:?}, but the snapshot ends at {log_id}"
+    );
     raft.trigger().snapshot().await?;
     // openraft registers the snapshot asynchronously. An earlier purge would be limited to the
     // previous snapshot.

@@ -274,6 +274,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        assert_vote_advances(self.lock().record.vote, vote);
         self.leadership.voted(vote);
         self.lock().early_appends.ensure_none_pending("vote")?;
         self.flush_notifier.notify_before_vote();
@@ -438,6 +439,23 @@ impl LogStore {
             EntryPayload::Membership(members) => self.leadership.members_changed(members),
             EntryPayload::Blank { .. } | EntryPayload::Normal(_) => {}
         }
+    }
+}
+
+/// A node that went back to an earlier term, or voted twice in one, could help elect two leaders.
+/// openraft rejects such requests from peers before it saves anything.
+fn assert_vote_advances(stored: Option<Vote>, vote: &Vote) {
+    let Some(stored) = stored else { return };
+    assert!(
+        vote.leader_id.term >= stored.leader_id.term,
+        "vote {vote} has an earlier term than the stored vote {stored}"
+    );
+    // A committed vote only follows the term's winner, which may be another candidate.
+    if vote.leader_id.term == stored.leader_id.term && !vote.committed {
+        assert!(
+            vote.leader_id.voted_for == stored.leader_id.voted_for,
+            "vote {vote} is a second vote in the term of {stored}"
+        );
     }
 }
 

@@ -265,6 +265,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 "a snapshot without a position or a file",
             ));
         };
+        // openraft installs only snapshots beyond its commit index. An older one would undo writes.
+        let delivered_end = self.delivered.end();
+        assert!(
+            position.index >= delivered_end,
+            "installing a snapshot at entry {} over {delivered_end} delivered entries",
+            position.index
+        );
         let (ticket, installed) = InstallTicket::new();
         self.queue.push(Event::Install {
             position,

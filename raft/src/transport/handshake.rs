@@ -300,6 +300,22 @@ mod tests {
         (calling.await.expect("no panic"), answered)
     }
 
+    #[test]
+    fn an_introduction_keeps_its_wire_format() {
+        let (zeros, proof) = (format!("{:?}", [0; 16]), format!("{:?}", [7; 32]));
+        let released = format!(
+            r#"{{"about":{{"dir_id":{zeros},"expected_dir_id":null,"confirmed":null,
+            "cluster":null,"former_cluster":null,"rejoins":false,"named_at":null,"list":0,
+            "client_address":"","peer_address":"","members_at":[],"wall_ms":0}},"proof":{proof}}}"#
+        );
+        let introduction = Introduction {
+            info: info(0),
+            proof: [7; 32],
+        };
+        let released = released.replace(char::is_whitespace, "");
+        assert_eq!(to_json(&introduction), released.as_bytes());
+    }
+
     #[tokio::test]
     async fn nodes_with_the_same_secret_exchange_their_info() {
         let (called, answered) = handshake(b"secret", b"secret").await;

@@ -118,6 +118,13 @@ impl LogStore {
         if !self.leadership.is_single_node_leader(term) {
             return false;
         }
+        // Clients are answered as soon as this entry is synced. That is safe only after this
+        // leader's blank entry, which commits everything before it.
+        assert!(
+            state.last.is_some_and(|last| last.leader_id.term == term),
+            "early append in term {term} after entry {:?}",
+            state.last
+        );
         let log_id = LogId::new(term.into(), state.end());
         let entry = LogEntry {
             log_id,

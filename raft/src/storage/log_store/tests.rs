@@ -154,6 +154,44 @@ fn a_saved_vote_is_there_after_reopening() {
     }
 }
 
+fn save_votes(votes: &[Vote]) -> Option<Vote> {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut store = open(&dir);
+    for vote in votes {
+        run(store.save_vote(vote)).expect("saved");
+    }
+    run(store.read_vote()).expect("read")
+}
+
+#[test]
+fn a_node_follows_the_winner_of_a_term_in_which_it_voted_otherwise() {
+    let winner = Vote::new_committed(3, 2);
+    assert_eq!(save_votes(&[Vote::new(3, 1), winner]), Some(winner));
+}
+
+#[test]
+#[should_panic(expected = "has an earlier term")]
+fn the_term_never_decreases() {
+    save_votes(&[Vote::new(3, 1), Vote::new_committed(2, 1)]);
+}
+
+#[test]
+#[should_panic(expected = "is a second vote")]
+fn a_node_votes_once_in_a_term() {
+    save_votes(&[Vote::new(3, 1), Vote::new(3, 2)]);
+}
+
+#[test]
+#[should_panic(expected = "was already purged")]
+fn the_purge_point_never_moves_back() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = open(&dir);
+    for index in [5, 4] {
+        let purged = store.purge_through(LogId::new(1.into(), index));
+        purged.expect("purged");
+    }
+}
+
 #[test]
 fn a_blank_names_the_leader_whose_term_it_opens() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -56,6 +56,12 @@ impl LogStore {
 
     /// Drops all entries up to `upto`, which need not be in the log. The log continues after it.
     pub(crate) fn purge_through(&self, upto: LogId) -> Result<(), io::Error> {
+        // The log ignores a lower purge, so this store would offer entries that are gone.
+        let (_, purged) = self.ends();
+        assert!(
+            after(purged) <= after(Some(upto)),
+            "purging through {upto}, but the log was already purged through {purged:?}"
+        );
         let position = LogPosition {
             index: upto.index,
             term: upto.leader_id.term,
