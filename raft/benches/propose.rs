@@ -1,7 +1,8 @@
-//! From proposal to committed event, over the real log in a directory: a core thread that keeps a window of proposals in
-//! flight, as the server does.
+//! Measures the latency from proposal to committed event on the real log. Like the server, it keeps
+//! a window of proposals in flight.
 //!
-//! `cargo bench -p holdfast-raft --bench propose [-- DIRECTORY [SECONDS]]`; the directory should be on the disk that counts.
+//! Run `cargo bench -p holdfast-raft --bench propose [-- DIRECTORY [SECONDS]]`, with the directory
+//! on the disk that you want to measure.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -11,7 +12,7 @@ use bytes::Bytes;
 use holdfast_raft::{EntryKind, Event, Events, Options, Raft};
 
 const PAYLOAD_BYTES: usize = 6 << 10;
-/// Entries in the log of the restart: a gigabyte.
+/// The number of entries in the restart benchmark: about a gigabyte.
 const FILL_COUNT: usize = 170_000;
 
 fn main() {
@@ -64,7 +65,8 @@ fn main() {
     restart(&parent);
 }
 
-/// Fills a log and starts a node over it, whose core does nothing with what it is told: the least that a start can take.
+/// Fills a log and restarts a node on it, discarding the events. This is a lower bound on startup
+/// time.
 fn restart(parent: &std::path::Path) {
     let dir = tempfile::tempdir_in(parent).expect("a directory");
     let options = || Options::new(1, dir.path().to_owned(), [1; 16]);

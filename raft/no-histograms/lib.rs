@@ -1,8 +1,10 @@
-//! Turns openraft's internal histograms off, by taking the place of their crate (`[patch]` in the workspace's manifest).
+//! Turns off openraft's internal histograms by replacing their crate (`[patch]` in the workspace
+//! manifest).
 //!
-//! Only openraft's feature `runtime-stats` can read them, and that is off. They are made all the same, and the first one builds
-//! tables of 26 MB: a tenth of a second of each start, and three quarters of an empty node's memory. This crate has what the pinned
-//! openraft names, and can go once openraft makes no histograms without that feature.
+//! Only openraft's `runtime-stats` feature reads them, and it is disabled. openraft creates them
+//! anyway, and the first one builds 26 MB of tables. That costs 0.1 s at every start, and three
+//! quarters of an empty node's memory. This crate provides the items that the pinned openraft uses.
+//! Remove it once openraft stops creating histograms without that feature.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -230,7 +230,7 @@ mod tests {
         drop(events);
         assert!(
             is_ready(queue.capacity()),
-            "nobody waits for a core that has gone"
+            "nothing waits for a dropped receiver"
         );
     }
 
