@@ -25,7 +25,7 @@ mod types;
 
 /// Re-exported so that the server can configure and report on the log through this crate.
 pub use holdfast_wal::archive::ArchiveOptions;
-pub use holdfast_wal::{Create, Failure, Method, Space, WalOptions, WalStats};
+pub use holdfast_wal::{Create, Failure, Method, Shortage, Space, WalOptions, WalStats};
 pub use node::change::{Change, ChangeError};
 pub use node::handle::Raft;
 pub use node::options::{Loss, Options};
@@ -33,7 +33,7 @@ pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Incoming, Listed, PeerClocks, PeerOptions, PeerStream,
-    SnapshotFiles, TcpAccept, TcpDial,
+    SnapshotFiles, TcpAccept, TcpDial, is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};
 pub use types::error::{ProposeError, RaftError};

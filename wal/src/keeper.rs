@@ -20,7 +20,7 @@ use crate::recovery::Spare;
 use crate::segment::{file_name, unfinished_name};
 use crate::segments::LiveSegment;
 use crate::storage::Storage;
-use crate::{Space, WalError, WalOptions};
+use crate::{Shortage, Space, WalError, WalOptions};
 
 /// How long after a failed attempt the next one comes.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -48,6 +48,8 @@ struct Stock {
     next_sequence: u64,
     /// The last attempt to make one failed.
     is_blocked: bool,
+    /// Why the last failed attempt failed.
+    shortage: Shortage,
     /// The writer waits for one.
     is_awaited: bool,
     /// The writer should not wait for a spare that cannot be made.
@@ -89,6 +91,7 @@ impl Keeper {
             retired: VecDeque::new(),
             next_sequence,
             is_blocked: false,
+            shortage: Shortage::DiskSpace,
             is_awaited: false,
             is_draining: false,
             is_closing: false,
@@ -195,6 +198,11 @@ impl Keeper {
     /// Whether only writes that free space should come. Costs no lock.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.is_exhausted.load(Ordering::Relaxed)
+    }
+
+    /// Why only the reserve is left, if that is so. Takes the lock only in that case.
+    pub(crate) fn shortage(&self) -> Option<Shortage> {
+        self.is_exhausted().then(|| self.lock().shortage)
     }
 
     /// Whether the reserve is all that is left, and not whole any more. Costs no lock.
@@ -350,7 +358,10 @@ impl Keeper {
                 }
             }
             Err(error) => {
-                if !stock.is_blocked && !stock.is_closing {
+                let shortage = Shortage::of(&error);
+                let is_new = !stock.is_blocked || stock.shortage != shortage;
+                stock.shortage = shortage;
+                if is_new && !stock.is_closing {
                     warn!(%error, "no further log segment can be prepared");
                 }
                 stock.is_blocked = true;

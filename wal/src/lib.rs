@@ -58,9 +58,9 @@ pub use segment::SegmentHeader;
 pub use segments::Frame;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use stepped::{Seal, Stepper};
-pub use storage::{RemovedFile, is_in_use};
+pub use storage::{DESCRIPTORS_MAX, RemovedFile, create_directory, is_in_use, is_log_file};
 pub use types::{
-    Bounds, Cut, Entry, EntryKind, GroupId, LogPosition, Lsn, Method, Recovery, Space, Synced,
-    WalStats,
+    Bounds, Cut, Entry, EntryKind, GroupId, LogPosition, Lsn, Method, Recovery, Shortage, Space,
+    Synced, WalStats,
 };
 pub use wal::Wal;

@@ -12,7 +12,7 @@ use crate::frame::{AlignedBuffer, Chain, Fault};
 use crate::options::{Create, OnDamage};
 use crate::replay::{Groups, Replay};
 use crate::scan::{FoundFile, Later, Scan, ScanEnd};
-use crate::segment::{BLOCK, HEADER_BYTES, file_name, sequence_of};
+use crate::segment::{BLOCK, HEADER_BYTES, file_name, is_unfinished_name, sequence_of};
 use crate::segments::Segments;
 use crate::storage::{SegmentFile, Storage};
 use crate::{Cut, Lsn, WalError, WalOptions};
@@ -132,7 +132,7 @@ fn remove_unfinished(storage: &dyn Storage) -> Result<(), WalError> {
     let names = storage
         .list()
         .map_err(|e| WalError::io("list", "the log's directory", e))?;
-    for name in names.iter().filter(|name| name.ends_with(".tmp")) {
+    for name in names.iter().filter(|name| is_unfinished_name(name)) {
         storage
             .remove(name)
             .map_err(|e| WalError::io("remove", name.as_str(), e))?;

@@ -131,6 +131,13 @@ pub(crate) fn unfinished_name(sequence: u64) -> String {
     format!("{sequence:016x}.tmp")
 }
 
+/// Whether `name` is one that `unfinished_name` returns.
+pub(crate) fn is_unfinished_name(name: &str) -> bool {
+    let digits = name.strip_suffix(".tmp");
+    let sequence = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    sequence.is_some_and(|sequence| unfinished_name(sequence) == name)
+}
+
 /// The sequence number in a segment file's name; `None` for other files.
 pub(crate) fn sequence_of(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".seg")?;

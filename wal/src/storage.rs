@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use crate::Method;
 
+mod directories;
+mod file_cache;
 mod files;
 #[cfg(any(test, feature = "lossy-disk"))]
 mod lossy;
@@ -16,7 +18,8 @@ mod removal;
 #[cfg(any(test, feature = "simulated-disk"))]
 mod simulated;
 
-pub use files::{FileStorage, is_in_use};
+pub use directories::create_directory;
+pub use files::{DESCRIPTORS_MAX, FileStorage, is_in_use, is_log_file};
 #[cfg(any(test, feature = "lossy-disk"))]
 pub use lossy::{LossyOptions, LossyStorage};
 pub use read_only::{PlainFile, PlainSegment, ReadableFile, ReadableStorage};
@@ -52,7 +55,8 @@ pub trait Storage: Send + Sync + 'static {
     }
 }
 
-/// One open file. Handles stay usable when the file is renamed or removed.
+/// One open file. A handle follows the file when it is renamed. After a removal, it works until the storage needs its
+/// descriptor for another file, and then fails with `NotFound`.
 pub trait SegmentFile: Send + Sync {
     /// Its size.
     fn size_bytes(&self) -> io::Result<u64>;

@@ -109,6 +109,39 @@ pub enum Space {
     ReserveOnly,
 }
 
+/// Why the log cannot prepare another segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortage {
+    /// The disk is full, or a quota or file size limit is reached.
+    DiskSpace,
+    /// The process or the system has too many open files (EMFILE, ENFILE).
+    Descriptors,
+    /// Any other I/O error, such as a missing permission.
+    Other,
+}
+
+impl Shortage {
+    /// Classifies the error of a failed file operation.
+    pub fn of(error: &std::io::Error) -> Self {
+        use std::io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+        match (error.kind(), error.raw_os_error()) {
+            (StorageFull | QuotaExceeded | FileTooLarge, _) => Self::DiskSpace,
+            (_, Some(libc::EMFILE | libc::ENFILE)) => Self::Descriptors,
+            _ => Self::Other,
+        }
+    }
+}
+
+impl std::fmt::Display for Shortage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::DiskSpace => "the disk is full",
+            Self::Descriptors => "too many open files",
+            Self::Other => "a log segment cannot be created",
+        })
+    }
+}
+
 /// Counters since the log was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WalStats {

@@ -19,8 +19,8 @@ use crate::state::{Op, Phase, Shared};
 use crate::storage::{FileStorage, Storage};
 use crate::writer::Writer;
 use crate::{
-    Bounds, Entry, GroupId, LogPosition, Method, Recovery, Space, Synced, WalError, WalOptions,
-    WalStats, reader, writer,
+    Bounds, Entry, GroupId, LogPosition, Method, Recovery, Shortage, Space, Synced, WalError,
+    WalOptions, WalStats, reader, writer,
 };
 
 /// Largest state and hint: each segment repeats them.
@@ -359,6 +359,11 @@ impl Wal {
     /// Whether `space` is [`Space::ReserveOnly`], for those who ask before each write: it costs no lock.
     pub fn is_exhausted(&self) -> bool {
         self.inner.keeper.is_exhausted()
+    }
+
+    /// Why the log [is exhausted](Wal::is_exhausted), if it is. Takes no lock otherwise.
+    pub fn shortage(&self) -> Option<Shortage> {
+        self.inner.keeper.shortage()
     }
 
     /// Whether the log [is exhausted](Wal::is_exhausted), and has taken a segment of its reserve since. It costs no lock.

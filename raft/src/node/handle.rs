@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Space, Wal, WalError, WalOptions};
+use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Shortage, Space, Wal, WalError, WalOptions};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc;
 
@@ -274,7 +274,12 @@ impl Raft {
     /// Whether only the log's reserve is left (see [`Raft::space`]). Cheap enough to call before
     /// each write.
     pub fn is_disk_full(&self) -> bool {
-        self.shared.wal.is_exhausted()
+        self.log_shortage() == Some(Shortage::DiskSpace)
+    }
+
+    /// Why the log cannot grow beyond its reserve, if it cannot; as cheap.
+    pub fn log_shortage(&self) -> Option<Shortage> {
+        self.shared.wal.shortage()
     }
 
     /// Whether a quorum would need a follower whose disk is full. Only the leader knows. Cheap

@@ -450,7 +450,10 @@ async fn may_lead(
         }
     }
     if leadership.peer_disks.is_full(to) {
-        return Err(ChangeError::NotReady(to, "has a full disk"));
+        return Err(ChangeError::NotReady(
+            to,
+            "cannot extend its log; see its server log",
+        ));
     }
     ready(raft, to, SILENCE_MAX).await
 }

@@ -293,7 +293,7 @@ fn answer_append(
 
 /// Tells the peer that the disk is full.
 async fn full(link: &mut Link, seq: u64) -> io::Error {
-    unavailable(link, seq, "the disk is full").await;
+    unavailable(link, seq, "its log cannot grow; see its server log").await;
     io::ErrorKind::StorageFull.into()
 }
 

@@ -269,12 +269,24 @@ const fn synced_bytes(length: u64) -> u64 {
     length.saturating_sub(1) / SYNC_BYTES * SYNC_BYTES
 }
 
+/// Whether a file in the data directory is a snapshot that is being received, judged by its name.
+pub fn is_incoming_snapshot(name: &str) -> bool {
+    let parts = name
+        .strip_prefix(INCOMING_PREFIX)
+        .and_then(|rest| rest.strip_suffix(INCOMING_SUFFIX)?.split_once('-'));
+    parts.is_some_and(|(index, checksum)| {
+        (index.len(), checksum.len()) == (20, 8)
+            && index.bytes().all(|byte| byte.is_ascii_digit())
+            && checksum.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
+}
+
 fn remove_others(dir: &Path, name: &str) -> io::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
         let other = entry.file_name();
         let other = other.to_string_lossy();
-        if other.starts_with(INCOMING_PREFIX) && other.ends_with(INCOMING_SUFFIX) && other != name {
+        if is_incoming_snapshot(&other) && other != name {
             std::fs::remove_file(entry.path())?;
         }
     }

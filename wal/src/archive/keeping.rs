@@ -15,7 +15,7 @@ use super::streaming::{Checked, Streaming};
 use super::{ArchiveStats, ArchivedSegment};
 use crate::fields::on_disk;
 use crate::frame::{Fault, FrameHeader};
-use crate::segment::unfinished_name;
+use crate::segment::{is_unfinished_name, unfinished_name};
 use crate::segments::{LiveSegment, Segments, corrupt};
 use crate::storage::{SegmentFile, Storage};
 use crate::{GroupId, Lsn, WalError};
@@ -69,7 +69,7 @@ impl Archiver {
         let mut kept = Vec::new();
         for name in names {
             let failed = |action, error| WalError::io(action, name.as_str(), error);
-            if name.ends_with(".tmp") {
+            if is_unfinished_name(&name) {
                 storage.remove(&name).map_err(|e| failed("remove", e))?;
             } else if let Some(segment) = ArchivedSegment::of_name(&name) {
                 let size = storage.open(&name).and_then(|file| file.size_bytes());

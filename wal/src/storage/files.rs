@@ -6,7 +6,7 @@
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::num::NonZeroU64;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,14 +14,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::Errno;
 
-use super::{SegmentFile, Storage};
+use super::file_cache::{CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, open_direct};
+use super::{SegmentFile, Storage, create_directory};
 use crate::Method;
+use crate::archive::ArchivedSegment;
 use crate::fields::on_disk;
 use crate::frame::AlignedBuffer;
 use crate::mutants::{Mutant, has};
-use crate::segment::BLOCK;
+use crate::segment::{BLOCK, sequence_of};
 
 const LOCK_NAME: &str = "LOCK";
+const PROBE_NAME: &str = "probe.tmp";
+
+/// File descriptors that an open log needs, whatever its length: two for each cached segment, the directory and its lock
+/// file, and the same two plus one file for the archive.
+pub const DESCRIPTORS_MAX: usize = 2 * OPEN_FILES_MAX + 5;
+
+/// Whether a file in a log's directory or in its archive is the log's own, judged by its name.
+pub fn is_log_file(name: &str) -> bool {
+    name == LOCK_NAME || sequence_of(name).is_some() || ArchivedSegment::of_name(name).is_some()
+}
 
 /// Whether a process has the log in `directory` open.
 ///
@@ -42,12 +54,14 @@ pub fn is_in_use(directory: &Path) -> io::Result<bool> {
         Err(std::fs::TryLockError::Error(error)) => Err(error),
     }
 }
-const PROBE_NAME: &str = "probe.tmp";
 
 /// The files of one directory.
 pub struct FileStorage {
     directory: PathBuf,
+    /// Stays open, so that a directory sync cannot fail for lack of a descriptor.
+    directory_file: File,
     lock: File,
+    cache: Arc<FileCache>,
     method: Method,
 }
 
@@ -58,14 +72,7 @@ impl FileStorage {
     /// What the operating system says. A refusal of direct writes is none: `Auto` falls back, and
     /// `Direct` is then refused as `Unsupported`.
     pub fn open(directory: &Path, wanted: Method) -> io::Result<FileStorage> {
-        std::fs::create_dir_all(directory)?;
-        // The parent is synced too: a log in a directory whose name a crash forgets is a lost log.
-        if let Some(parent) = directory
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty())
-        {
-            File::open(parent)?.sync_all()?;
-        }
+        create_directory(directory)?;
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -79,50 +86,33 @@ impl FileStorage {
         };
         Ok(FileStorage {
             directory: directory.to_path_buf(),
+            directory_file: File::open(directory)?,
             lock,
+            cache: Arc::default(),
             method,
         })
     }
 
     /// `flags` are those of the direct writes.
-    fn segment_file(
+    fn open_with(
         &self,
         name: &str,
-        buffered: File,
+        options: &mut OpenOptions,
         flags: OFlags,
     ) -> io::Result<Arc<dyn SegmentFile>> {
-        let direct = match self.method {
-            Method::Direct => Some(open_direct(&self.directory.join(name), flags)?),
-            Method::Auto | Method::Fdatasync => None,
-        };
+        let direct_flags = (self.method == Method::Direct).then_some(flags);
+        let (path, options) = (self.directory.join(name), options.read(true).write(true));
         Ok(Arc::new(DiskFile {
-            buffered,
-            direct,
-            is_synchronous: flags.contains(OFlags::DSYNC),
-            needs_sync: AtomicBool::new(true),
+            file: self.cache.open(path, options, direct_flags)?,
+            cache: Arc::clone(&self.cache),
+            is_synchronous: direct_flags.is_some_and(|flags| flags.contains(OFlags::DSYNC)),
+            was_synced: AtomicBool::new(false),
         }))
-    }
-
-    fn open_with(&self, name: &str, flags: OFlags) -> io::Result<Arc<dyn SegmentFile>> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(self.directory.join(name))?;
-        self.segment_file(name, file, flags)
     }
 }
 
 /// Flags of writes past the page cache that are durable when they return.
 const SYNCHRONOUS: OFlags = OFlags::DIRECT.union(OFlags::DSYNC);
-
-fn open_direct(path: &Path, flags: OFlags) -> io::Result<File> {
-    let flags =
-        i32::try_from(flags.bits()).map_err(|_| io::Error::from(io::ErrorKind::Unsupported))?;
-    OpenOptions::new()
-        .write(true)
-        .custom_flags(flags)
-        .open(path)
-}
 
 /// Some file systems refuse `O_DIRECT` when opening, some only when writing: so write.
 fn takes_direct_writes(directory: &Path) -> bool {
@@ -165,37 +155,32 @@ impl Storage for FileStorage {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        let path = self.directory.join(name);
-        let file = OpenOptions::new()
-            .create(true)
-            .truncate(true)
-            .read(true)
-            .write(true)
-            .open(path)?;
-        self.segment_file(name, file, SYNCHRONOUS)
+        let mut options = OpenOptions::new();
+        self.open_with(name, options.create(true).truncate(true), SYNCHRONOUS)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        self.open_with(name, SYNCHRONOUS)
+        self.open_with(name, &mut OpenOptions::new(), SYNCHRONOUS)
     }
 
     fn open_for_bulk(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        self.open_with(name, OFlags::DIRECT)
+        self.open_with(name, &mut OpenOptions::new(), OFlags::DIRECT)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        std::fs::rename(self.directory.join(from), self.directory.join(to))
+        self.cache
+            .rename(&self.directory.join(from), &self.directory.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        std::fs::remove_file(self.directory.join(name))
+        self.cache.remove(&self.directory.join(name))
     }
 
     fn sync_names(&self) -> io::Result<()> {
         if has(Mutant::NoDirectoryFsync) {
             return Ok(());
         }
-        File::open(&self.directory)?.sync_all()
+        self.directory_file.sync_all()
     }
 
     fn method(&self) -> Method {
@@ -204,45 +189,58 @@ impl Storage for FileStorage {
 }
 
 struct DiskFile {
-    buffered: File,
-    direct: Option<File>,
-    /// Direct writes are durable by themselves.
+    file: Arc<CachedFile>,
+    cache: Arc<FileCache>,
+    /// Direct writes are durable when they return.
     is_synchronous: bool,
-    /// Something was written that is not durable by itself. True at first: what an earlier process left
-    /// in the page cache is not durable either.
-    needs_sync: AtomicBool,
+    /// The first `sync` is never skipped: an earlier process may have left unsynced pages in the page cache.
+    was_synced: AtomicBool,
+}
+
+impl DiskFile {
+    fn descriptors(&self) -> io::Result<Arc<Descriptors>> {
+        self.cache.descriptors(&self.file)
+    }
+
+    /// The descriptors for a change that needs an `fsync`. They stay open until then.
+    fn dirty_descriptors(&self) -> io::Result<Arc<Descriptors>> {
+        self.file.is_dirty.store(true, Ordering::Release);
+        self.descriptors()
+    }
 }
 
 impl SegmentFile for DiskFile {
     fn size_bytes(&self) -> io::Result<u64> {
-        Ok(self.buffered.metadata()?.len())
+        Ok(self.descriptors()?.buffered.metadata()?.len())
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.buffered.read_exact_at(buffer, offset)
+        self.descriptors()?.buffered.read_exact_at(buffer, offset)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        if let Some(direct) = &self.direct
-            && bytes.as_ptr().align_offset(BLOCK) == 0
+        let is_aligned = bytes.as_ptr().align_offset(BLOCK) == 0
             && bytes.len().is_multiple_of(BLOCK)
-            && offset.is_multiple_of(on_disk(BLOCK))
-        {
-            if !self.is_synchronous {
-                self.needs_sync.store(true, Ordering::Release);
-            }
-            return direct.write_all_at(bytes, offset);
-        }
-        self.needs_sync.store(true, Ordering::Release);
-        self.buffered.write_all_at(bytes, offset)
+            && offset.is_multiple_of(on_disk(BLOCK));
+        let descriptors = if is_aligned && self.is_synchronous {
+            self.descriptors()?
+        } else {
+            self.dirty_descriptors()?
+        };
+        let direct = descriptors.direct.as_ref().filter(|_| is_aligned);
+        let file = direct.unwrap_or(&descriptors.buffered);
+        file.write_all_at(bytes, offset)
     }
 
     fn sync(&self) -> io::Result<()> {
-        if self.direct.is_none() || self.needs_sync.swap(false, Ordering::AcqRel) {
+        let descriptors = self.descriptors()?;
+        let is_dirty = self.file.is_dirty.swap(false, Ordering::AcqRel);
+        let is_first = !self.was_synced.swap(true, Ordering::AcqRel);
+        if descriptors.direct.is_none() || is_dirty || is_first {
             if has(Mutant::NoFsync) {
                 return Ok(());
             }
-            let synced = self.buffered.sync_data();
+            let synced = descriptors.buffered.sync_data();
             if !has(Mutant::FsyncErrorsIgnored) {
                 synced?;
             }
@@ -251,20 +249,34 @@ impl SegmentFile for DiskFile {
     }
 
     fn allocate(&self, bytes: u64) -> io::Result<bool> {
-        match rustix::fs::fallocate(&self.buffered, FallocateFlags::empty(), 0, bytes) {
+        let descriptors = self.dirty_descriptors()?;
+        match rustix::fs::fallocate(&descriptors.buffered, FallocateFlags::empty(), 0, bytes) {
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(false),
             other => other.map(|()| true).map_err(io::Error::from),
         }
     }
 
     fn give_back(&self) -> io::Result<()> {
-        super::removal::shrink(&self.buffered)
+        match self.descriptors() {
+            Ok(descriptors) => super::removal::shrink(&descriptors.buffered),
+            // The cache has closed the removed file, which freed its blocks.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     fn will_read(&self, offset: u64, bytes: u64) {
+        let Ok(descriptors) = self.descriptors() else {
+            return; // the read reports the error
+        };
         let advice = rustix::fs::Advice::WillNeed;
-        // A file system that ignores the hint is slower and right.
-        let _ = rustix::fs::fadvise(&self.buffered, offset, NonZeroU64::new(bytes), advice);
+        // Only a hint: a file system may ignore it.
+        let _ = rustix::fs::fadvise(
+            &descriptors.buffered,
+            offset,
+            NonZeroU64::new(bytes),
+            advice,
+        );
     }
 }
 

@@ -85,6 +85,11 @@ impl LossyStorage {
     pub fn open(directory: &Path, options: LossyOptions) -> io::Result<LossyStorage> {
         // Buffered files: a direct write would be durable by itself, and nothing could be lost.
         let files = FileStorage::open(directory, Method::Fdatasync)?;
+        if files.try_lock()? {
+            let mut leftovers = files.list()?;
+            leftovers.retain(|name| name.ends_with(UNSYNCED_SUFFIX));
+            leftovers.iter().try_for_each(|name| files.remove(name))?;
+        }
         Ok(LossyStorage {
             files,
             options,

@@ -1,0 +1,261 @@
+//! Bounds the descriptors of a log, however many segments it has: closes the least recently used files and reopens them on demand.
+//!
+//! Invariants: a file with unsynced writes stays open, so its `fsync` reports every write error. A reopened file is the same
+//! inode as before. Lock order: the cache, then one file. I/O on a file that is open does not take the cache's lock.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use rustix::fs::OFlags;
+use tracing::warn;
+
+use crate::Shortage;
+
+/// Files that stay open: the active segment, the one being preallocated, and a few for readers. Each has up to two descriptors.
+pub(super) const OPEN_FILES_MAX: usize = 8;
+/// Pause between attempts to reopen a file while the process has no free descriptor.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The descriptors of one file.
+pub(super) struct Descriptors {
+    pub(super) buffered: File,
+    /// For writes that bypass the page cache.
+    pub(super) direct: Option<File>,
+}
+
+/// A file that may be open or closed at any moment.
+pub(super) struct CachedFile {
+    direct_flags: Option<OFlags>,
+    /// Device and inode number.
+    inode: (u64, u64),
+    descriptors: Mutex<Option<Arc<Descriptors>>>,
+    last_use: AtomicU64,
+    /// Set before a write that needs an `fsync`, and cleared by that `fsync`.
+    pub(super) is_dirty: AtomicBool,
+}
+
+/// The files of one directory that have a handle.
+#[derive(Default)]
+pub(super) struct FileCache {
+    entries: Mutex<Vec<CacheEntry>>,
+    uses_count: AtomicU64,
+}
+
+struct CacheEntry {
+    /// `None` once the file is removed.
+    path: Option<PathBuf>,
+    file: Weak<CachedFile>,
+}
+
+impl FileCache {
+    /// Opens a file with `options`, and a second time for direct writes if there are `direct_flags`.
+    pub(super) fn open(
+        &self,
+        path: PathBuf,
+        options: &OpenOptions,
+        direct_flags: Option<OFlags>,
+    ) -> io::Result<Arc<CachedFile>> {
+        let mut entries = lock(&self.entries);
+        entries.retain(|entry| entry.file.strong_count() > 0);
+        let descriptors = open_evicting(&entries, &path, options, direct_flags)?;
+        let file = Arc::new(CachedFile {
+            direct_flags,
+            inode: inode_of(&descriptors.buffered)?,
+            descriptors: Mutex::new(Some(Arc::new(descriptors))),
+            last_use: AtomicU64::new(self.next_use()),
+            is_dirty: AtomicBool::new(false),
+        });
+        entries.push(CacheEntry {
+            path: Some(path),
+            file: Arc::downgrade(&file),
+        });
+        Ok(file)
+    }
+
+    /// The descriptors of a file, reopened if necessary. Waits while the process has none to spare: an error here would end the log.
+    pub(super) fn descriptors(&self, file: &CachedFile) -> io::Result<Arc<Descriptors>> {
+        file.last_use.store(self.next_use(), Ordering::Relaxed);
+        if let Some(descriptors) = &*lock(&file.descriptors) {
+            return Ok(Arc::clone(descriptors));
+        }
+        let mut has_warned = false;
+        loop {
+            let reopened = reopen(&lock(&self.entries), file);
+            match reopened {
+                Err(error) if Shortage::of(&error) == Shortage::Descriptors => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        warn!(%error, "cannot reopen a log segment; waiting for a free file descriptor");
+                    }
+                    std::thread::sleep(RETRY_PAUSE);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Renames a file. Its handles follow it.
+    pub(super) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let mut entries = lock(&self.entries);
+        fs::rename(from, to)?;
+        for entry in &mut *entries {
+            if entry.path.as_deref() == Some(from) {
+                entry.path = Some(to.to_owned());
+            } else if entry.path.as_deref() == Some(to) {
+                entry.path = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a file. Its handles work until the cache closes them.
+    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
+        let mut entries = lock(&self.entries);
+        let has_path = |entry: &&CacheEntry| entry.path.as_deref() == Some(path);
+        let handles = entries.iter().filter(has_path);
+        for file in handles.filter_map(|entry| entry.file.upgrade()) {
+            // Only an open file can free its blocks gradually. If it cannot be opened, they are freed at once.
+            file.last_use.store(self.next_use(), Ordering::Relaxed);
+            drop(reopen(&entries, &file));
+        }
+        fs::remove_file(path)?;
+        for entry in &mut *entries {
+            entry.path.take_if(|known| known == path);
+        }
+        Ok(())
+    }
+
+    fn next_use(&self) -> u64 {
+        self.uses_count.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descriptors>> {
+    // Another thread may have reopened it while this one waited for the cache.
+    if let Some(descriptors) = &*lock(&file.descriptors) {
+        return Ok(Arc::clone(descriptors));
+    }
+    let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
+    let path = entries.iter().find(is_this).and_then(|it| it.path.as_ref());
+    let path = path.ok_or(io::ErrorKind::NotFound)?;
+    let mut options = OpenOptions::new();
+    options.read(true).write(true);
+    let descriptors = Arc::new(open_evicting(entries, path, &options, file.direct_flags)?);
+    if inode_of(&descriptors.buffered)? != file.inode {
+        return Err(io::Error::other("another process has replaced the file"));
+    }
+    *lock(&file.descriptors) = Some(Arc::clone(&descriptors));
+    Ok(descriptors)
+}
+
+/// Opens a file after closing others: those beyond the limit, and more if the process is out of descriptors.
+fn open_evicting(
+    entries: &[CacheEntry],
+    path: &Path,
+    options: &OpenOptions,
+    direct_flags: Option<OFlags>,
+) -> io::Result<Descriptors> {
+    let files = entries.iter().filter_map(|entry| entry.file.upgrade());
+    let mut open: Vec<_> = files.filter(|it| lock(&it.descriptors).is_some()).collect();
+    open.sort_by_cached_key(|file| file.last_use.load(Ordering::Relaxed));
+    let surplus_count = (open.len() + 1).saturating_sub(OPEN_FILES_MAX);
+    let mut close_oldest = open.iter().filter(|file| close_if_clean(file));
+    close_oldest.by_ref().take(surplus_count).for_each(drop);
+    loop {
+        let opened = options.open(path).and_then(|buffered| {
+            let direct = direct_flags.map(|flags| open_direct(path, flags));
+            let direct = direct.transpose()?;
+            Ok(Descriptors { buffered, direct })
+        });
+        match opened {
+            Err(error)
+                if Shortage::of(&error) == Shortage::Descriptors
+                    && close_oldest.next().is_some() => {}
+            result => return result,
+        }
+    }
+}
+
+/// Returns whether it closed the file. A thread in the middle of a call keeps the descriptors until it is done.
+fn close_if_clean(file: &CachedFile) -> bool {
+    let mut descriptors = lock(&file.descriptors);
+    !file.is_dirty.load(Ordering::Acquire) && descriptors.take().is_some()
+}
+
+/// Opens an existing file for writes with these flags.
+pub(super) fn open_direct(path: &Path, flags: OFlags) -> io::Result<File> {
+    let flags = i32::try_from(flags.bits()).map_err(|_| io::ErrorKind::Unsupported)?;
+    OpenOptions::new()
+        .write(true)
+        .custom_flags(flags)
+        .open(path)
+}
+
+fn inode_of(file: &File) -> io::Result<(u64, u64)> {
+    let metadata = file.metadata()?;
+    Ok((metadata.dev(), metadata.ino()))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+
+    /// Creates files named `0`, `1` and so on. Each holds its number.
+    fn fill(cache: &FileCache, directory: &Path, count: u8) -> Vec<Arc<CachedFile>> {
+        let open = |number: u8| {
+            let path = directory.join(number.to_string());
+            fs::write(&path, [number]).expect("written");
+            let opened = cache.open(path, OpenOptions::new().read(true), None);
+            opened.expect("opened")
+        };
+        (0..count).map(open).collect()
+    }
+
+    fn first_byte(cache: &FileCache, file: &CachedFile) -> io::Result<u8> {
+        let mut byte = [0];
+        let descriptors = cache.descriptors(file)?;
+        descriptors.buffered.read_exact_at(&mut byte, 0)?;
+        Ok(byte[0])
+    }
+
+    fn is_open(file: &CachedFile) -> bool {
+        lock(&file.descriptors).is_some()
+    }
+
+    #[test]
+    fn few_files_stay_open_and_a_dirty_one_always_does() {
+        let (cache, directory) = (FileCache::default(), tempfile::tempdir().expect("made"));
+        let files = fill(&cache, directory.path(), 50);
+        files[49].is_dirty.store(true, Ordering::Release);
+        for (number, file) in (0..49).zip(&files) {
+            assert_eq!(first_byte(&cache, file).expect("read"), number);
+            let open_count = files.iter().filter(|file| is_open(file)).count();
+            assert_eq!(open_count, OPEN_FILES_MAX);
+            assert!(is_open(&files[49]));
+        }
+    }
+
+    #[test]
+    fn a_closed_file_follows_renames_and_is_never_mistaken_for_another() {
+        let (cache, directory) = (FileCache::default(), tempfile::tempdir().expect("made"));
+        let path = |name: &str| directory.path().join(name);
+        let files = fill(&cache, directory.path(), 50);
+        cache.rename(&path("0"), &path("1")).expect("renamed");
+        assert_eq!(first_byte(&cache, &files[0]).expect("read"), 0);
+        assert!(first_byte(&cache, &files[1]).is_err(), "overwritten");
+        cache.remove(&path("2")).expect("removed");
+        assert_eq!(first_byte(&cache, &files[2]).expect("still open"), 2);
+        fs::rename(path("3"), path("4")).expect("renamed from outside");
+        assert!(first_byte(&cache, &files[4]).is_err(), "replaced");
+    }
+}
