@@ -14,6 +14,9 @@ use tempfile::{NamedTempFile, TempPath};
 use crate::error::DoctorError;
 
 const BUFFER_BYTES: usize = 256 * 1024;
+/// Outputs hold keys and password hashes, so they get the modes of the server's data files. The umask can narrow them.
+const FILE_MODE: u32 = 0o640;
+const FOLDER_MODE: u32 = 0o750;
 
 /// A file in the making.
 #[derive(Debug)]
@@ -40,12 +43,20 @@ impl OutputFile {
     /// # Errors
     /// If something of that name exists, or the directory cannot be written to.
     pub fn create(path: &Path) -> Result<Self, DoctorError> {
+        Self::create_with_mode(path, FILE_MODE)
+    }
+
+    /// Begins a file that holds no data, and that everyone may read if the umask allows it.
+    pub(crate) fn create_public(path: &Path) -> Result<Self, DoctorError> {
+        Self::create_with_mode(path, 0o666)
+    }
+
+    fn create_with_mode(path: &Path, mode: u32) -> Result<Self, DoctorError> {
         refuse_existing(path)?;
         let temporary = tempfile::Builder::new()
             .prefix(".holdfast-doctor-")
             .suffix(".unfinished")
-            // As servers create their files: what the user's mask leaves of it.
-            .permissions(Permissions::from_mode(0o666))
+            .permissions(Permissions::from_mode(mode))
             .tempfile_in(folder_of(path))
             .map_err(DoctorError::io("create", path))?;
         let (file, temporary) = NamedTempFile::into_parts(temporary);
@@ -92,6 +103,13 @@ impl Write for OutputFile {
     fn flush(&mut self) -> io::Result<()> {
         self.writer.flush()
     }
+}
+
+/// Builds temporary folders that other users cannot enter.
+pub(crate) fn private_folder() -> tempfile::Builder<'static, 'static> {
+    let mut builder = tempfile::Builder::new();
+    builder.permissions(Permissions::from_mode(FOLDER_MODE));
+    builder
 }
 
 /// Gives a new file or folder the owner and the permissions of another one, and the owner may write to it. Only root can
@@ -142,6 +160,17 @@ pub fn sync_folder(folder: &Path) -> Result<(), DoctorError> {
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn other_users_cannot_read_what_is_written() {
+        let folder = private_folder().tempdir().expect("a folder");
+        let path = folder.path().join("out.rdb");
+        let output = OutputFile::create(&path).expect("a file");
+        output.finish().expect("finished");
+        for path in [folder.path(), &path] {
+            assert_eq!(path.metadata().expect("there").mode() & 0o027, 0);
+        }
+    }
 
     fn names(folder: &Path) -> Vec<String> {
         let entries = fs::read_dir(folder).expect("a folder");

@@ -40,7 +40,7 @@ impl OutputFolder {
     /// If something of that name exists, or its parent cannot be written to.
     pub fn create(path: &Path) -> Result<Self, DoctorError> {
         refuse_existing(path)?;
-        let temporary = tempfile::Builder::new()
+        let temporary = crate::output::private_folder()
             .prefix(".holdfast-doctor-")
             .suffix(".unfinished")
             .tempdir_in(folder_of(path))

@@ -81,7 +81,9 @@ impl AsImage {
         let sum = crc64(0, &image).to_le_bytes();
         image.extend_from_slice(&sum);
         let failed = || DoctorError::io("make an image of", payload);
-        let folder = tempfile::tempdir().map_err(failed())?;
+        let folder = crate::output::private_folder()
+            .tempdir()
+            .map_err(failed())?;
         let path = folder.path().join("image.rdb");
         fs::write(&path, image).map_err(failed())?;
         Ok(Self {

@@ -290,7 +290,9 @@ fn mend(
     doubt: &mut Doubt,
     interrupt: &Interrupt,
 ) -> Result<ImageDamage, DoctorError> {
-    let folder = tempfile::tempdir().map_err(DoctorError::io("make a copy of", path))?;
+    let folder = crate::output::private_folder()
+        .tempdir()
+        .map_err(DoctorError::io("make a copy of", path))?;
     let copy = folder.path().join("image");
     let (mended, suspects) = (folder.path().join("mended"), folder.path().join("suspects"));
     std::fs::write(&copy, image).map_err(DoctorError::io("copy", path))?;

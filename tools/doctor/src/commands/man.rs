@@ -63,7 +63,7 @@ pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
     for page in &pages {
         let text = fs::read(page).map_err(DoctorError::io("read", page))?;
         let output = place(page);
-        let mut file = OutputFile::create(&output)?;
+        let mut file = OutputFile::create_public(&output)?;
         file.write_all(&text)
             .map_err(DoctorError::io("write", &output))?;
         file.finish()?;

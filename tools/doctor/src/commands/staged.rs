@@ -36,7 +36,7 @@ impl Staged {
         let Some(beside) = wanted.output.as_ref().or(wanted.suspects.as_ref()) else {
             return Ok(None);
         };
-        let folder = tempfile::Builder::new()
+        let folder = crate::output::private_folder()
             .prefix(".holdfast-doctor-")
             .suffix(".unfinished")
             .tempdir_in(folder_of(beside))

@@ -272,7 +272,9 @@ fn mended(
     if !matches!(would_be, Ok(report) if report.method == Method::Undone) {
         return Ok(None);
     }
-    let folder = tempfile::tempdir().map_err(DoctorError::io("make", "a folder".as_ref()))?;
+    let folder = crate::output::private_folder()
+        .tempdir()
+        .map_err(DoctorError::io("make", "a folder".as_ref()))?;
     let whole = folder.path().join("whole.rdb");
     let paths = RepairPaths {
         output: Some(whole.clone()),
