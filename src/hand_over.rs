@@ -142,7 +142,7 @@ impl Core {
             return None;
         }
         if self.replication.lacks_room() {
-            return Some("the disk is full");
+            return Some("the log cannot grow");
         }
         let limit = self.config.laggards.leader_sync_max;
         let hangs = !limit.is_zero() && status.wal.sync_running > limit;

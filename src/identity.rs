@@ -7,12 +7,15 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::mark::Mark;
+
 const FILE: &str = "identity";
+const TEMPORARY: &str = "identity.new";
 const MAGIC: &str = "holdfast-identity";
 const VERSION: &str = "1";
 
-/// How the names of directories begin that hold what `--rejoin` has put aside.
-const SET_ASIDE: &str = "set-aside-";
+/// The prefix of the folders that `--rejoin` moves the node's files to.
+pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
 
 /// What a data directory is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,31 +106,42 @@ pub enum IdentityError {
     Missing(PathBuf),
 }
 
-/// Refuses a directory without an identity that holds what Redis or Valkey would load: whoever points this server at it expects
-/// to find those data.
+/// Whether a file in the data directory is the identity, judged by its name.
+pub(crate) fn is_own_name(name: &str) -> bool {
+    [FILE, TEMPORARY].contains(&name)
+}
+
+/// Refuses a new data directory that holds files that Redis or Valkey would load: the operator expects those data to be served.
+/// After `--rejoin` the directory is not new, although it has no identity.
 ///
 /// # Errors
 /// `Foreign`, or the directory cannot be read.
 pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
-    if !dir.exists() || dir.join(FILE).exists() {
+    if !dir.exists() || dir.join(FILE).exists() || Mark::REJOINED.is_set(dir) {
         return Ok(());
     }
     let is_data = |path: &Path| {
         let extension = path.extension().and_then(|extension| extension.to_str());
         matches!(extension, Some("rdb" | "aof" | "manifest"))
     };
-    let entries = |dir: &Path| -> Result<Vec<PathBuf>, IdentityError> {
-        let listed = fs::read_dir(dir).and_then(|entries| {
-            let paths = entries.map(|entry| entry.map(|entry| entry.path()));
-            paths.collect()
-        });
-        listed.map_err(failed("read", dir))
+    let entries = |dir: &Path| -> io::Result<Vec<PathBuf>> {
+        let paths = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
+        paths.collect()
     };
-    for path in entries(dir)?.into_iter().filter(|path| !is_set_aside(path)) {
-        let holds_data = if path.is_dir() {
-            entries(&path)?.iter().any(|inner| is_data(inner))
-        } else {
+    for path in entries(dir).map_err(failed("read", dir))? {
+        let holds_data = if !path.is_dir() {
             is_data(&path)
+        } else if is_set_aside(&path) || path.ends_with("lost+found") {
+            false
+        } else {
+            match entries(&path) {
+                Ok(inner) => inner.iter().any(|inner| is_data(inner)),
+                // Another user's folder is none of our business, unless it has the name of Redis's.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    path.ends_with("appendonlydir")
+                }
+                Err(error) => return Err(failed("read", &path)(error)),
+            }
         };
         if holds_data {
             let found = path.file_name().unwrap_or_default();
@@ -213,7 +227,7 @@ impl Identity {
     /// # Errors
     /// The operating system refused; then the directory has the identity that it had.
     pub(crate) fn store(&self, dir: &Path) -> Result<(), IdentityError> {
-        let temporary = dir.join("identity.new");
+        let temporary = dir.join(TEMPORARY);
         let mut file = File::create(&temporary).map_err(failed("create", &temporary))?;
         file.write_all(self.text().as_bytes())
             .map_err(failed("write", &temporary))?;
@@ -278,33 +292,11 @@ fn hex(bytes: &[u8; 16]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Puts all that a node keeps in its data directory into a new folder beside it, so that the node begins afresh and nothing is
-/// destroyed. Returns the folder; `None` if there was nothing.
-///
-/// # Errors
-/// The operating system refused; what was moved stays moved.
-pub(crate) fn set_aside(dir: &Path) -> Result<Option<PathBuf>, IdentityError> {
-    if !dir.join(FILE).exists() && !dir.join("wal").exists() {
-        return Ok(None);
-    }
-    let aside = dir.join(format!("{SET_ASIDE}{}", crate::clock::wall_ms()));
-    fs::create_dir(&aside).map_err(failed("create", &aside))?;
-    for entry in fs::read_dir(dir).map_err(failed("list", dir))? {
-        let path = entry.map_err(failed("list", dir))?.path();
-        let Some(name) = path.file_name().filter(|_| !is_set_aside(&path)) else {
-            continue;
-        };
-        fs::rename(&path, aside.join(name)).map_err(failed("move", &path))?;
-    }
-    sync_directory(&aside).map_err(failed("sync", &aside))?;
-    sync_directory(dir).map_err(failed("sync", dir))?;
-    Ok(Some(aside))
-}
-
 /// Whether a file of the data directory is what an earlier `--rejoin` has put aside.
 fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
-    name.as_encoded_bytes().starts_with(SET_ASIDE.as_bytes())
+    name.as_encoded_bytes()
+        .starts_with(SET_ASIDE_PREFIX.as_bytes())
 }
 
 pub(crate) fn parse_hex(text: &str) -> Option<[u8; 16]> {
@@ -359,6 +351,8 @@ mod tests {
             ("appendonly.aof", true),
             ("appendonlydir/appendonly.aof.manifest", true),
             ("redis.conf", false),
+            ("lost+found/dump.rdb", false),
+            ("set-aside-1/dump.rdb", false),
             ("notes/readme.txt", false),
         ] {
             let dir = tempfile::tempdir().expect("a temporary directory");
@@ -403,25 +397,11 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_put_aside_whole_and_only_if_there_is_something() {
+    fn another_nodes_directory_is_refused() {
         let dir = tempfile::tempdir().expect("a directory");
-        let dir = dir.path();
-        assert_eq!(set_aside(dir).expect("nothing to do"), None);
-        let before = Identity::load_or_create(dir, Some(3)).expect("made");
-        fs::create_dir(dir.join("wal")).expect("made");
-        fs::write(dir.join("wal/1.seg"), b"log").expect("written");
-        fs::write(dir.join("dump.rdb"), b"snapshot").expect("written");
-        let aside = set_aside(dir).expect("moved").expect("something");
-        refuse_foreign_data(dir).expect("what was put aside is this node's own");
-        assert_eq!(fs::read(aside.join("wal/1.seg")).expect("kept"), b"log");
-        let after = Identity::load_or_create(dir, Some(3)).expect("made");
-        assert_ne!(after.log_id, before.log_id);
-        assert_eq!(
-            Identity::load_or_create(&aside, Some(3)).expect("kept"),
-            before
-        );
+        Identity::load_or_create(dir.path(), Some(3)).expect("made");
         assert!(matches!(
-            Identity::load_or_create(dir, Some(4)),
+            Identity::load_or_create(dir.path(), Some(4)),
             Err(IdentityError::OtherNode { found: 3, .. })
         ));
     }

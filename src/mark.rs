@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// One such file.
 #[derive(Clone, Copy, Debug)]
@@ -19,18 +19,39 @@ impl Mark {
     pub(crate) const FORCED: Self = Self("cluster-forced");
     /// The last start had `--rejoin`.
     pub(crate) const REJOINED: Self = Self("rejoined");
+    /// The log was created. If it is missing from now on, it was lost.
+    pub(crate) const LOG_BEGUN: Self = Self("log-begun");
+
+    /// Every marker. `--rejoin` leaves behind a file that is not listed here.
+    const ALL: [Self; 6] = [
+        Self::UNFINISHED,
+        Self::COPY,
+        Self::USERS,
+        Self::FORCED,
+        Self::REJOINED,
+        Self::LOG_BEGUN,
+    ];
+
+    /// Whether a file in the data directory is a marker, judged by its name.
+    pub(crate) fn is_own_name(name: &str) -> bool {
+        Self::ALL.iter().any(|mark| mark.0 == name)
+    }
+
+    pub(crate) fn path(self, dir: &Path) -> PathBuf {
+        dir.join(self.0)
+    }
 
     pub(crate) fn is_set(self, dir: &Path) -> bool {
-        dir.join(self.0).exists()
+        self.path(dir).exists()
     }
 
     pub(crate) fn set(self, dir: &Path) -> io::Result<()> {
-        File::create(dir.join(self.0))?.sync_all()?;
+        File::create(self.path(dir))?.sync_all()?;
         File::open(dir)?.sync_all()
     }
 
     pub(crate) fn remove(self, dir: &Path) -> io::Result<()> {
-        match fs::remove_file(dir.join(self.0)) {
+        match fs::remove_file(self.path(dir)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             // Who removed it before may not have lived to sync that.
             _ => File::open(dir)?.sync_all(),

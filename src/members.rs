@@ -8,7 +8,7 @@ use holdfast_raft::{PeerStatus, Status};
 
 use crate::core::Core;
 use crate::import::primary::{LinkState, READ_ONLY};
-use crate::replication::{DISK_FULL, Phase};
+use crate::replication::{Phase, write_refusal};
 use crate::session::Session;
 
 /// A follower that has answered within this time is online.
@@ -21,7 +21,7 @@ const COUNTED_EVERY: Duration = Duration::from_millis(100);
 const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
 /// What a leader answers that has room itself.
-const OTHER_DISKS_FULL: &str = "MISCONF The disks of other nodes are full: writes are refused until a majority has room again. Their logs say more.";
+const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (out of disk space or file descriptors): writes are refused until a quorum can. See their server logs.";
 
 /// A node that follows, or another server that replicates from this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -216,8 +216,8 @@ impl Core {
             Err(READ_ONLY)
         } else if self.lacks_replicas() {
             Err(TOO_FEW_REPLICAS)
-        } else if self.replication.lacks_room() {
-            Err(DISK_FULL)
+        } else if let Some(shortage) = self.replication.log_shortage() {
+            Err(write_refusal(shortage))
         } else if self.replication.others_lack_room() {
             Err(OTHER_DISKS_FULL)
         } else {

@@ -28,7 +28,7 @@ use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::lineage::{Body, Lineage, Verdict};
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_raft::{
-    Entry, EntryKind, Event, Lease, Node, ProposeError, Raft, RaftError, Rejection,
+    Entry, EntryKind, Event, Lease, Node, ProposeError, Raft, RaftError, Rejection, Shortage,
 };
 use holdfast_wal::mutants::{Mutant, has};
 use thiserror::Error;
@@ -72,8 +72,20 @@ pub enum Change {
     RolledBack,
 }
 
-/// What writes are answered while the log has no more room than snapshots need.
-pub(crate) const DISK_FULL: &str = "MISCONF The disk is full: writes are refused until the log has room again. The server's log says more.";
+/// The reply to writes while the log cannot grow.
+pub(crate) const fn write_refusal(shortage: Shortage) -> &'static str {
+    match shortage {
+        Shortage::DiskSpace => {
+            "MISCONF The disk is full: writes are refused until the log has room again. The server's log says more."
+        }
+        Shortage::Descriptors => {
+            "MISCONF Too many open files: writes are refused until the log can open a new segment. Raise the limit on open files."
+        }
+        Shortage::Other => {
+            "MISCONF Cannot create a log segment: writes are refused until that succeeds. See the server log for the cause."
+        }
+    }
+}
 
 /// Why the process cannot go on.
 #[derive(Debug, Error)]
@@ -203,9 +215,16 @@ impl Replication {
         self.phase == Phase::Leading && !self.lease.is_valid_in(self.term)
     }
 
-    /// Whether this node leads, and its disk is full but for a reserve: then clients' writes are refused.
+    /// Whether this node leads and its log cannot grow beyond the reserve. Clients' writes are then refused.
     pub fn lacks_room(&self) -> bool {
-        self.phase == Phase::Leading && self.raft.is_disk_full()
+        self.log_shortage().is_some()
+    }
+
+    /// Why the log cannot grow, if this node [lacks room](Self::lacks_room).
+    pub(crate) fn log_shortage(&self) -> Option<Shortage> {
+        self.raft
+            .log_shortage()
+            .filter(|_| self.phase == Phase::Leading)
     }
 
     /// Whether this node leads, and each majority has another one whose disk is so.

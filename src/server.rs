@@ -1,7 +1,9 @@
 //! Puts the node together: data directory, log, core thread, listeners; runs until it is told to
 //! end, and ends in order.
 
+mod admission;
 mod damaged;
+mod data_files;
 mod directory;
 mod ending;
 mod first_log;
@@ -9,6 +11,8 @@ mod idle;
 mod listening;
 mod own_files;
 mod periodic;
+mod permissions;
+mod rejoin;
 mod timed;
 
 use std::cell::RefCell;
@@ -47,6 +51,7 @@ use directory::Claim;
 pub(crate) use listening::{Listening, listen};
 use listening::{accept, accept_at, listen_unix};
 use own_files::OwnFiles;
+use permissions::Umasks;
 
 /// How many ready tasks run before sockets and other threads are looked at again.
 const TASKS_PER_POLL: u32 = 61;
@@ -91,6 +96,9 @@ pub enum ServerError {
     /// An import was begun and not finished.
     #[error("an import into {} was not finished: give --import or --replicaof once more, or remove the directory", .0.display())]
     Unfinished(PathBuf),
+    /// A `--rejoin` was interrupted while it moved the node's files.
+    #[error("an earlier --rejoin on {} was interrupted: start with --rejoin again to finish it", .0.display())]
+    UnfinishedRejoin(PathBuf),
     /// The data directory cannot be changed.
     #[error("cannot write to the data directory: {0}")]
     Directory(io::Error),
@@ -152,6 +160,7 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
     if let Some(loaded) = config.tls.load()? {
         config.tls.credentials.replace(loaded);
     }
+    let umasks = Umasks::install(config.file_mode);
     let claim = Claim::of(&mut config)?;
     let (identity, peers) = (&claim.identity, &claim.peers);
     let failed = |source| ServerError::Snapshots {
@@ -161,7 +170,7 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_first_name(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |beginning: Beginning| run_from(&config, identity, peers, beginning);
+    let start = |beginning: Beginning| run_from(&config, identity, peers, umasks, beginning);
     let result = start(Beginning::with(generations.first(), Loss::Nothing));
     let result = match result {
         // The log was kept from the older snapshot on, for this.
@@ -227,6 +236,7 @@ fn run_from(
     config: &Config,
     identity: &Identity,
     peers: &Option<PeerOptions>,
+    umasks: Umasks,
     beginning: Beginning,
 ) -> Result<i32, ServerError> {
     let Beginning {
@@ -246,6 +256,7 @@ fn run_from(
         options.snapshot = Some(place.position);
     }
     let (raft, events) = start_raft(config, options)?;
+    umasks.restrict_existing(config, &identity.log_id);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(TASKS_PER_POLL)
@@ -288,7 +299,7 @@ fn run_from(
     local.spawn_local(answer_changes(Rc::clone(&shared), answers));
     local.spawn_local(passed::welcome_all(Rc::clone(&shared), passed));
     local.spawn_local(waiting::attend(Rc::clone(&shared)));
-    let mut own_files = OwnFiles::default();
+    let mut own_files = OwnFiles::new(umasks);
     let result = local.block_on(&runtime, serve(&shared, events, generation, &mut own_files));
     raft.shutdown();
     drop(own_files);
@@ -305,7 +316,7 @@ fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), Serve
     };
     started.map_err(|source| {
         if source.is_damage() {
-            let path = config.dir.join("wal");
+            let path = config.dir.join(data_files::LOG_DIRECTORY);
             ServerError::Log { path, source }
         } else {
             ServerError::Raft(source)
@@ -342,7 +353,7 @@ async fn serve(
     let config = shared.borrow().config.clone();
     let plain = listen(&config, Port::Plain)?;
     let secured = listen(&config, Port::Tls)?;
-    let unix_listener = listen_unix(&config)?;
+    let unix_listener = listen_unix(&config, own_files.socket_mode(&config))?;
     let is_reachable = [&plain, &secured].iter().any(|one| !one.sockets.is_empty());
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);

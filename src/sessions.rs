@@ -8,6 +8,9 @@ use crate::session::{Session, SessionId};
 /// In a cluster the bits above these name the node of a session, so that its id means the same on all nodes.
 const NODE_SHIFT: u32 = 32;
 
+/// Redis's reply to a client beyond `maxclients`.
+pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
+
 /// The sessions by id.
 #[derive(Debug, Default)]
 pub struct Sessions {

@@ -320,6 +320,6 @@ pub(crate) fn write_file(core: &Core, path: &Path) -> std::io::Result<Vec<u8>> {
         text.extend_from_slice(&user.permissions().text());
         text.push(b'\n');
     }
-    holdfast_config::rewrite::replace_file(path, &text)?;
+    holdfast_config::rewrite::replace_private_file(path, &text)?;
     Ok(text)
 }

@@ -234,7 +234,7 @@ fn set_one(
     config.set(name, &[value], Origin::Command)?;
     let wanted = config.clients_max;
     if wanted > clients_max {
-        let room = descriptors::make_room(wanted);
+        let room = descriptors::make_room_for(config);
         if room < wanted {
             return Err(SetError::Refused(format!(
                 "The operating system is not able to handle the specified number of clients, try with {room}"

@@ -1,4 +1,6 @@
-//! `maxclients` against the number of files that the process may have open.
+//! Fits `maxclients` into the process's limit on open files.
+//!
+//! Invariant: clients never take the descriptors that the log, snapshots and peers need.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
@@ -6,41 +8,74 @@ use tracing::warn;
 use super::Config;
 use super::kind::Origin;
 
-/// Descriptors for the log, snapshots, listeners and the runtime.
-const RESERVED: u64 = 64;
+/// Standard streams, the runtimes, listeners, the server log and the data directory's lock.
+const RESERVED_FOR_PROCESS: u64 = 27;
+/// Snapshots that are written, verified and sent; imports, exports and MIGRATE.
+const RESERVED_FOR_FILES: u64 = 16;
+/// What every node holds back.
+const RESERVED: u64 =
+    RESERVED_FOR_PROCESS + RESERVED_FOR_FILES + holdfast_wal::DESCRIPTORS_MAX as u64;
+/// Appends, control messages, snapshots and probes, in both directions.
+const RESERVED_PER_PEER: u64 = 8;
+/// Members that RAFT ADD may bring beyond those in `cluster`.
+const UNLISTED_PEERS_COUNT: u64 = 2;
 
-/// Makes room for so many clients; returns for how many there is room, at most as many.
-pub fn make_room(clients: usize) -> usize {
-    let wanted = u64::try_from(clients)
-        .unwrap_or(u64::MAX)
-        .saturating_add(RESERVED);
-    let limit = getrlimit(Resource::Nofile);
-    let Some(current) = limit.current.filter(|current| *current < wanted) else {
-        return clients;
-    };
-    let raised = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
-    let set = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: Some(raised),
-            maximum: limit.maximum,
-        },
-    );
-    let available = if set.is_ok() { raised } else { current };
-    let room = usize::try_from(available.saturating_sub(RESERVED)).unwrap_or(usize::MAX);
-    room.clamp(1, clients)
+/// How a node spends its descriptors.
+#[derive(Clone, Copy, Debug)]
+struct Budget {
+    reserved: u64,
+    per_client: u64,
 }
 
-/// Makes room at start: where there is less than is configured, `maxclients` is what there is.
+impl Budget {
+    /// For a node whose `cluster` option lists this many nodes.
+    fn of(nodes_count: usize) -> Self {
+        match nodes_count as u64 {
+            0 => Self {
+                reserved: RESERVED,
+                per_client: 1,
+            },
+            // Any member can become a follower, which forwards each client over a connection of its own.
+            count => Self {
+                reserved: RESERVED + (count - 1 + UNLISTED_PEERS_COUNT) * RESERVED_PER_PEER,
+                per_client: 2,
+            },
+        }
+    }
+
+    fn needed_for(self, clients: usize) -> u64 {
+        let for_clients = (clients as u64).saturating_mul(self.per_client);
+        for_clients.saturating_add(self.reserved)
+    }
+
+    /// Raises the limit, and returns how many of `clients` fit. One always does, so that an operator can connect.
+    fn make_room(self, clients: usize) -> usize {
+        let limit = raise_limit(self.needed_for(clients));
+        let room = limit.saturating_sub(self.reserved) / self.per_client;
+        usize::try_from(room).map_or(clients, |room| room.max(1).min(clients))
+    }
+}
+
+/// Raises the limit on open files, and returns how many of `clients` a single node can serve.
+pub fn make_room(clients: usize) -> usize {
+    Budget::of(0).make_room(clients)
+}
+
+/// Raises the limit on open files, and returns how many of its `maxclients` this node can serve.
+pub fn make_room_for(config: &Config) -> usize {
+    Budget::of(config.cluster.len()).make_room(config.clients_max)
+}
+
+/// Raises the limit on open files, and lowers `maxclients` to what fits.
 pub fn make_room_at_start(config: &mut Config) {
-    let clients = config.clients_max;
-    let room = make_room(clients);
+    let (clients, room) = (config.clients_max, make_room_for(config));
     if room == clients {
         return;
     }
     warn!(
-        maxclients = clients,
-        room, "the limit on open files leaves room for fewer clients than `maxclients`"
+        "maxclients is reduced from {clients} to {room}: the limit on open files is {}; raise it to {} (ulimit -n, or LimitNOFILE in a systemd unit)",
+        soft_limit(),
+        Budget::of(config.cluster.len()).needed_for(clients)
     );
     config
         .set(
@@ -49,4 +84,22 @@ pub fn make_room_at_start(config: &mut Config) {
             Origin::Command,
         )
         .expect("a smaller number than an accepted one, and at least 1, is accepted");
+}
+
+/// Raises the soft limit to the hard limit and returns it. Where the kernel refuses that much (`fs.nr_open`), tries `needed`.
+fn raise_limit(needed: u64) -> u64 {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    for wanted in [maximum.unwrap_or(u64::MAX), needed] {
+        let current = Some(wanted);
+        if wanted <= soft_limit()
+            || setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
+        {
+            break;
+        }
+    }
+    soft_limit()
+}
+
+fn soft_limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

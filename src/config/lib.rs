@@ -304,6 +304,8 @@ pub struct Config {
     pub unix_socket: Option<PathBuf>,
     /// `unixsocketperm`, in octal.
     pub unix_socket_mode: Option<u32>,
+    /// `holdfast-file-mode`, if it is set.
+    pub file_mode: Option<u32>,
     /// `tcp-backlog`.
     pub tcp_backlog: u32,
     /// `tcp-keepalive`, in seconds; 0 for none.
@@ -457,6 +459,7 @@ impl Config {
             tls: Tls::default(),
             unix_socket: None,
             unix_socket_mode: None,
+            file_mode: None,
             tcp_backlog: 0,
             tcp_keepalive_seconds: 0,
             timeout_seconds: 0,

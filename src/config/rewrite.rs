@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use super::file::split_line;
@@ -35,18 +36,33 @@ pub fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()>
     replace_file(path, &rewritten(&old, settings, added))
 }
 
-/// Puts a text in the place of a file: written beside it, synced, renamed over it.
+/// Replaces a file atomically and durably, and keeps its mode.
 ///
 /// # Errors
 /// The file cannot be replaced; it is as it was.
 pub fn replace_file(path: &Path, text: &[u8]) -> io::Result<()> {
+    replace_with_mode(path, text, |old, _| old)
+}
+
+/// Like [`replace_file`], but also removes the permissions that a new data file would not get.
+///
+/// # Errors
+/// The file cannot be replaced; it is as it was.
+pub fn replace_private_file(path: &Path, text: &[u8]) -> io::Result<()> {
+    replace_with_mode(path, text, |old, new| old & new)
+}
+
+/// Chooses a mode from that of the old file and that of a new one.
+type ChooseMode = fn(u32, u32) -> u32;
+
+fn replace_with_mode(path: &Path, text: &[u8], mode: ChooseMode) -> io::Result<()> {
     let parent = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());
     let directory = parent.unwrap_or(Path::new("."));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let temporary = directory.join(format!(".{name}.{}", std::process::id()));
-    let replaced = replace(path, &temporary, text);
+    let replaced = replace(path, &temporary, text, mode);
     if replaced.is_err() {
         // Best effort: what is left behind has a name that says whose it is.
         let _ = fs::remove_file(&temporary);
@@ -55,10 +71,11 @@ pub fn replace_file(path: &Path, text: &[u8]) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-fn replace(path: &Path, temporary: &Path, text: &[u8]) -> io::Result<()> {
+fn replace(path: &Path, temporary: &Path, text: &[u8], mode: ChooseMode) -> io::Result<()> {
     let mut file = File::create(temporary)?;
     if let Ok(old) = fs::metadata(path) {
-        fs::set_permissions(temporary, old.permissions())?;
+        let mode = mode(old.mode(), file.metadata()?.mode());
+        file.set_permissions(fs::Permissions::from_mode(mode))?;
     }
     file.write_all(text)?;
     file.sync_all()?;

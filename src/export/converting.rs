@@ -93,6 +93,8 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Export
 /// See [`ExportError`]; what was written is removed then.
 pub(super) fn run(job: Job) -> Result<Exported, ExportError> {
     let output = job.output.clone();
+    // The cleanup below must remove only what this job creates.
+    super::refuse_existing(&output.unfinished())?;
     let result = write_all(job);
     if result.is_err() {
         // Best effort: the error that is told is the one that matters.

@@ -19,7 +19,8 @@ pub(crate) enum Piece {
     Waits,
     /// What ran for the oldest command without a reply, for statistics: see `report`.
     Report,
-    /// Empty, and the last: CLIENT KILL has closed the client there, and its own node is to do the same.
+    /// The last: the leader has closed the client, and its own node is to do the same. Empty after CLIENT KILL. Otherwise the
+    /// leader has refused the client and executed nothing, and this is the error reply.
     Killed,
 }
 

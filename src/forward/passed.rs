@@ -1,9 +1,12 @@
 //! The leader's side: sessions of clients that are connected to other nodes.
 
 use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use holdfast_net::Stream;
 use holdfast_raft::ClientLink;
 use serde::{Deserialize, Serialize};
@@ -12,12 +15,18 @@ use tracing::{debug, warn};
 
 use crate::connection::Connection;
 use crate::core::Shared;
+use crate::forward::frame::{Piece, head};
 use crate::forward::report::{How, Ran};
 use crate::registry::Registered;
+use crate::replication::Phase;
 use crate::session::{Closing, Session, SessionId};
+use crate::sessions::TOO_MANY_CLIENTS;
 
 /// Beyond so many bytes of a report, further commands of a script are not counted at the client's node: it may run for ever.
 const OF_SCRIPT_BYTES_MAX: usize = 64 << 10;
+
+/// How long a follower may take to close the connection of a refused client.
+const REFUSAL_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// What a node says of a client whose commands it passes on. Never a password: the node has checked it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -106,11 +115,20 @@ pub(crate) async fn welcome_all(shared: Shared, mut links: UnboundedReceiver<Cli
     }
 }
 
-fn welcome(shared: &Shared, link: ClientLink) -> std::io::Result<()> {
+fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
     let introduction: Introduction = serde_json::from_slice(&link.introduction)?;
     let stream = Rc::new(Stream::of_peer(link.stream)?);
     let mut core = shared.borrow_mut();
     core.stats.connections += 1;
+    // A node that does not lead sends the client on. A client that reconnects replaces its earlier session.
+    if core.sessions.len() >= core.config.clients_max
+        && core.replication.phase() == Phase::Leading
+        && !core.sessions.contains(SessionId(introduction.id))
+    {
+        core.stats.connections_rejected += 1;
+        tokio::task::spawn_local(tokio::time::timeout(REFUSAL_WAIT_MAX, refuse(stream)));
+        return Ok(());
+    }
     let id = match core.sessions.get_mut(SessionId(introduction.id)) {
         None => SessionId(introduction.id),
         // Its node has lost an earlier connection of the client's, which has not been noticed here yet.
@@ -142,4 +160,34 @@ fn welcome(shared: &Shared, link: ClientLink) -> std::io::Result<()> {
     let connection = Connection::with_input(Rc::clone(shared), id, stream, link.early);
     tokio::task::spawn_local(connection);
     Ok(())
+}
+
+/// Tells the follower that its client is beyond the leader's `maxclients`.
+///
+/// Input is discarded until the follower closes the connection. Closing with unread input would reset it, and the follower
+/// would report the outcome of the client's write as unknown.
+async fn refuse(stream: Rc<Stream>) -> io::Result<()> {
+    let frame = [
+        &head(Piece::Killed, TOO_MANY_CLIENTS.len()),
+        TOO_MANY_CLIENTS,
+    ]
+    .concat();
+    let mut unsent = frame.as_slice();
+    while !unsent.is_empty() {
+        poll_fn(|context| stream.poll_writable(context)).await?;
+        match stream.try_write(unsent) {
+            Ok(count) => unsent = unsent.get(count..).unwrap_or_default(),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
+    loop {
+        tokio::task::yield_now().await;
+        poll_fn(|context| stream.poll_readable(context)).await?;
+        match stream.try_read(&mut BytesMut::with_capacity(16 << 10)) {
+            Ok(0) => return Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
 }

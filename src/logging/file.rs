@@ -1,11 +1,14 @@
 //! The server log's file. It is reopened within a second of being renamed or deleted, so it can be rotated by renaming,
 //! as in Redis.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use rustix::fs::Mode;
+use rustix::process::umask;
 
 /// How often to check whether the path still refers to the open file.
 const ROTATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -15,6 +18,8 @@ const ROTATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct LogFile {
     path: PathBuf,
     file: File,
+    /// The mode of a new file under the operator's umask. The server later changes the umask for its data files.
+    mode: u32,
     checked_at: Option<Instant>,
 }
 
@@ -24,9 +29,14 @@ impl LogFile {
     /// # Errors
     /// The file cannot be opened or created.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
+        // The umask can only be read by setting it.
+        let inherited = umask(Mode::RWXG | Mode::RWXO);
+        umask(inherited);
+        let mode = 0o666 & !inherited.as_raw_mode();
         Ok(Self {
             path: path.to_owned(),
-            file: append_to(path)?,
+            file: append_to(path, mode)?,
+            mode,
             checked_at: Some(Instant::now()),
         })
     }
@@ -38,8 +48,14 @@ impl LogFile {
     }
 }
 
-fn append_to(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+fn append_to(path: &Path, mode: u32) -> io::Result<File> {
+    let is_new = !path.exists();
+    let file = OpenOptions::new().create(true).append(true).open(path)?;
+    if is_new {
+        // Best effort: some file systems have no modes.
+        drop(file.set_permissions(Permissions::from_mode(mode)));
+    }
+    Ok(file)
 }
 
 impl Write for LogFile {
@@ -50,7 +66,7 @@ impl Write for LogFile {
         {
             self.checked_at = Some(Instant::now());
             if self.is_rotated()
-                && let Ok(file) = append_to(&self.path)
+                && let Ok(file) = append_to(&self.path, self.mode)
             {
                 self.file = file;
             }

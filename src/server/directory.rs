@@ -3,14 +3,15 @@
 //! Always holds: nothing in the directory is changed without the lock, and `--force-new-cluster` is written down only once the options
 //! and the peer port have been accepted.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::path::Path;
 
 use holdfast_config::Config;
 use holdfast_raft::PeerOptions;
 use tracing::warn;
 
-use super::ServerError;
+use super::data_files::LOG_DIRECTORY;
+use super::{ServerError, rejoin};
 use crate::identity::{self, Identity, IdentityError};
 use crate::mark::Mark;
 use crate::{cluster, import};
@@ -36,15 +37,18 @@ impl Claim {
         let lock = lock(&config.dir)?;
         check_import_is_alone(config)?;
         if config.once.rejoin {
-            set_aside(config)?;
-        } else if Mark::REJOINED.is_set(&config.dir) {
-            let removed = Mark::REJOINED.remove(&config.dir);
-            removed.map_err(ServerError::Directory)?;
+            rejoin::run(config)?;
+        } else {
+            rejoin::refuse_unfinished(&config.dir)?;
         }
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
         }
         let mut identity = Identity::load_or_create(&config.dir, config.node_id)?;
+        if !config.once.rejoin && Mark::REJOINED.is_set(&config.dir) {
+            let removed = Mark::REJOINED.remove(&config.dir);
+            removed.map_err(ServerError::Directory)?;
+        }
         drop_forgotten_force(config, &identity);
         if config.once.force_new_cluster {
             identity.leave_cluster();
@@ -80,13 +84,13 @@ pub(super) fn note_start(config: &Config) -> Result<(), ServerError> {
 
 /// The directory itself is locked, as the log with its own lock may not be there yet, or is about to be put aside.
 fn lock(dir: &Path) -> Result<File, IdentityError> {
-    fs::create_dir_all(dir).map_err(identity::failed("create", dir))?;
+    holdfast_wal::create_directory(dir).map_err(identity::failed("create", dir))?;
     let file = File::open(dir).map_err(identity::failed("open", dir))?;
     let is_in_use = match file.try_lock() {
         Err(TryLockError::WouldBlock) => true,
         // Network file systems lock no directories, and the doctor takes only the log's lock.
         Ok(()) | Err(TryLockError::Error(_)) => {
-            let wal = dir.join("wal");
+            let wal = dir.join(LOG_DIRECTORY);
             holdfast_wal::is_in_use(&wal).map_err(identity::failed("look into", &wal))?
         }
     };
@@ -94,35 +98,6 @@ fn lock(dir: &Path) -> Result<File, IdentityError> {
         return Err(IdentityError::InUse(dir.to_owned()));
     }
     Ok(file)
-}
-
-/// Lets a node whose disk was damaged begin afresh: the cluster has its data.
-fn set_aside(config: &Config) -> Result<(), ServerError> {
-    if config.cluster.len() < 2 {
-        let reason = "--rejoin needs `cluster` with the other nodes: this one's data would be gone";
-        return Err(ServerError::Cluster(reason.to_owned()));
-    }
-    match Identity::load(&config.dir, config.node_id) {
-        Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
-        // The directory may be a member by now. With the option left in the service files of most nodes, a restart would empty them.
-        Ok(Some(_)) if Mark::REJOINED.is_set(&config.dir) => {
-            warn!(
-                "--rejoin is ignored, as the last start had it, too; to put the data aside again, start once without it"
-            );
-            return Ok(());
-        }
-        // An identity that cannot be read is damage like any other.
-        Ok(_) | Err(_) => {}
-    }
-    if let Some(aside) = identity::set_aside(&config.dir)? {
-        let id = config.node_id.unwrap_or(1);
-        warn!(
-            aside = %aside.display(),
-            "the data directory's content was put aside; tell the cluster with RAFT REPLACE {id} and this node's address, or with RAFT ADD if it was removed"
-        );
-    }
-    let marked = Mark::REJOINED.set(&config.dir);
-    marked.map_err(ServerError::Directory)
 }
 
 /// Does not follow a `--force-new-cluster` that is left over from the last start: the cluster that it made then may have other

@@ -3,16 +3,15 @@
 //! Always holds: a log that was there and is gone is never begun anew. Besides entries it holds the node's votes: who forgot
 //! them and went on under the old identity could vote twice in one term, and a cluster lose what it acknowledged.
 
-use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use holdfast_wal::{Create, Recovery, Wal, WalError, WalOptions};
+use holdfast_wal::{Create, Recovery, Shortage, Wal, WalError, WalOptions};
 
-/// Stands beside the identity since the log was made.
-const MARKER: &str = "log-begun";
+use crate::mark::Mark;
+
 /// A log that has not written anything by then has no room, or no disk that answers.
 const FIRST_FRAME_MAX: Duration = Duration::from_secs(30);
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
@@ -22,7 +21,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 /// # Errors
 /// It is damaged or gone, or cannot be made, or that cannot be noted.
 pub(super) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
-    let marker = dir.join(MARKER);
+    let marker = Mark::LOG_BEGUN.path(dir);
     let failed = |action| {
         let file = marker.display().to_string();
         move |source: io::Error| WalError::Io {
@@ -40,15 +39,16 @@ pub(super) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), W
     let began = Instant::now();
     while log.stats().syncs_count == 0 {
         if began.elapsed() >= FIRST_FRAME_MAX {
-            return Err(failed("wait for the log before making")(
-                io::ErrorKind::StorageFull.into(),
-            ));
+            let cause = match log.shortage() {
+                Some(Shortage::DiskSpace) => io::ErrorKind::StorageFull.into(),
+                Some(shortage) => io::Error::other(shortage.to_string()),
+                None => io::ErrorKind::TimedOut.into(),
+            };
+            return Err(failed("wait for the log before making")(cause));
         }
         std::thread::sleep(LOOK_INTERVAL);
     }
-    File::create(&marker).map_err(failed("create"))?;
-    let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(failed("sync"))?;
+    Mark::LOG_BEGUN.set(dir).map_err(failed("create"))?;
     Ok((log, recovery))
 }
 
@@ -72,7 +72,7 @@ mod tests {
         assert!(matches!(opened(), Err(WalError::Missing { .. })));
         fs::remove_dir_all(&wal).expect("removed");
         assert!(matches!(opened(), Err(WalError::Missing { .. })));
-        fs::remove_file(dir.path().join(MARKER)).expect("removed");
+        fs::remove_file(Mark::LOG_BEGUN.path(dir.path())).expect("removed");
         opened().expect("a new one, as before the marker was written");
     }
 }

@@ -19,9 +19,11 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 use super::ServerError;
+use super::admission::{self, AcceptFailures};
 use crate::connection::Connection;
 use crate::core::{Core, Shared};
 use crate::session::{Closing, Session};
+use crate::sessions::TOO_MANY_CLIENTS;
 
 /// A socket that clients connect to.
 #[derive(Debug)]
@@ -149,11 +151,11 @@ pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, ServerErr
     Ok(Listeners { port, sockets })
 }
 
-pub(super) fn listen_unix(config: &Config) -> Result<Option<Listener>, ServerError> {
+pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>, ServerError> {
     let Some(path) = &config.unix_socket else {
         return Ok(None);
     };
-    let listener = listen_at_path(path, config.unix_socket_mode);
+    let listener = listen_at_path(path, mode);
     let listener = listener.map_err(|source| ServerError::Listen {
         address: path.display().to_string(),
         source,
@@ -161,16 +163,14 @@ pub(super) fn listen_unix(config: &Config) -> Result<Option<Listener>, ServerErr
     Ok(Some(Listener::Unix(listener)))
 }
 
-fn listen_at_path(path: &std::path::Path, mode: Option<u32>) -> io::Result<UnixListener> {
+fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener> {
     use std::os::unix::fs::PermissionsExt;
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
     let listener = UnixListener::bind(path)?;
-    if let Some(mode) = mode {
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
-    }
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
     Ok(listener)
 }
 
@@ -196,33 +196,32 @@ pub(super) async fn accept_at(shared: Shared, begin: [Listeners; 2]) {
 }
 
 pub(super) async fn accept(shared: Shared, listener: Listener) {
+    let mut failures = AcceptFailures::new();
     loop {
-        let accepted = match &listener {
-            Listener::Tcp(listener) => listener
-                .accept()
-                .await
-                .map(|(stream, _)| Stream::Tcp(stream)),
-            Listener::Unix(listener) => listener
-                .accept()
-                .await
-                .map(|(stream, _)| Stream::Unix(stream)),
-            Listener::Tls(listener) => listener
-                .accept()
-                .await
-                .and_then(|(stream, _)| with_tls(&shared, stream)),
-        };
-        match accepted {
-            Ok(stream) => welcome(&shared, stream),
-            // It listens no more: another takes its place, or it listens again if that fails.
+        match accept_one(&shared, &listener).await {
+            Ok(stream) => {
+                failures.clear();
+                welcome(&shared, stream);
+            }
+            // The socket was shut down: another one replaces it, or it listens again if that fails.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
             Err(error) => {
-                // Out of file descriptors, most likely: the next attempt would fail at once, too.
-                warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                let refused = failures.handle(&error, accept_one(&shared, &listener));
+                if refused.await.is_some() {
+                    shared.borrow_mut().stats.connections_rejected += 1;
+                }
             }
         }
+    }
+}
+
+async fn accept_one(shared: &Shared, listener: &Listener) -> io::Result<Stream> {
+    match listener {
+        Listener::Tcp(listener) => Ok(Stream::Tcp(listener.accept().await?.0)),
+        Listener::Unix(listener) => Ok(Stream::Unix(listener.accept().await?.0)),
+        Listener::Tls(listener) => with_tls(shared, listener.accept().await?.0),
     }
 }
 
@@ -239,9 +238,8 @@ fn welcome(shared: &Shared, stream: Stream) {
     let refusal = refusal(&core, &stream);
     if let Some(refusal) = refusal {
         core.stats.connections_rejected += 1;
-        if !stream.is_tls() || core.is_crowded() {
-            // Best effort: a client that does not take these few bytes loses nothing. Over TLS it is not told anything yet.
-            drop(stream.try_write(refusal));
+        if !stream.is_tls() || core.sessions.len() >= core.config.clients_max {
+            admission::refuse(&stream, refusal);
             return;
         }
     }
@@ -263,16 +261,10 @@ fn welcome(shared: &Shared, stream: Stream) {
     tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
 }
 
-impl Core {
-    fn is_crowded(&self) -> bool {
-        self.sessions.len() >= self.config.clients_max
-    }
-}
-
 /// What a client is told that may not connect.
 fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
-    if core.is_crowded() {
-        return Some(b"-ERR max number of clients reached\r\n");
+    if core.sessions.len() >= core.config.clients_max {
+        return Some(TOO_MANY_CLIENTS);
     }
     let is_remote = stream
         .peer()

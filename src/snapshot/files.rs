@@ -9,6 +9,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_raft::{ClusterId, SnapshotPosition};
@@ -24,6 +25,8 @@ const SUFFIX: &str = ".rdb";
 const TEMPORARY: &str = "snapshot.tmp";
 const LINK: &str = "snapshot-link.tmp";
 const IMAGE: &str = "image.tmp";
+/// The image of a Redis primary that is being loaded.
+pub(crate) const PRIMARY_IMAGE: &str = "primary-image";
 /// How the names of images begin that a primary sends.
 pub(crate) const PRIMARY_IMAGE_PREFIX: &str = "primary-image.tmp-";
 
@@ -55,15 +58,37 @@ pub fn list(dir: &Path) -> io::Result<Vec<Generation>> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str());
-        let index = name
-            .and_then(|name| name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX))
-            .and_then(|digits| digits.parse().ok());
-        if let Some(index) = index {
+        if let Some(index) = name.and_then(index_of) {
             found.push(Generation { index, path });
         }
     }
     found.sort_unstable_by(|one, two| two.cmp(one));
     Ok(found)
+}
+
+/// The index in a snapshot's name. Only the spelling of `path_of` counts: `snapshot-20250101.rdb` is somebody's backup.
+fn index_of(name: &str) -> Option<u64> {
+    let digits = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
+    let index = digits.parse().ok()?;
+    (format!("{index:020}") == digits).then_some(index)
+}
+
+/// Whether a file in the data directory is a snapshot or an image, finished or not, judged by its name.
+pub(crate) fn is_own_name(name: &str) -> bool {
+    [TEMPORARY, LINK, IMAGE, PRIMARY_IMAGE].contains(&name)
+        || name.starts_with(PRIMARY_IMAGE_PREFIX)
+        || index_of(name).is_some()
+}
+
+/// Whether Holdfast wrote the file that `dbfilename` names.
+pub(crate) fn is_own_dump(dir: &Path, name: &str) -> bool {
+    let dump = dir.join(name);
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    let is_linked = |snapshot: &Generation| inode(&snapshot.path) == inode(&dump);
+    dump.is_file()
+        && (read_place(&dump).is_ok()
+            || Place::is_image(&dump)
+            || list(dir).is_ok_and(|snapshots| snapshots.iter().any(is_linked)))
 }
 
 /// Removes what a crash left half written.
@@ -294,7 +319,13 @@ mod tests {
             fs::write(temporary(dir), b"x").expect("written");
             publish(dir, index).expect("renamed");
         }
-        fs::write(dir.join("snapshot-old.rdb"), b"x").expect("written");
+        for foreign in [
+            "snapshot-old.rdb",
+            "snapshot-8.rdb",
+            "snapshot-20250101.rdb",
+        ] {
+            fs::write(dir.join(foreign), b"x").expect("written");
+        }
         fs::write(temporary(dir), b"x").expect("written");
         let indexes = |dir| -> Vec<u64> {
             let found = list(dir).expect("a directory");

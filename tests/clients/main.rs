@@ -4,6 +4,7 @@ mod batches;
 mod blocked;
 mod diagnostics;
 mod ends;
+mod host;
 mod node;
 mod removal;
 

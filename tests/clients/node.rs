@@ -85,10 +85,7 @@ impl Node {
     }
 
     fn try_client(&self) -> Option<Client> {
-        let stream = UnixStream::connect(self.folder.path().join("socket")).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a socket");
-        Some(Client(BufReader::new(stream)))
+        Client::connect(&self.folder.path().join("socket"))
     }
 }
 
@@ -111,6 +108,14 @@ fn command(folder: &Path, options: &[&str]) -> Command {
 pub(crate) struct Client(BufReader<UnixStream>);
 
 impl Client {
+    /// Connects to a Unix socket, if a server listens there.
+    pub(crate) fn connect(socket: &Path) -> Option<Self> {
+        let stream = UnixStream::connect(socket).ok()?;
+        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_write_timeout(Some(PATIENCE)).expect("a socket");
+        Some(Self(BufReader::new(stream)))
+    }
+
     /// Sends a line and returns what comes next.
     pub(crate) fn ask(&mut self, line: &str) -> String {
         self.tell(line);
@@ -121,6 +126,11 @@ impl Client {
     pub(crate) fn tell(&mut self, line: &str) {
         let stream = self.0.get_mut();
         write!(stream, "{line}\r\n").expect("the server reads");
+    }
+
+    /// Sends a line to a server that may have closed the connection already.
+    pub(crate) fn tell_if_open(&mut self, line: &str) {
+        drop(self.0.get_mut().write_all(format!("{line}\r\n").as_bytes()));
     }
 
     /// Sends a line many times without waiting for replies, which must all be the same, and reads them with pauses.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use holdfast_wal::Method;
 
+use super::super::kind::Kind;
 use super::super::words as readers;
 use super::super::{LogFormat, SavePoint};
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
@@ -25,6 +26,17 @@ pub(super) const OPTIONS: &[Definition] = &[
                 return Err("the data directory of a running node does not change".to_owned());
             }
             config.dir = dir;
+            Ok(())
+        },
+    ),
+    Definition::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
+        "mode of data files in octal, such as 600; directories also get the matching search bits. 0 means 640, or less if the umask says so",
+        |config, value| {
+            let mode: u32 = value.unsigned(0o777);
+            if mode != 0 && mode & 0o711 != 0o600 {
+                return Err("the owner must be able to read and write, and nobody to execute".to_owned());
+            }
+            config.file_mode = (mode != 0).then_some(mode);
             Ok(())
         },
     ),

@@ -189,7 +189,15 @@ impl Upstream {
                 Piece::Changed => {
                     self.changed = read_commands(&std::mem::take(&mut self.kept)).pop();
                 }
-                Piece::Killed => session.closing = Closing::Now,
+                Piece::Killed if self.kept.is_empty() => session.closing = Closing::Now,
+                Piece::Killed => {
+                    // The leader refused the client, so no command has an unknown outcome.
+                    self.owed.clear();
+                    self.retries.clear();
+                    show(session, &self.kept);
+                    session.closing = Closing::AfterReplies;
+                    return Err(End::Broken);
+                }
                 Piece::Moved => {}
             }
         }
@@ -218,10 +226,10 @@ impl Upstream {
         match piece {
             // Lines of this node stand between those of the leader.
             Piece::Push if session.is_monitor => return Ok(Fate::Kept),
-            Piece::Report | Piece::Changed => return Ok(Fate::Kept),
+            Piece::Report | Piece::Changed | Piece::Killed => return Ok(Fate::Kept),
             Piece::Push => return Ok(Fate::Shown),
             Piece::Moved => return Err(End::Moved),
-            Piece::Waits | Piece::Killed => return Ok(Fate::Dropped),
+            Piece::Waits => return Ok(Fate::Dropped),
             Piece::Reply => {}
         }
         let owed = self.owed.front().ok_or(End::Broken)?;

@@ -28,9 +28,8 @@ use crate::import::{BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
 use crate::mark::Mark;
 use crate::registry::{Found, Registered, Run};
 use crate::session::Session;
+use crate::snapshot::files::PRIMARY_IMAGE;
 
-/// The image that is being loaded, in the data directory.
-const IMAGE: &str = "primary-image";
 /// The pause before a broken link is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -192,7 +191,9 @@ impl Copier<'_> {
         look_through(self.settings_for(&image)).await?;
         let dir = self.dir;
         // It is all that there is until it has been loaded: a start after a crash begins with it again.
-        let kept = image.persist(dir.join(IMAGE)).map_err(|error| error.error);
+        let kept = image
+            .persist(dir.join(PRIMARY_IMAGE))
+            .map_err(|error| error.error);
         kept.and_then(|()| Mark::COPY.set(dir))
             .map_err(ImportError::Mark)?;
         // From here on REPLICAOF is refused, so this is not dropped before its end.
@@ -212,7 +213,7 @@ impl Copier<'_> {
 
     /// Loads the image that was kept.
     async fn load(&mut self) -> Result<(), ImportError> {
-        let image = self.dir.join(IMAGE);
+        let image = self.dir.join(PRIMARY_IMAGE);
         self.execute_own(&["FLUSHALL"]).await?;
         self.execute_own(&["FUNCTION", "FLUSH"]).await?;
         let (_, counts) =
@@ -225,7 +226,7 @@ impl Copier<'_> {
             .remove(self.dir)
             .map_err(ImportError::Mark)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
-            warn!(%error, "{IMAGE} is not needed any more, and cannot be removed");
+            warn!(%error, "{PRIMARY_IMAGE} is not needed any more, and cannot be removed");
         }
         info!(
             keys = counts.keys,

@@ -1,0 +1,97 @@
+//! `--rejoin`: moves the node's files into a `set-aside-<time>` folder, so that it can join its cluster as a new member.
+//!
+//! Files are first collected in a staging folder, which gets its final name last. While that folder holds anything, the
+//! data directory is incomplete: only another `--rejoin` may start on it, and that finishes the move. Nothing is deleted.
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use holdfast_config::Config;
+use tracing::warn;
+
+use super::{ServerError, data_files};
+use crate::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
+use crate::mark::Mark;
+
+/// Sets the node's files aside, unless the previous start did so.
+///
+/// # Errors
+/// The options name no other node, the directory belongs to another node or server, or a file cannot be moved.
+pub(super) fn run(config: &Config) -> Result<(), ServerError> {
+    if config.cluster.len() < 2 {
+        let reason = "--rejoin needs `cluster` with the other nodes: this one's data would be gone";
+        return Err(ServerError::Cluster(reason.to_owned()));
+    }
+    let dir = &config.dir;
+    let is_resumed = staging_folder(dir).exists();
+    match Identity::load(dir, config.node_id) {
+        Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
+        // The node may be a member again. If the option stayed in the service files of a majority, a restart would lose all data.
+        Ok(Some(_)) if Mark::REJOINED.is_set(dir) && !is_resumed => {
+            warn!(
+                "--rejoin is ignored, as the last start had it, too; to put the data aside again, start once without it"
+            );
+            return Ok(());
+        }
+        // An unreadable identity is damage like any other.
+        Ok(_) | Err(_) => {}
+    }
+    let mut paths = data_files::list(config).map_err(failed("list", dir))?;
+    paths.retain(|path| *path != Mark::REJOINED.path(dir));
+    if paths.is_empty() && !is_resumed {
+        identity::refuse_foreign_data(dir)?;
+        return Mark::REJOINED.set(dir).map_err(ServerError::Directory);
+    }
+    let aside = set_aside(dir, &paths)?;
+    let id = config.node_id.unwrap_or(1);
+    warn!(
+        aside = %aside.display(),
+        "this node's files were set aside; run RAFT REPLACE {id} with this node's address on the leader, or RAFT ADD if the node was removed"
+    );
+    Ok(())
+}
+
+/// Refuses a start without `--rejoin` on a directory that an interrupted `--rejoin` left incomplete.
+///
+/// # Errors
+/// `UnfinishedRejoin`, or the staging folder cannot be inspected.
+pub(super) fn refuse_unfinished(dir: &Path) -> Result<(), ServerError> {
+    let staging = staging_folder(dir);
+    if !staging.exists() {
+        return Ok(());
+    }
+    // It is empty if no file was moved yet.
+    fs::remove_dir(&staging).map_err(|error| match error.kind() {
+        ErrorKind::DirectoryNotEmpty => ServerError::UnfinishedRejoin(dir.to_owned()),
+        _ => failed("remove", &staging)(error).into(),
+    })
+}
+
+fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
+    let staging = staging_folder(dir);
+    holdfast_wal::create_directory(&staging).map_err(failed("create", &staging))?;
+    for path in paths {
+        let name = path.file_name().unwrap_or_default();
+        fs::rename(path, staging.join(name)).map_err(failed("move", path))?;
+    }
+    sync(&staging)?;
+    sync(dir)?;
+    Mark::REJOINED.set(dir).map_err(failed("write to", dir))?;
+    let aside = (crate::clock::wall_ms()..)
+        .map(|time_ms| dir.join(format!("{SET_ASIDE_PREFIX}{time_ms}")))
+        .find(|name| !name.exists())
+        .expect("a directory holds finitely many names");
+    fs::rename(&staging, &aside).map_err(failed("rename", &staging))?;
+    sync(dir)?;
+    Ok(aside)
+}
+
+fn staging_folder(dir: &Path) -> PathBuf {
+    dir.join(format!("{SET_ASIDE_PREFIX}unfinished"))
+}
+
+fn sync(dir: &Path) -> Result<(), IdentityError> {
+    let synced = File::open(dir).and_then(|dir| dir.sync_all());
+    synced.map_err(failed("sync", dir))
+}
