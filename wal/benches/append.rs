@@ -1,7 +1,7 @@
-//! How long an append takes to be durable, and how many fit in a second, by method and size.
+//! Measures append latency and throughput by write method and size.
 //!
-//! `cargo bench -p holdfast-wal --bench append -- DIRECTORY`: the directory must be on the disk in question.
-//! The bare disk is measured by `methods`.
+//! Run `cargo bench -p holdfast-wal --bench append -- DIRECTORY` with a directory on the disk to be measured. The
+//! `methods` benchmark measures the disk without the log.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,8 @@
-//! How long the bare disk takes to make a write durable, by method, size and writes in flight: what `wal-method` was chosen by.
+//! Measures the disk's durable write latency by method, size and queue depth. The default of `wal-method` rests on
+//! these figures.
 //!
-//! `cargo bench -p holdfast-wal --bench methods -- DIRECTORY`: the directory must be on the disk in question. The methods take turns
-//! in short slices, as a disk's speed drifts. All write at increasing places of one file that was filled with zeros.
+//! Run `cargo bench -p holdfast-wal --bench methods -- DIRECTORY` with a directory on the disk to be measured. Disk
+//! speed drifts, so the methods alternate in short time slices. All write sequentially to one zero-filled file.
 
 #![expect(unsafe_code, reason = "io_uring lends a buffer to the kernel")]
 

@@ -1,14 +1,15 @@
-//! The archive: sealed segments that are kept after the log has let go of them, so that any index of the
-//! past can be rebuilt from a snapshot and what follows it.
+//! The archive: compressed copies of purged segments. With a snapshot, they allow point-in-time recovery to any later
+//! index.
 //!
-//! Format: `<archive>/<log id, 32 hexadecimal digits>/<sequence, 16 of them>.<first>-<last>.seg.zst`, where
-//! first and last are the indexes, 20 decimal digits each, of the entries of the log's first group whose
-//! frames begin in the segment; without any, `<sequence>.seg.zst`. The file is one zstd frame with a
-//! checksum, its content the segment file byte for byte: `zstd -d` gives the segment back.
+//! A file is named `<archive>/<log id, 32 hex digits>/<sequence, 16 hex digits>.<first>-<last>.seg.zst`. `first` and
+//! `last` are the indexes, 20 decimal digits each, of the first group's entries whose frames begin in the segment.
+//! Without such entries the name is `<sequence>.seg.zst`. The file is one checksummed zstd frame, so `zstd -d` restores
+//! the segment exactly.
 //!
-//! `keeping` writes archives, `history` reads an archive and the live log behind it as one log. Always
-//! holds: a file under its final name is whole, durable and was read back; and a segment is not reused
-//! before that. Names follow one another as the segments' numbers do, but for times without an archive.
+//! `archiver` writes archives. `history` reads an archive and the live log as one log.
+//!
+//! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
+//! archived. Sequence numbers have no gaps, except for periods in which archiving was off.
 
 mod history;
 mod keeping;
@@ -24,42 +25,42 @@ use crate::WalError;
 
 const ENDING: &str = ".seg.zst";
 
-/// Where sealed segments are kept, and how much of them.
+/// The archive's location and size limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArchiveOptions {
-    /// The directory; each log has one of its own in it. Made if missing.
+    /// The archive directory, created if missing. Each log has a subdirectory in it.
     pub directory: PathBuf,
-    /// The oldest files of this log are removed when all of them have more bytes than this.
+    /// When this log's archived files exceed this size, the oldest are removed.
     pub bytes_max: Option<u64>,
 }
 
-/// What is in the archive of an open log.
+/// The state of an open log's archive.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ArchiveStats {
-    /// Segments that are kept.
+    /// Number of archived segments.
     pub segments_count: usize,
-    /// Bytes of their files.
+    /// Total size of their files.
     pub bytes: u64,
-    /// The newest index in them.
+    /// The highest archived index.
     pub last_index: Option<u64>,
-    /// Segments that the log has let go of and that are not kept yet; they take space beside the log.
+    /// Purged segments that wait to be archived. They still occupy space in the log's directory.
     pub waiting_count: usize,
-    /// Why the last attempt failed, if it did. It is made again until it succeeds.
+    /// Why the last attempt failed, if it did. The archiver retries until it succeeds.
     pub error: Option<String>,
 }
 
-/// A segment in an archive, by its file's name.
+/// An archived segment, as its file name describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ArchivedSegment {
-    /// The segment's number.
+    /// The segment's sequence number.
     pub sequence: u64,
-    /// The indexes of the entries that begin in it, if there are any. After a truncation, a later segment
-    /// holds some of them again, and those count.
+    /// The indexes of the entries that begin in it, if any. After a truncation a later segment repeats some indexes,
+    /// and its entries win.
     pub indexes: Option<RangeInclusive<u64>>,
 }
 
 impl ArchivedSegment {
-    /// Its file's name.
+    /// The name of its file.
     pub fn file_name(&self) -> String {
         let sequence = self.sequence;
         match &self.indexes {
@@ -71,7 +72,7 @@ impl ArchivedSegment {
         }
     }
 
-    /// The segment that a file's name speaks of; `None` for other files.
+    /// Parses a file name. Returns `None` for other files.
     pub fn of_name(name: &str) -> Option<ArchivedSegment> {
         let stem = name.strip_suffix(ENDING)?;
         let (digits, range) = stem
@@ -86,12 +87,12 @@ impl ArchivedSegment {
         };
         let sequence = u64::from_str_radix(digits, 16).ok()?;
         let found = ArchivedSegment { sequence, indexes };
-        // One spelling only: a copy that someone made by hand is none of ours.
+        // Only the canonical spelling counts, so copies made by hand are ignored.
         (found.file_name() == name).then_some(found)
     }
 }
 
-/// The logs that have an archive in this directory, by their ids.
+/// The ids of the logs that have an archive in this directory.
 ///
 /// # Errors
 /// `Io` if the directory cannot be read.

@@ -1,7 +1,7 @@
-//! Crashes, tears, rot and full disks over small logs, on the simulated disk.
+//! Tests small logs on the simulated disk against crashes, torn writes, bit rot and full disks.
 //!
-//! A script of small steps runs against a log and against a model of three lines. Whatever a crash leaves
-//! must be the model after some number of steps that is at least what was reported durable.
+//! A script of small steps runs against both a log and a simple model. After a crash, the log must equal the model at
+//! some step no earlier than the last one reported durable.
 
 mod archive;
 mod crash;

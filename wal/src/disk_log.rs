@@ -1,8 +1,9 @@
-//! What the stream of records says about one group, up to some frame, and where its entries are.
+//! One group's state as the records on disk describe it, with a sparse index of its entries.
 //!
-//! Recovery and the writer thread apply the same records to it in the same order. Always holds: the
-//! entries between one mark's index and the next mark's are found, each at its first occurrence, by
-//! reading frames onward from the mark.
+//! Recovery and the writer apply the same records in the same order.
+//!
+//! Invariant: reading forward from an index point finds every entry up to the next point, and the first occurrence is
+//! the valid one.
 
 use std::collections::VecDeque;
 
@@ -11,21 +12,21 @@ use bytes::Bytes;
 use crate::record::Checkpoint;
 use crate::{LogPosition, Lsn};
 
-/// A frame in which an entry stands.
+/// A point of the sparse index: the frame that holds the entry `first_index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Mark {
     first_index: u64,
     frame: Lsn,
 }
 
-/// Where to read entries from, and the index at which that answer ends.
+/// The frame at which a read starts, and the index at which it must stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) frame: Lsn,
     pub(crate) until: u64,
 }
 
-/// Frames that begin closer together than this share a mark, so that marks stay few.
+/// Frames closer together than this share an index point.
 const MARK_DISTANCE_BYTES: u64 = 64 << 10;
 
 /// One group in the stream.
@@ -33,19 +34,19 @@ const MARK_DISTANCE_BYTES: u64 = 64 << 10;
 pub(crate) struct DiskLog {
     checkpoint: Checkpoint,
     marks: VecDeque<Mark>,
-    /// A truncation came: the next entry replaces an older one, which its mark must hide.
+    /// Set by a truncation. The next entry replaces an older one and needs its own index point to hide it.
     needs_mark: bool,
     /// Entries up to this index lie before the first segment; a purge must cover them.
     missing_until: Option<u64>,
 }
 
 impl DiskLog {
-    /// What a segment that begins now must say about the group.
+    /// The checkpoint for a segment that begins now.
     pub(crate) fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
-    /// Starts from what the first segment says about all before it.
+    /// Starts from the first segment's checkpoint.
     pub(crate) fn start_from(&mut self, checkpoint: Checkpoint) {
         self.missing_until = checkpoint.first_index.and(checkpoint.last_index);
         self.checkpoint = checkpoint;
@@ -131,7 +132,7 @@ impl DiskLog {
         }
     }
 
-    /// Nothing is left but what was purged.
+    /// Removes all entries and keeps the purged position.
     fn empty(&mut self) {
         self.checkpoint.first_index = None;
         self.checkpoint.last_index = self.checkpoint.purged.map(|purged| purged.index);
@@ -139,13 +140,12 @@ impl DiskLog {
         self.marks.clear();
     }
 
-    /// Entries that should be there and are not: the first segment says that there were some before it,
-    /// and no purge came.
+    /// The last lost entry, if any: the first segment's checkpoint names earlier entries, and no purge covers them.
     pub(crate) fn missing_until(&self) -> Option<u64> {
         self.missing_until
     }
 
-    /// Everything before this frame is of no use to the group any more.
+    /// The group needs nothing before this frame.
     pub(crate) fn first_needed(&self) -> Option<Lsn> {
         self.marks.front().map(|mark| mark.frame)
     }

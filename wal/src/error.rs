@@ -1,11 +1,11 @@
-//! What can go wrong with the log, and what each means to a caller.
+//! The errors of the log.
 
 use std::io;
 use std::sync::Arc;
 
 use crate::{GroupId, Lsn};
 
-/// Why the log refused. Clone is cheap: a failed log gives the same error to everyone.
+/// Why an operation on the log failed. Cloning is cheap, because a failed log returns the same error to every caller.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum WalError {
     /// Another process has this directory open. Nothing was touched.
@@ -14,11 +14,10 @@ pub enum WalError {
         /// The directory that is locked.
         directory: String,
     },
-    /// There is no log here and the caller said that there must be one. Starting empty would
-    /// forget votes and acknowledged entries.
+    /// The caller expected a log and there is none. Starting empty would forget votes and acknowledged entries.
     #[error("there is no log in {directory}, and one was expected")]
     Missing {
-        /// The directory that was looked at.
+        /// The directory that should hold it.
         directory: String,
     },
     /// The files belong to another log (another node's, or another cluster's).
@@ -39,11 +38,11 @@ pub enum WalError {
         file: String,
         /// Byte position in that file.
         offset: u64,
-        /// What was looked at.
+        /// The field or structure that is damaged.
         what: &'static str,
-        /// What should stand there.
+        /// The expected value.
         expected: String,
-        /// What stands there.
+        /// The value found.
         found: String,
     },
     /// A file operation failed.
@@ -53,16 +52,16 @@ pub enum WalError {
         action: &'static str,
         /// The file or directory.
         file: String,
-        /// The operating system's answer.
+        /// The operating system's error.
         #[source]
         source: Arc<io::Error>,
     },
-    /// Entries must follow the group's last entry without a hole, and terms never go back.
-    #[error("{group}: entry {found} does not follow, expected index {expected}")]
+    /// An appended entry leaves a gap after the group's last entry, or has a lower term.
+    #[error("{group}: entry {found} is out of order, expected index {expected}")]
     OutOfOrder {
         /// The group.
         group: GroupId,
-        /// The index that was due.
+        /// The expected index.
         expected: u64,
         /// The index that was given.
         found: u64,
@@ -85,7 +84,7 @@ pub enum WalError {
         /// Bytes allowed.
         limit: usize,
     },
-    /// An option has a value that cannot work.
+    /// An option has an invalid value.
     #[error("option {option}: {reason}")]
     BadOption {
         /// Name of the field.
@@ -93,7 +92,7 @@ pub enum WalError {
         /// What it must be.
         reason: String,
     },
-    /// A write or sync failed before: nothing can be promised any more, the process must end.
+    /// An earlier write or sync failed. The log can no longer guarantee durability, and the process must exit.
     #[error("the log has failed: {reason}")]
     Failed {
         /// The failure that ended it.
@@ -108,7 +107,7 @@ pub enum WalError {
 }
 
 impl WalError {
-    /// Wraps a failed file operation with what was being done, and to which file.
+    /// Wraps an I/O error with the action and the file.
     pub(crate) fn io(action: &'static str, file: impl Into<String>, source: io::Error) -> Self {
         WalError::Io {
             action,

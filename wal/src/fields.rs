@@ -1,8 +1,8 @@
-//! Reads fixed fields out of bytes that may be anything. Used by every decoder of this crate.
+//! Reads fixed-size fields from untrusted bytes, for every decoder of this crate.
 //!
-//! Always holds: never reads past the end, never panics; the end of the bytes is `None`.
+//! A read past the end returns `None` and never panics.
 
-/// A position in some bytes.
+/// A cursor over bytes.
 pub(crate) struct Fields<'a> {
     rest: &'a [u8],
 }
@@ -47,12 +47,12 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A size in a file as a size in memory. What does not fit cannot be in memory and fails any bound.
+/// Converts a file size to `usize`. It saturates, so an oversized value fails any later bound check.
 pub(crate) fn in_memory(bytes: u64) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
-/// A size in memory as a size in a file.
+/// Converts a `usize` to a file size.
 pub(crate) fn on_disk(bytes: usize) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }

@@ -1,8 +1,9 @@
-//! Frames: one group commit each. This file knows their headers and how they are chained.
+//! Frame headers and the checksum chain that links them. A frame is one group commit.
 //!
-//! A frame is a 64-byte header, records, and zeros up to a multiple of 4096. Always holds: a header is
-//! accepted only at the stream position that it names, under the log id and the nonce it was written
-//! with, so neither a recycled file's old bytes nor a client's payload can pass for a frame.
+//! A frame is a 64-byte header, records, and zero padding to a multiple of 4096.
+//!
+//! Invariant: a header is valid only at the stream position that it names, and with the log id and nonce that it was
+//! written with. Neither the old content of a recycled segment nor a client's payload can therefore pass for a frame.
 
 use crate::Lsn;
 use crate::fields::Fields;
@@ -13,7 +14,7 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 64;
 
 const MAGIC: u32 = 0x4652_4648;
 
-/// What a frame's header says.
+/// A frame's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
     /// Where the frame begins.
@@ -22,7 +23,7 @@ pub struct FrameHeader {
     pub sequence: u64,
     /// Bytes of the records.
     pub body_bytes: u32,
-    /// How many records there are; none makes the frame a seal.
+    /// Number of records. A frame without records is a seal: it only certifies that earlier frames are durable.
     pub records_count: u32,
     /// Checksum over the records' checksums.
     pub records_checksum: u32,
@@ -32,14 +33,14 @@ pub struct FrameHeader {
     pub durable_through: Lsn,
     /// The nonce of the segment in which the frame begins.
     pub nonce: u64,
-    /// Blocks that the next frame will take at most, if it is a giant; else zero.
+    /// The maximum size in blocks of the next frame if that is oversized, otherwise zero.
     pub announced_blocks: u32,
 }
 
-/// A frame that takes more than this is announced by the frame before it.
+/// A larger frame is oversized, and the frame before it announces its size.
 pub(crate) const GIANT_BYTES: u64 = 6 << 20;
 
-/// Where the next frame must begin and what it must be chained to.
+/// The position, number and predecessor checksum that the next frame must have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Chain {
     /// Position of the next frame.
@@ -56,7 +57,7 @@ impl FrameHeader {
         extent_of(u64::from(self.body_bytes))
     }
 
-    /// Where the frame ends; for one that announces a giant, where that ends at most.
+    /// Where the frame ends. If it announces an oversized frame, the latest end of that one.
     pub(crate) fn reach(&self) -> Lsn {
         let announced = u64::from(self.announced_blocks).saturating_mul(HEADER_BYTES);
         Lsn(self
@@ -94,7 +95,7 @@ impl FrameHeader {
         (bytes, checksum)
     }
 
-    /// Reads a header and its checksum; says why it is none.
+    /// Decodes a header and its checksum, or returns why the bytes are not one.
     pub(crate) fn decode(bytes: &[u8], log_id: &[u8; 16]) -> Result<(FrameHeader, u32), Fault> {
         Self::decode_fields(bytes, log_id).unwrap_or(Err(Fault::Blank))
     }
@@ -135,7 +136,7 @@ impl FrameHeader {
         Some(Ok((header, computed)))
     }
 
-    /// Says whether this header may stand where `chain` says the next frame is.
+    /// Checks that this header is the next one in `chain`.
     pub(crate) fn check_place(&self, chain: &Chain, nonce: u64) -> Result<(), Fault> {
         if self.lsn < chain.lsn || self.nonce != nonce {
             return Err(Fault::Stale);
@@ -179,22 +180,22 @@ pub(crate) fn extent_of(body_bytes: u64) -> u64 {
     whole.div_ceil(HEADER_BYTES).saturating_mul(HEADER_BYTES)
 }
 
-/// Why there is no whole frame at a position.
+/// Why there is no valid frame at a position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
     /// Zeros, or the end of the last segment: nothing was written.
     Blank,
-    /// A frame of an earlier use of the file.
+    /// A frame from before the segment was recycled.
     Stale,
-    /// Something was written and it is not, or no longer, a whole frame.
+    /// A torn or corrupt frame.
     Broken {
-        /// Bytes from the start of the frame to what was looked at.
+        /// Offset of the damage from the start of the frame.
         at: u64,
-        /// What was looked at.
+        /// The field that is damaged.
         what: &'static str,
-        /// What should stand there.
+        /// The expected value.
         expected: String,
-        /// What stands there.
+        /// The value found.
         found: String,
     },
 }
@@ -210,9 +211,9 @@ impl Fault {
     }
 }
 
-/// An encode buffer whose bytes start at a multiple of the block size, as `O_DIRECT` demands.
+/// An encode buffer that is aligned to the block size, as `O_DIRECT` requires.
 ///
-/// Found without `unsafe`: a vector with a block to spare, and as many bytes skipped as needed.
+/// It avoids `unsafe` by allocating one extra block and skipping to the first aligned byte.
 pub(crate) struct AlignedBuffer {
     bytes: Vec<u8>,
     start: usize,
@@ -234,7 +235,7 @@ impl AlignedBuffer {
         self.bytes.len() - self.start
     }
 
-    /// As asked for: the block to spare does not count, however much of it was skipped.
+    /// The requested capacity, without the extra block.
     pub(crate) fn capacity(&self) -> usize {
         self.bytes.capacity().saturating_sub(BLOCK)
     }
@@ -247,7 +248,7 @@ impl AlignedBuffer {
         self.bytes.get_mut(self.start..).unwrap_or_default()
     }
 
-    /// Makes room, moving to a larger buffer if needed: growing in place would lose the alignment.
+    /// Reserves space by copying to a new buffer. Growing in place would lose the alignment.
     pub(crate) fn reserve(&mut self, additional: usize) {
         let needed = self.len().saturating_add(additional);
         if needed > self.capacity() {

@@ -1,7 +1,8 @@
-//! What one group's log holds, as its callers see it: bounds, terms, and the entries kept in memory.
+//! One group's log as callers see it: bounds, terms, and the in-memory tail.
 //!
-//! `Wal` changes it under the log's lock the moment something is appended; durability follows. Always
-//! holds: entries are contiguous; an entry that is not durable is in the tail; the tail ends at `last`.
+//! `Wal` updates it under the log's lock as soon as something is appended, before that is durable.
+//!
+//! Invariants: entries are contiguous. Every entry that is not durable is in the tail. The tail ends at `last`.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,22 +11,22 @@ use bytes::Bytes;
 
 use crate::{Bounds, Entry, GroupId, LogPosition, WalError};
 
-/// An entry in memory, and the ticket of the append that brought it. Tickets grow with every append
-/// of the whole log, so one durable ticket says which entries may leave memory.
+/// An in-memory entry and the ticket of its append. Tickets increase across all groups, so the last durable ticket
+/// determines which entries may be evicted.
 struct TailEntry {
     ticket: u64,
     entry: Entry,
 }
 
-/// Bytes that an entry is counted with beside its payload.
+/// Memory accounted for each entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// Where the entries of a range are found.
 #[derive(Debug)]
 pub(crate) enum Lookup {
-    /// All asked for, or a prefix of it within the byte limit.
+    /// The requested range, or the prefix of it that fits the byte limit.
     Memory(Vec<Entry>),
-    /// The first of the range is only on disk; ask for no more than up to this index.
+    /// The range starts on disk. Read from there up to this index, exclusive.
     Disk { until: u64 },
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct GroupLog {
     hint: Option<Bytes>,
     tail: VecDeque<TailEntry>,
     tail_bytes: usize,
-    /// Where each term begins, so that a truncation knows the term of the entry that becomes the last.
+    /// The first index of each term. A truncation needs it to find the term of the new last entry.
     terms: VecDeque<LogPosition>,
 }
 
@@ -74,7 +75,7 @@ impl GroupLog {
         self.terms.extend(last);
     }
 
-    /// Says whether `entries` follow the log, without changing it.
+    /// Checks that `entries` continue the log.
     pub(crate) fn check_append(&self, group: GroupId, entries: &[Entry]) -> Result<(), WalError> {
         let mut last = self.last;
         for entry in entries {
@@ -140,7 +141,7 @@ impl GroupLog {
         while self.terms.back().is_some_and(|start| start.index > keep_to) {
             self.terms.pop_back();
         }
-        // Without a term start at or before it, nothing of the log is left.
+        // If no term starts at or before it, the log is now empty.
         self.last = match self.terms.back() {
             Some(start) => Some(LogPosition {
                 index: keep_to,
@@ -150,7 +151,7 @@ impl GroupLog {
         };
     }
 
-    /// Drops the entries up to and with `upto`, which may lie past the end (an installed snapshot).
+    /// Drops the entries up to and including `upto`, which lies past the end after a snapshot is installed.
     pub(crate) fn purge(&mut self, upto: LogPosition) {
         if self.purged.is_some_and(|purged| purged.index >= upto.index) {
             return;
@@ -173,7 +174,7 @@ impl GroupLog {
         }
     }
 
-    /// Forgets durable entries at the front of the tail until `bytes` are freed or none is left.
+    /// Evicts durable entries from the front of the tail until `bytes` are freed or none is left.
     pub(crate) fn evict(&mut self, mut bytes: usize, durable_ticket: u64) {
         while bytes > 0
             && self
@@ -187,13 +188,13 @@ impl GroupLog {
         }
     }
 
-    /// Whether the log has this entry, or had it, and memory does not.
+    /// Whether this entry is on disk only, or purged.
     pub(crate) fn has_left_memory(&self, index: u64) -> bool {
         let end = self.last.map_or(0, |last| last.index.saturating_add(1));
         index < self.tail.front().map_or(end, |front| front.entry.index)
     }
 
-    /// Finds the entries of `range`: a prefix of it, at least one entry, `max_bytes` of payload beyond that.
+    /// Finds a prefix of `range`: at least one entry, and more while their payloads fit in `max_bytes`.
     pub(crate) fn look_up(
         &self,
         group: GroupId,

@@ -1,10 +1,13 @@
-//! Keeps spare segments ready, on a thread of its own: makes them, and takes back those that the log does not need any more.
-//! The writer takes from it.
+//! The segment preallocator: a thread that keeps spare segments ready for the writer. It creates new ones and recycles
+//! purged ones.
 //!
-//! New segments are filled with zeros, at leisure: where space was only set aside, each sync has the file system note what of it
-//! is in use now. If the log needs one sooner, it gets it as it is, and the writer sees to the rest. Always holds: spares carry
-//! consecutive numbers right behind the log's last segment, whole and under durable names, so that taking one is free of system
-//! calls. Disk full shows here, as a lack of spares, and never in the writer.
+//! New segments are zero-filled in the background. Space that is only `fallocate`d is slower, because each sync there
+//! must also commit extent metadata. If the writer needs a segment early, it gets it partly filled and zeroes the rest
+//! as it goes.
+//!
+//! Invariant: spares have consecutive numbers that follow the log's last segment, their full size, and durable names.
+//! Taking one therefore changes nothing on disk. A full disk shows up here as a lack of spares, never as a failed write
+//! in the writer.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,22 +25,22 @@ use crate::segments::LiveSegment;
 use crate::storage::Storage;
 use crate::{Shortage, Space, WalError, WalOptions};
 
-/// How long after a failed attempt the next one comes.
+/// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// Zeros are written in pieces of this size: the writer's own frames wait behind one at most. Pieces four times as large took
-/// the same time for a segment, and made one frame in a hundred three times as slow.
+/// Zeros are written in chunks of this size, so a frame waits behind at most one. With 256 KiB chunks a segment took as
+/// long to fill, and the 99th percentile of frame latency tripled.
 const PIECE_BYTES: usize = 64 << 10;
-/// So many bytes of zeros are synced together. Each sync commits the file's new size, and at full speed there were four times as
-/// many of these as of frames when each piece had its own. With more at once, a frame's own sync waits for what it finds.
+/// Zeros are synced after this many bytes. Each sync commits file metadata, and syncing every chunk caused four times
+/// as many syncs as the frames did. A larger batch delays the frames' own syncs.
 const SYNCED_BYTES: u64 = 1 << 20;
 
-/// After a piece the disk is the writer's alone for so many times as long as the piece took. At a tenth of it, a frame that came
-/// near a piece took twice as long, and three new nodes on one machine answered a fifth fewer reads for half a minute.
+/// After each chunk, the preallocator pauses this many times as long as the chunk took. With a factor of 15, frames
+/// near a chunk took twice as long, and three new nodes on one machine served a fifth fewer reads for half a minute.
 const PAUSE_FACTOR: u32 = 150;
 /// Shorter pauses are not worth their system calls.
 const PAUSE_MIN: Duration = Duration::from_micros(500);
-/// No pause is longer: a piece takes minutes if the machine stood still meanwhile, and says nothing of the disk then.
+/// Caps the pause. If the machine was suspended, a chunk can take minutes regardless of the disk's speed.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 type Listener = Arc<dyn Fn(Space) + Send + Sync>;
@@ -46,33 +49,33 @@ struct Stock {
     spares: VecDeque<Spare>,
     retired: VecDeque<Arc<LiveSegment>>,
     next_sequence: u64,
-    /// The last attempt to make one failed.
+    /// The last attempt to create a spare failed.
     is_blocked: bool,
     /// Why the last failed attempt failed.
     shortage: Shortage,
-    /// The writer waits for one.
+    /// The writer is waiting for a spare.
     is_awaited: bool,
-    /// The writer should not wait for a spare that cannot be made.
+    /// The log is closing, so the writer may use the reserve without waiting.
     is_draining: bool,
     is_closing: bool,
-    /// Others lack the space that used segments take.
+    /// Disk space is short, so no surplus of recycled segments is kept.
     is_short_of_space: bool,
     listener: Option<Listener>,
     announced: Space,
 }
 
-/// The stock of spare segments.
+/// The pool of spare segments and the work of refilling it.
 pub(crate) struct Keeper {
     storage: Arc<dyn Storage>,
     segment_bytes: u64,
     spares_count: usize,
     reserve_count: usize,
     recycled_max: usize,
-    /// Whether `space` is `ReserveOnly`, for those who ask before each write.
+    /// Whether `space` is `ReserveOnly`. It is checked before each client write, so it is readable without the lock.
     is_exhausted: AtomicBool,
-    /// Whether a segment of the reserve has been taken, too.
+    /// Whether a reserve segment has been taken as well.
     is_drawn_on: AtomicBool,
-    /// So much of the disk no new segment may take.
+    /// New segments must leave this much of the disk free.
     left_free_bytes: AtomicU64,
     stock: Mutex<Stock>,
     changed: Condvar,
@@ -117,7 +120,7 @@ impl Keeper {
         self.stock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next segment file; waits if there is none that may be taken. `None` if the log closes and none can be made.
+    /// Takes the next spare, and waits until one may be taken. `None` if the log closes first.
     pub(crate) fn take(&self) -> Option<Spare> {
         let mut stock = self.lock();
         loop {
@@ -136,7 +139,7 @@ impl Keeper {
         }
     }
 
-    /// Waits until there is a spare, which the log may need next. False if the log closes and none can be made.
+    /// Waits until there is a spare. Returns false if the log closes first.
     pub(crate) fn has_next(&self) -> bool {
         let mut stock = self.lock();
         while stock.spares.is_empty() {
@@ -149,7 +152,7 @@ impl Keeper {
         true
     }
 
-    /// Has the keeper know that the writer waits, until something changes.
+    /// Tells the preallocator that the writer is waiting, and sleeps until the pool changes.
     fn await_spare<'s>(&self, mut stock: MutexGuard<'s, Stock>) -> MutexGuard<'s, Stock> {
         stock.is_awaited = true;
         self.changed.notify_all();
@@ -157,9 +160,9 @@ impl Keeper {
         changed.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether one spare can be taken and the disk has room to bring back the reserve and one beyond it, which is what tells a full
-    /// disk ahead. Otherwise the writer waits until the keeper knows: running ahead of it, it would use up the reserve, and then
-    /// nobody could free space.
+    /// Whether the writer may take a spare now. It may take from the reserve only if the disk has room to refill the
+    /// reserve plus one segment, or once the preallocator has found the disk full. Otherwise a fast writer could use up
+    /// the reserve before clients' writes are refused, and no write could free space any more.
     fn may_take(&self, stock: &Stock) -> bool {
         let is_closing = stock.is_closing || stock.is_draining;
         let is_decided = stock.is_blocked || !self.has_work(stock);
@@ -174,19 +177,19 @@ impl Keeper {
             .is_ok_and(|free| free >= wanted_bytes)
     }
 
-    /// Gives back segments that the log does not need any more, oldest first.
+    /// Queues purged segments for recycling, oldest first.
     pub(crate) fn retire(&self, segments: impl IntoIterator<Item = Arc<LiveSegment>>) {
         self.lock().retired.extend(segments);
         self.changed.notify_all();
     }
 
-    /// Others lack space: from now on no more used segments are kept than must be.
+    /// From now on keeps only the minimum number of spares.
     pub(crate) fn give_space_back(&self) {
         self.lock().is_short_of_space = true;
         self.changed.notify_all();
     }
 
-    /// From now on no new segment is made if that would leave less of the disk free.
+    /// From now on creates a segment only if that leaves `bytes` of the disk free.
     pub(crate) fn leave_free(&self, bytes: u64) {
         self.left_free_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -195,7 +198,7 @@ impl Keeper {
         self.space_of(&self.lock())
     }
 
-    /// Whether only writes that free space should come. Costs no lock.
+    /// Whether only writes that free space should be accepted. Takes no lock.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.is_exhausted.load(Ordering::Relaxed)
     }
@@ -205,7 +208,7 @@ impl Keeper {
         self.is_exhausted().then(|| self.lock().shortage)
     }
 
-    /// Whether the reserve is all that is left, and not whole any more. Costs no lock.
+    /// Whether the log is exhausted and has started to use its reserve. Takes no lock.
     pub(crate) fn is_drawn_on(&self) -> bool {
         self.is_drawn_on.load(Ordering::Relaxed)
     }
@@ -236,7 +239,7 @@ impl Keeper {
         self.lock().listener = Some(Arc::from(listener));
     }
 
-    /// The log closes: what can be written still is.
+    /// Lets a closing log write what it still can.
     pub(crate) fn drain(&self) {
         self.lock().is_draining = true;
         self.changed.notify_all();
@@ -255,8 +258,8 @@ impl Keeper {
         }
     }
 
-    /// The thread's whole life. An error ends the log: names that were not synced may hold segments
-    /// that are reported durable later, and a second attempt to sync proves nothing.
+    /// The thread's main loop. An error ends the log: after a failed directory sync, a segment could vanish with data
+    /// reported durable, and a retry would prove nothing.
     pub(crate) fn run(&self) -> Result<(), WalError> {
         let mut stock = self.lock();
         loop {
@@ -286,7 +289,7 @@ impl Keeper {
         }
     }
 
-    /// For a log without threads: does one thing, if there is one to do. Returns whether there was.
+    /// Does one step for a log without threads. Returns whether it made progress.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn turn(&self) -> Result<bool, WalError> {
         let stock = self.announce(self.lock());
@@ -298,13 +301,13 @@ impl Keeper {
         Ok(!stock.is_blocked)
     }
 
-    /// Whether a segment is to be made, or one that was given back to be dealt with.
+    /// Whether a segment must be created, recycled or removed.
     fn has_work(&self, stock: &Stock) -> bool {
         let is_wanted = stock.spares.len() < self.spares_count + self.reserve_count;
         is_wanted || !stock.retired.is_empty() || stock.spares.len() > self.kept_max(stock)
     }
 
-    /// How many spares there may be.
+    /// The maximum number of spares.
     fn kept_max(&self, stock: &Stock) -> usize {
         let needed = self.spares_count + self.reserve_count;
         if stock.is_short_of_space {
@@ -314,8 +317,8 @@ impl Keeper {
         }
     }
 
-    /// Gives the space of a spare back, takes back the oldest retired segment, or makes a new one. The lock is not held
-    /// meanwhile.
+    /// Removes a surplus spare, recycles the oldest purged segment, or creates a new one. Releases the lock for the
+    /// I/O.
     fn step<'a>(
         &'a self,
         mut stock: MutexGuard<'a, Stock>,
@@ -324,7 +327,7 @@ impl Keeper {
         if stock.spares.len() > kept_max
             && let Some(last) = stock.spares.pop_back()
         {
-            // From the end, so that no number is missing between those that are left.
+            // Remove the last one, so that the numbers stay consecutive.
             stock.next_sequence = last.sequence;
             drop(stock);
             self.remove(&last)?;
@@ -338,18 +341,18 @@ impl Keeper {
             None => self.make(sequence).map(Some),
         };
         if result.is_ok() {
-            // Before the names are durable nothing may be written under them.
+            // The writer must not use a segment before its name is durable.
             self.sync_names()?;
         }
         let mut stock = self.lock();
         match result {
             Ok(spare) => {
-                // Strictly oldest first: a hole among the numbers would look like a lost file.
+                // Strictly oldest first: a gap in the numbers would look like a lost file.
                 if retired.is_some() {
                     stock.retired.pop_front();
                 }
                 if stock.is_blocked {
-                    info!("log segments can be prepared again");
+                    info!("log segment preallocation has resumed");
                 }
                 stock.is_blocked = false;
                 if let Some(spare) = spare {
@@ -362,7 +365,7 @@ impl Keeper {
                 let is_new = !stock.is_blocked || stock.shortage != shortage;
                 stock.shortage = shortage;
                 if is_new && !stock.is_closing {
-                    warn!(%error, "no further log segment can be prepared");
+                    warn!(%error, "cannot preallocate a log segment; retrying");
                 }
                 stock.is_blocked = true;
                 stock.is_short_of_space |= error.kind() == io::ErrorKind::StorageFull;
@@ -379,24 +382,24 @@ impl Keeper {
             .map_err(|source| WalError::io("sync", "the log's directory", source))
     }
 
-    /// Removes a spare: there are enough.
+    /// Removes a surplus spare.
     fn remove(&self, spare: &Spare) -> Result<(), WalError> {
         if let Err(error) = self.storage.remove(&file_name(spare.sequence)) {
-            warn!(%error, "a spare log segment cannot be removed: the next one takes its place");
+            warn!(%error, "cannot remove a spare log segment; the next new segment will overwrite it");
             return Ok(());
         }
-        // A name that comes back after a crash must still stand for a whole segment.
+        // Sync before shrinking it: a name that reappears after a crash must refer to a full-size segment.
         self.sync_names()?;
-        // Who still reads it, as the part of the log that it was, keeps it.
+        // Do not shrink a file that a reader still holds.
         if Arc::strong_count(&spare.file) == 1
             && let Err(error) = spare.file.give_back()
         {
-            warn!(%error, "the space of a removed log segment comes back all at once");
+            warn!(%error, "cannot free a removed log segment gradually; syncs may stall briefly");
         }
         Ok(())
     }
 
-    /// Calls the listener if the answer to `space` changed.
+    /// Calls the listener if `space` has changed.
     fn announce<'a>(&'a self, mut stock: MutexGuard<'a, Stock>) -> MutexGuard<'a, Stock> {
         let space = self.space_of(&stock);
         if space == stock.announced {
@@ -411,22 +414,22 @@ impl Keeper {
         self.lock()
     }
 
-    /// An error if another segment would take room that is to be left to others.
+    /// Fails if another segment would take disk space that must stay free.
     fn check_room(&self) -> io::Result<()> {
         let left_free = self.left_free_bytes.load(Ordering::Relaxed);
         if left_free == 0 || self.storage.free_bytes()? >= left_free + self.segment_bytes {
             return Ok(());
         }
-        let what = format!("the disk's last {left_free} bytes are left to the next snapshot");
+        let what = format!("the last {left_free} bytes of the disk are reserved for the next snapshot");
         Err(io::Error::new(io::ErrorKind::StorageFull, what))
     }
 
-    /// Makes a segment: write, sync the file, rename. The caller syncs the names.
+    /// Creates a segment: write, sync the file, rename. The caller syncs the directory.
     fn make(&self, sequence: u64) -> io::Result<Spare> {
         self.check_room()?;
         let unfinished = unfinished_name(sequence);
         let made = self.storage.create(&unfinished).and_then(|file| {
-            // A full disk is found out before the writer has used up what is ready.
+            // Allocate first, to detect a full disk before the writer has used up the spares.
             let is_whole = file.allocate(self.segment_bytes)?;
             let bulk = self.storage.open_for_bulk(&unfinished)?;
             let mut zeros = AlignedBuffer::with_capacity(PIECE_BYTES);
@@ -445,14 +448,14 @@ impl Keeper {
                 self.give_way(began.elapsed());
             }
             bulk.sync()?;
-            // The writer's own handle has nothing left to sync then.
+            // Sync the writer's handle too, so that its first sync is cheap.
             file.sync()?;
             Ok((file, zeroed_bytes))
         });
         let (file, zeroed_bytes) = match made {
             Ok(made) => made,
             Err(error) => {
-                // What was made of it takes the space that others need; a leftover is removed at start.
+                // Free the partial file's space. A leftover is removed at the next start.
                 let _ = self.storage.remove(&unfinished);
                 return Err(error);
             }
@@ -466,7 +469,7 @@ impl Keeper {
         })
     }
 
-    /// Leaves the disk to the writer for a while after a piece that took so long, unless the segment is needed.
+    /// Pauses after a chunk that took `took`, to leave the disk to the writer. An urgent segment is not paused.
     fn give_way(&self, took: Duration) {
         let Some(pause) = pause_after(took) else {
             return;
@@ -475,15 +478,15 @@ impl Keeper {
         drop(self.changed.wait_timeout_while(self.lock(), pause, goes_on));
     }
 
-    /// Whether the segment that is being made is waited for: by the log, by clients whose writes a full disk has refused, or by
-    /// the reserve, whose space others could take meanwhile.
+    /// Whether the segment in progress is urgent: the writer waits for it, clients' writes are being refused, or the
+    /// reserve is incomplete.
     fn is_needed(&self, stock: &Stock) -> bool {
         let is_reserve = stock.spares.len() < self.reserve_count;
         stock.is_awaited || stock.is_draining || stock.is_blocked || is_reserve
     }
 
-    /// Renames a segment to be a spare: its header then names another number than its file, which makes
-    /// it void. One of another size than they is removed.
+    /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
+    /// A segment of another size is removed instead.
     fn reuse(&self, segment: &LiveSegment, sequence: u64) -> io::Result<Option<Spare>> {
         let size_bytes = segment.header.segment_bytes;
         if size_bytes != self.segment_bytes {
@@ -501,7 +504,7 @@ impl Keeper {
     }
 }
 
-/// How long the disk is the writer's alone after a piece that took so long.
+/// How long to pause after a chunk that took `took`.
 fn pause_after(took: Duration) -> Option<Duration> {
     let pause = took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX);
     (pause >= PAUSE_MIN).then_some(pause)

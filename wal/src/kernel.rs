@@ -1,4 +1,4 @@
-//! What is asked of Linux by calls that no library wraps.
+//! Linux system calls that no safe library wraps.
 
 #![expect(unsafe_code, reason = "no library wraps leases or sched_setattr")]
 
@@ -6,10 +6,11 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
 
-/// The shortest slice that the kernel grants, in nanoseconds.
+/// The shortest scheduler time slice that the kernel grants, in nanoseconds.
 const SLICE_NANOS: u64 = 100_000;
 
-/// The kernel grants a lease for writing only on a file that is open once. It is given back at once.
+/// Whether no other descriptor has the file open. The kernel grants a write lease only then; the lease is released at
+/// once.
 pub(crate) fn try_lease(file: &File) -> bool {
     let set = |lease: libc::c_int| {
         // SAFETY: the descriptor is open for as long as `file` is borrowed, and no memory is handed over.
@@ -18,14 +19,15 @@ pub(crate) fn try_lease(file: &File) -> bool {
     set(libc::F_WRLCK) == 0 && set(libc::F_UNLCK) == 0
 }
 
-/// Has the calling thread run as soon as it wakes, unless an operator has given it another policy than the usual one.
+/// Asks the scheduler to run this thread as soon as it wakes, unless an operator has set a non-default policy.
 ///
-/// The writer works for some microseconds, three times a sync, and everybody waits for it. Woken on a busy processor it stood behind
-/// the running thread for a quarter of its time (docs/internals/performance.md). Since Linux 6.12 a thread may ask for short slices, which lets it go
-/// first and gives it no larger share; that needs no privilege, and older kernels pass over it.
+/// The writer runs for a few microseconds three times per sync, and every client waits for it. On a busy CPU it spent a
+/// quarter of its time in the run queue (docs/internals/performance.md). Since Linux 6.12 an unprivileged thread can
+/// request a short time slice, which lets it preempt others without a larger CPU share. Older kernels ignore the
+/// request.
 ///
 /// # Errors
-/// The kernel does not know the calls, or a sandbox forbids them.
+/// The kernel lacks the system calls, or a sandbox forbids them.
 pub(crate) fn ask_for_short_slices() -> io::Result<()> {
     let mut attributes = attributes()?;
     if attributes.sched_policy != libc::SCHED_OTHER.cast_unsigned() {

@@ -1,24 +1,22 @@
-//! The write-ahead log: opaque records in segment files, made durable in groups.
+//! The write-ahead log: opaque records in segment files, made durable by group commit.
 //!
-//! Knows neither Raft nor Redis. Several logs ("groups") share one stream of frames; a frame is one group
-//! commit. What was reported durable is found again after any crash, or the log refuses to open.
+//! This crate knows neither Raft nor Redis. Several logs ("groups") share one stream of frames, and each frame is one
+//! group commit. After any crash, everything that was reported durable is recovered, or the log refuses to open.
 //!
-//! | file | holds |
+//! | module | job |
 //! |---|---|
-//! | `wal` | the handle; `options`, `types`, `error` are its words |
-//! | `state` | what callers and writer share; `group_log` one group as its callers see it |
-//! | `writer` | the thread that makes frames durable; `keeper` the one that prepares segments |
-//! | `lookout` | whether a thread looks out for what comes next, or sleeps |
-//! | `kernel` | system calls that no library wraps |
-//! | `reader` | reads what is not in memory any more |
-//! | `recovery` | opens, decides about the end, cuts; `replay` applies records, `disk_log` keeps them |
-//! | `scan` | reads files and reports, never repairs; `segments` the files as one stream |
-//! | `frame`, `record`, `segment`, `fields` | the bytes |
-//! | `archive` | keeps segments that the log has let go of, and reads them again |
-//! | `uncached` | keeps large files beside the log out of the page cache, which would delay its syncs |
-//! | `mutants` | faults of our own for tests, in builds that are made for that |
-//! | `stepped` | the log without threads, for simulations |
-//! | `storage` | what is needed from a disk, and the disks |
+//! | `wal` | the public handle, with `options`, `types` and `error` |
+//! | `state`, `group_log` | the queue and in-memory tails that callers and the writer share |
+//! | `writer` | the thread that encodes, writes and syncs frames |
+//! | `preallocator` | the thread that creates and recycles segments |
+//! | `reader`, `disk_log` | reads of entries that left memory, and their sparse index |
+//! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |
+//! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
+//! | `frame`, `record`, `segment`, `fields` | the on-disk format |
+//! | `archive` | compressed copies of purged segments |
+//! | `storage` | the disk as a trait, with real and simulated implementations |
+//! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
+//! | `stepped`, `mutants` | for tests: a log without threads, and injected bugs |
 
 pub mod archive;
 #[cfg(test)]

@@ -1,12 +1,14 @@
-//! Whether a thread looks out for what it expects, rather than to sleep. To be woken takes longer than a short look, and a look
-//! in vain takes a processor from others: so it is only done where it has paid off of late.
+//! Decides whether a thread busy-polls before it sleeps.
+//!
+//! A wake-up takes longer than a short spin, but a spin that finds nothing wastes CPU time. So a thread spins only
+//! while recent spins succeeded.
 
-/// So many looks in vain in a row, and there are none for a while.
+/// Spinning stops after this many consecutive misses.
 const FAILED_COUNT_MAX: u32 = 4;
-/// Then one of so many occasions is used to try again.
+/// It is then retried once in this many waits.
 const TRIED_EVERY: u32 = 64;
 
-/// See the module.
+/// The adaptive spin policy of one thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lookout {
     failed_count: u32,
@@ -14,7 +16,7 @@ pub struct Lookout {
 }
 
 impl Lookout {
-    /// Whether to look out on this occasion.
+    /// Whether to spin before this wait.
     pub const fn is_due(&mut self) -> bool {
         if self.failed_count < FAILED_COUNT_MAX {
             return true;
@@ -23,7 +25,7 @@ impl Lookout {
         self.skipped_count == 0
     }
 
-    /// What was expected came in time, or not.
+    /// Records whether the awaited work arrived during the spin.
     pub const fn note(&mut self, has_come: bool) {
         self.failed_count = match has_come {
             true => 0,

@@ -1,37 +1,38 @@
-//! Faults of our own making, so that `tests/faults` can be shown to convict a server that has them.
+//! Deliberate bugs for mutation testing. They prove that `tests/faults` detects a server that has them.
 //!
-//! Only a build with the feature `mutants` can have one, chosen by the environment variable
-//! `HOLDFAST_MUTANT`; in every other build [`has`] is a constant, and nothing of this is left.
-//! It stands in this crate because the lowest one is where all others can ask.
+//! Only a build with the `mutants` feature can enable one, through the environment variable `HOLDFAST_MUTANT`. In other
+//! builds [`has`] is constant and the code is optimized away. The module is in this crate because the others all depend
+//! on it.
 
-/// What is done wrongly.
+/// One deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
     /// `no-fsync`: the log is written and never synced.
     NoFsync,
-    /// `no-directory-fsync`: the names of the log's files are never synced.
+    /// `no-directory-fsync`: the log's directory is never synced.
     NoDirectoryFsync,
-    /// `fsync-errors-ignored`: a failed sync counts as done.
+    /// `fsync-errors-ignored`: a failed sync counts as a success.
     FsyncErrorsIgnored,
-    /// `checksums-ignored`: whatever has the form of a record is taken for one.
+    /// `checksums-ignored`: any well-formed record is accepted.
     ChecksumsIgnored,
-    /// `acknowledged-early`: replies leave before a majority has the write.
+    /// `acknowledged-early`: replies are sent before a quorum has the write.
     AcknowledgedEarly,
-    /// `reads-without-lease`: who led once goes on answering reads.
+    /// `reads-without-lease`: a former leader keeps answering reads.
     ReadsWithoutLease,
     /// `vote-not-persisted`: a vote is kept in memory only.
     VoteNotPersisted,
-    /// `leader-restored`: a leader that restarts goes on in its old term.
+    /// `leader-restored`: a restarted leader continues in its old term.
     LeaderRestored,
-    /// `votes-at-once`: a node that restarts votes and campaigns before the leases that it may have promised are over.
+    /// `votes-at-once`: a restarted node votes and campaigns before the leases that it may have granted expire.
     VotesAtOnce,
-    /// `lease-given-away`: who hands leadership over goes on answering reads until the lease would have ended.
+    /// `lease-given-away`: after a leadership transfer, the old leader answers reads until its lease would have
+    /// expired.
     LeaseGivenAway,
-    /// `gaps-accepted`: a batch counts though the one that it was executed on does not.
+    /// `gaps-accepted`: a batch is applied although its predecessor was not.
     GapsAccepted,
 }
 
-/// Whether this process is to do that wrongly.
+/// Whether this bug is enabled.
 #[cfg(not(feature = "mutants"))]
 #[must_use]
 pub const fn has(_: Mutant) -> bool {
@@ -43,16 +44,16 @@ thread_local! {
     static OF_THREAD: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// From now on this thread does that wrongly, and others do not: for simulations, of which each has a thread.
+/// Enables a bug for this thread only. Each simulation runs on its own thread.
 #[cfg(feature = "mutants")]
 pub fn choose_for_this_thread(mutant: Option<Mutant>) {
     OF_THREAD.set(mutant);
 }
 
-/// Whether this process, or this thread, is to do that wrongly.
+/// Whether this bug is enabled for the process or for this thread.
 ///
 /// # Panics
-/// `HOLDFAST_MUTANT` names no mutant: a test that runs none would show nothing.
+/// If `HOLDFAST_MUTANT` is not the name of a mutant, because the test would then prove nothing.
 #[cfg(feature = "mutants")]
 #[must_use]
 pub fn has(mutant: Mutant) -> bool {

@@ -1,4 +1,4 @@
-//! How to open a log, and what happens when it fails.
+//! The options of a log, including its reaction to damage and to failed writes.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use crate::archive::ArchiveOptions;
 use crate::segment::HEADER_BYTES;
 use crate::{Method, WalError};
 
-/// May opening create a log where there is none?
+/// Whether opening may create a missing log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Create {
     /// Start an empty log.
@@ -19,24 +19,24 @@ pub enum Create {
     Never,
 }
 
-/// What to do when bytes are damaged that had been reported durable.
+/// What to do when durable data is damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnDamage {
     /// Refuse to open, and change nothing.
     #[default]
     Refuse,
-    /// Lose them and all behind them. Every file that is changed is copied to `*.lost` before.
+    /// Discard the damage and everything after it. Each affected file is first copied to `*.lost`.
     Cut,
 }
 
-/// What to do when a write or sync fails. There is no third way: the log never goes on after it.
+/// What to do when a write or sync fails. The log never continues after that.
 #[derive(Clone, Default)]
 pub enum Failure {
-    /// Print a last message and abort the process. The page cache may have dropped our bytes and
-    /// marked them clean, so nothing that this process believes about its disk holds any more.
+    /// Print a message and abort the process. The kernel may have dropped the dirty pages and marked them clean, so the
+    /// disk's content is unknown.
     #[default]
     Abort,
-    /// Tell a test, and refuse every call from then on.
+    /// Call this function, and fail all later operations. For tests.
     Call(Arc<dyn Fn(&WalError) + Send + Sync>),
 }
 
@@ -49,10 +49,10 @@ impl fmt::Debug for Failure {
     }
 }
 
-/// Settings of a log. Sizes may differ from those that existing segments were made with.
+/// The options of a log. Sizes may differ from those of existing segments.
 #[derive(Debug, Clone)]
 pub struct WalOptions {
-    /// Directory of the segment files; made if missing.
+    /// Directory of the segment files, created if missing.
     pub directory: PathBuf,
     /// Identity of this log, checked against every segment header. Random, kept by the caller.
     pub log_id: [u8; 16],
@@ -66,8 +66,8 @@ pub struct WalOptions {
     pub spares_count: usize,
     /// Spare segments that only the writes which free space may use.
     pub reserve_count: usize,
-    /// So many spares may be segments that the log has let go of. They cost disk space, and save the disk the zeros that a new
-    /// segment is made of: as much as is written to it later.
+    /// The maximum number of spares, counting recycled segments. They occupy disk space, but halve the bytes written
+    /// because they need no zero-filling.
     pub recycled_max: usize,
     /// Entries kept in memory for readers, in bytes. Entries that are not durable stay regardless.
     pub tail_bytes_max: usize,
@@ -77,9 +77,9 @@ pub struct WalOptions {
     pub compress_from_bytes: Option<usize>,
     /// An idle log writes a seal this long after its last frame. At most 50 ms in production.
     pub seal_after: Duration,
-    /// Where segments are kept once the log has let go of them; `None`: they are reused at once.
+    /// Where purged segments are archived. With `None` they are recycled at once.
     pub archive: Option<ArchiveOptions>,
-    /// What to do when bytes are damaged that had been reported durable.
+    /// What to do when durable data is damaged.
     pub on_damage: OnDamage,
     /// What to do when a write or sync fails.
     pub failure: Failure,
@@ -107,14 +107,14 @@ impl WalOptions {
         }
     }
 
-    /// Refuses values that cannot work.
+    /// Rejects invalid values.
     pub(crate) fn check(&self) -> Result<(), WalError> {
         let bad = |option, reason: String| Err(WalError::BadOption { option, reason });
         if !self.segment_bytes.is_multiple_of(HEADER_BYTES) || self.segment_bytes < 2 * HEADER_BYTES
         {
             return bad(
                 "segment_bytes",
-                format!("must be a multiple of {HEADER_BYTES}, at least two of them"),
+                format!("must be a multiple of {HEADER_BYTES}, and at least {}", 2 * HEADER_BYTES),
             );
         }
         if self.segment_bytes > 1 << 40 {

@@ -1,6 +1,6 @@
-//! Reads entries that are not in memory any more from the segment files, on the caller's thread.
+//! Reads entries from the in-memory tail or, on the caller's thread, from the segment files.
 //!
-//! Always holds: what is returned was verified by its checksums and carries the index asked for.
+//! Invariant: every entry read from disk was verified by its checksums and has the requested index.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::segments::{Frame, Segments, corrupt};
 use crate::state::Shared;
 use crate::{Entry, GroupId, Lsn, WalError};
 
-/// How often a read starts anew because the segment under it was reused.
+/// How often a read is attempted. It fails if its segment is recycled meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
 /// Reads a contiguous prefix of `range`, from disk and then from memory.
@@ -29,7 +29,7 @@ pub(crate) fn read(
     loop {
         let next = entries.last().map_or(range.start, |entry| entry.index + 1);
         let part = match read_part(shared, log_id, group, next..range.end, budget) {
-            // Purged while this read was on its way: what was read is a prefix all the same.
+            // A purge overtook this read. The entries so far are still a valid prefix.
             Err(WalError::Purged { .. }) if !entries.is_empty() => return Ok(entries),
             part => part?,
         };
@@ -47,7 +47,7 @@ pub(crate) fn read(
     }
 }
 
-/// Reads up to the next border between disk and memory, or between two marks; says whether it was disk.
+/// Reads up to the next index point or the start of the in-memory tail. Also returns whether it read from disk.
 fn read_part(
     shared: &Shared,
     log_id: &[u8; 16],
@@ -69,7 +69,7 @@ fn read_part(
         let segments = Arc::clone(&state.segments);
         drop(state);
         let Some(place) = place else {
-            let error = Fault::broken("mark of an entry", range.start.to_string(), "none".into());
+            let error = Fault::broken("index point of an entry", range.start.to_string(), "none".into());
             return Err(corrupt(group.to_string(), 0, error));
         };
         let wanted = Wanted {
@@ -77,8 +77,7 @@ fn read_part(
             range: range.start..until.min(place.until),
             max_bytes,
         };
-        // A damaged frame and a segment that was reused meanwhile look alike; only after the state was
-        // looked at again is it known which it was.
+        // A recycled segment looks like a damaged one. The next attempt tells them apart, because it sees the purge.
         result = read_frames(&segments, log_id, place, &wanted).map(|entries| (entries, true));
         if result.is_ok() {
             break;
@@ -124,10 +123,10 @@ fn read_frames(
     }
 }
 
-/// Takes the entries that are due from a frame; true when there is no more to take.
+/// Collects the wanted entries of a frame. Returns true when the read is complete.
 ///
-/// A frame may hold an entry, a truncation that drops it, and the entry in its place: so the whole frame
-/// is gone through. Truncations in later frames do no harm: what comes after them has a mark of its own.
+/// One frame can hold an entry, a truncation that drops it, and its replacement, so the whole frame is processed.
+/// Truncations in later frames do not matter, because the entries after them have their own index point.
 fn take_entries(
     frame: &Frame,
     wanted: &Wanted,
@@ -157,7 +156,7 @@ fn take_entries(
         let Record::Entry(entry) = frame.decode(raw)? else {
             continue;
         };
-        // What a truncation gave back is not counted again: the limit is one for memory, not exact.
+        // The budget is not refunded after a truncation. It only bounds memory and need not be exact.
         if !entries.is_empty() && entry.payload.len() > *budget {
             is_full = true;
             continue;

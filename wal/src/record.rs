@@ -1,8 +1,8 @@
-//! Records: what frames are made of. Encoding is done by the writer thread, decoding by every reader.
+//! Encodes and decodes records, the contents of a frame.
 //!
-//! A record is a 32-byte header, its payload, and zeros up to a multiple of eight. Its checksum covers
-//! header and payload; the frame covers the checksums. Decoding expects hostile bytes: a length is
-//! believed only after it was found inside the frame.
+//! A record is a 32-byte header, its payload, and zero padding to a multiple of eight. Its checksum covers header and
+//! payload, and the frame's checksum covers the records' checksums. The decoder treats its input as untrusted and
+//! checks each length against the frame.
 
 use std::io::Read;
 use std::ops::Range;
@@ -22,34 +22,34 @@ pub(crate) const RECORD_HEADER_BYTES: usize = 32;
 
 const ALIGNMENT: usize = 8;
 const FLAG_ZSTD: u8 = 1;
-/// Stands for "no entry"; none can have it, so the index behind an entry always exists.
+/// Encodes "no entry". No entry may have this index, so `index + 1` never overflows.
 const NO_INDEX: u64 = u64::MAX;
 
-/// What a record says about its group.
+/// One change to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// An entry follows the last one.
+    /// Appends an entry.
     Entry(Entry),
-    /// The group's state (its vote) is now this.
+    /// Replaces the group's state (its vote).
     State(Bytes),
-    /// The entries after this index are gone; all of them, if `None`.
+    /// Drops the entries after this index, or all if `None`.
     TruncateAfter(Option<u64>),
-    /// The entries up to and with this one are gone.
+    /// Drops the entries up to and including this one.
     Purge(LogPosition),
     /// The caller's committed position.
     CommittedHint(Bytes),
-    /// All that earlier segments say about the group, so that they can be reused.
+    /// Summarizes the group's records in earlier segments, so that those can be recycled.
     Checkpoint(Checkpoint),
 }
 
-/// A group's bounds as a segment begins.
+/// A group's bounds and state at the start of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Checkpoint {
     /// The last purged entry.
     pub purged: Option<LogPosition>,
-    /// Index of the first entry; `None` if there is none behind `purged`.
+    /// Index of the first entry. `None` if there is none after `purged`.
     pub first_index: Option<u64>,
-    /// Index of the last entry; its term stands in the entry, or in `purged`.
+    /// Index of the last entry. Its term is in that entry, or in `purged`.
     pub last_index: Option<u64>,
     /// The state.
     pub state: Option<Bytes>,
@@ -66,7 +66,7 @@ mod kinds {
     pub(super) const CHECKPOINT: u8 = 6;
 }
 
-/// A record as it stands in a frame, its payload not yet unpacked.
+/// A record within a frame, with its payload still encoded.
 pub(crate) struct RawRecord {
     pub(crate) group: GroupId,
     kind: u8,
@@ -83,7 +83,7 @@ pub(crate) fn record_bytes(payload: usize) -> usize {
     (RECORD_HEADER_BYTES.saturating_add(payload)).next_multiple_of(ALIGNMENT)
 }
 
-/// Compresses payloads where it pays.
+/// Compresses payloads when that saves enough.
 pub(crate) struct Compression {
     from_bytes: Option<usize>,
     packed: Vec<u8>,
@@ -97,7 +97,7 @@ impl Compression {
         }
     }
 
-    /// The packed form of `payload`, if it is large enough and at least an eighth smaller.
+    /// The compressed `payload`, if it reaches the threshold and shrinks by at least an eighth.
     fn pack(&mut self, payload: &[u8]) -> Option<&[u8]> {
         const LEVEL: i32 = 1;
         if payload.len() < self.from_bytes? {
@@ -108,7 +108,7 @@ impl Compression {
         self.packed.clear();
         self.packed.resize(limit, 0);
         let room = self.packed.get_mut(4..)?;
-        // A packed form that does not fit in the smaller room is an error here, and does not pay.
+        // The output buffer is an eighth smaller than the input, so zstd fails if compression saves too little.
         let packed_bytes = zstd::bulk::compress_to_buffer(payload, room, LEVEL).ok()?;
         self.packed
             .get_mut(..4)?
@@ -117,7 +117,7 @@ impl Compression {
     }
 }
 
-/// Writes records behind each other and remembers the checksum of their checksums.
+/// Appends records to a frame and accumulates the checksum of their checksums.
 pub(crate) struct RecordWriter<'a> {
     pub(crate) buffer: &'a mut AlignedBuffer,
     pub(crate) compression: &'a mut Compression,
@@ -236,7 +236,7 @@ impl RecordWriter<'_> {
     }
 }
 
-/// Splits a frame's body into records and verifies every checksum, without unpacking payloads.
+/// Splits a frame's body into records and verifies every checksum, without decoding payloads.
 pub(crate) fn split(body: &[u8], count: u32, checksum: u32) -> Result<Vec<RawRecord>, Fault> {
     let most = body.len() / RECORD_HEADER_BYTES;
     let mut records = Vec::with_capacity(most.min(usize::try_from(count).unwrap_or(most)));
@@ -345,7 +345,7 @@ impl RawRecord {
         (self.kind == kinds::TRUNCATE_AFTER).then_some(index)
     }
 
-    /// Unpacks the record from the frame's body, from which it was split.
+    /// Decodes the record. `body` is the frame body that it was split from.
     pub(crate) fn decode(&self, body: &[u8]) -> Result<Record, Fault> {
         let stored = body.get(self.payload.clone()).unwrap_or_default();
         let payload = if self.flags & FLAG_ZSTD == 0 {
@@ -384,12 +384,12 @@ impl RawRecord {
     }
 }
 
-/// Unpacks a compressed payload. Memory grows with what really comes out, up to what was announced.
+/// Decompresses a payload. Memory grows with the actual output, up to the declared size.
 fn unpack(stored: &[u8]) -> Result<Bytes, Fault> {
     let fault = |found: String| {
         Fault::broken(
             "a compressed payload",
-            "zstd of the announced size".to_string(),
+            "zstd data of the declared size".to_string(),
             found,
         )
     };

@@ -1,8 +1,9 @@
-//! Opens what an earlier process left: replays it, decides about its end, and cuts a torn tail.
+//! Crash recovery: replays the log, classifies its end, and truncates a torn tail.
 //!
-//! The decision is a table, `decide`. Always holds: nothing that any header says was durable is ever
-//! cut; and before anything is appended, what was cut can no more be read as a frame, and what was kept
-//! is durable.
+//! `decide` holds the decision table.
+//!
+//! Invariants: data that any header certifies as durable is never truncated. Before the first append, the truncated
+//! bytes are unreadable as frames and the remaining bytes are durable.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::{Cut, Lsn, WalError, WalOptions};
 pub(crate) struct Spare {
     pub(crate) sequence: u64,
     pub(crate) size_bytes: u64,
-    /// So much of it is known to have been written to, if only with zeros. For the rest, space may only have been set aside.
+    /// This prefix is known to have been written, if only with zeros. The rest may be allocated but unwritten.
     pub(crate) zeroed_bytes: u64,
     pub(crate) file: Arc<dyn SegmentFile>,
 }
@@ -37,28 +38,27 @@ pub(crate) struct Recovered {
     pub(crate) cut: Option<Cut>,
 }
 
-/// What is found where the next frame belongs.
+/// What recovery finds where the next frame should be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Found {
     /// Nothing of this log.
     Nothing,
-    /// Something that is not, or no longer, a frame of it.
+    /// A torn or corrupt frame.
     Broken,
 }
 
 /// What to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// The log ends here as it should.
+    /// The log ends cleanly.
     End,
-    /// A torn tail: nobody was told that it is durable.
+    /// A torn tail that was never reported durable. Truncate it.
     Cut,
     /// It was durable. Refuse to start.
     Refuse,
 }
 
-/// The whole decision, RULES.md 16: a bad frame and all behind it is cut if nothing behind it says that
-/// it was durable.
+/// A bad frame and everything after it is truncated, unless a later header certifies it as durable (RULES.md 16).
 pub(crate) fn decide(found: Found, later: Later) -> Verdict {
     match (found, later) {
         (Found::Nothing, Later::Nothing) => Verdict::End,
@@ -93,11 +93,11 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
     let mut verdict = decide(found, end.later);
     let is_refused = verdict == Verdict::Refuse;
     if is_refused {
-        // Where nothing would be left, nothing is cut.
+        // Never truncate to an empty log.
         if options.on_damage == OnDamage::Refuse || end.frames_count == 0 {
             return Err(scan.damage(&end));
         }
-        // All that is behind goes, however far it is: it would follow what comes in place of the damage.
+        // Erase to the end of the last file. Any old frame left there could later be read as a successor of new frames.
         end.evidence_end = scan.files.last().map_or(end.evidence_end, file_end);
         verdict = Verdict::Cut;
     }
@@ -127,7 +127,7 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
     })
 }
 
-/// A file under an unfinished name was being made when the process ended; nothing was in it.
+/// Removes segments that were still being created when the process ended. They hold no data.
 fn remove_unfinished(storage: &dyn Storage) -> Result<(), WalError> {
     let names = storage
         .list()
@@ -140,7 +140,7 @@ fn remove_unfinished(storage: &dyn Storage) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Renames the files behind a missing one: nothing before it goes on in them.
+/// If a segment is missing, renames all later ones to `*.lost`.
 fn set_aside_behind_gap(storage: &dyn Storage) -> Result<Option<Cut>, WalError> {
     let names = storage
         .list()
@@ -164,13 +164,14 @@ fn set_aside_behind_gap(storage: &dyn Storage) -> Result<Option<Cut>, WalError> 
         file: file_name(last + 1),
         offset: 0,
         reason: format!(
-            "the file is missing; {} behind it are put aside",
+            "the file is missing; {} later segments were renamed to *.lost",
             behind.len()
         ),
     }))
 }
 
-/// Copies the files that a cut changes: where headers are damaged, spares cannot be told from the others.
+/// Copies every file that the truncation may change. That includes spares, which look like segments with damaged
+/// headers.
 fn copy_aside(storage: &dyn Storage, scan: &Scan, end: &ScanEnd) -> Result<(), WalError> {
     for file in scan
         .files
@@ -197,8 +198,8 @@ fn copy_aside(storage: &dyn Storage, scan: &Scan, end: &ScanEnd) -> Result<(), W
         .map_err(|e| WalError::io("sync", "the log's directory", e))
 }
 
-/// A log without a single frame is believed only if it never had one: its first segment is the first
-/// ever made, and the caller did not say that there was a log.
+/// Accepts a log without frames only if it is new: its first segment has number 1, and the caller expects no existing
+/// log.
 fn check_may_be_empty(options: &WalOptions, scan: &Scan, end: &ScanEnd) -> Result<(), WalError> {
     if scan.files.first().is_some_and(|first| first.sequence > 1) {
         return Err(scan.damage(end));
@@ -219,13 +220,12 @@ fn describe_cut(scan: &Scan, end: &ScanEnd) -> Cut {
     }
 }
 
-/// Makes the end that was decided the end on disk: writes again what no frame vouches for, erases what
-/// was cut, and syncs both.
+/// Makes the recovered end durable: rewrites uncertified frames, erases the truncated ones, and syncs.
 fn settle(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> {
-    // Frames that no later frame vouches for may be in the page cache only, and after a failed sync they
-    // may even look clean there. Writing the same bytes again is the only way to know them durable.
+    // Frames that no later header certifies may exist only in the page cache. After a failed sync their pages may even
+    // be marked clean. Only writing them again makes them durable for certain.
     let mut buffer = AlignedBuffer::with_capacity(256 * BLOCK);
-    // No frame may vouch, or the last that did may lie before the first segment.
+    // The certified position may be zero, or lie before the first segment.
     let mut lsn = end
         .vouched
         .max(scan.run.list.first().map_or(Lsn(0), |s| s.header.base));
@@ -248,7 +248,7 @@ fn settle(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> 
     if verdict == Verdict::Cut {
         erase(scan, end)?;
     }
-    // A segment's header is as old as its first frame, which may be among the unvouched.
+    // A segment's header is written with its first frame, so it may be uncertified too.
     for segment in &scan.run.list {
         if segment.end() > end.vouched && segment.header.base < end.chain.lsn {
             write(&*segment.file, &segment.name(), &segment.header.encode(), 0)?;
@@ -270,8 +270,8 @@ fn settle(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> 
     Ok(())
 }
 
-/// Zeroes what was cut: every block up to the end of the last header found, at least the one in which
-/// the next frame goes, and the headers of segments that are not reached any more.
+/// Zeroes the truncated region up to the last header found, and at least the next frame's first block. Also zeroes the
+/// headers of segments that the log no longer reaches.
 fn erase(scan: &Scan, end: &ScanEnd) -> Result<(), WalError> {
     let mut zeros = AlignedBuffer::with_capacity(256 * BLOCK);
     zeros.resize(256 * BLOCK);
@@ -314,7 +314,7 @@ fn write(file: &dyn SegmentFile, name: &str, bytes: &[u8], offset: u64) -> Resul
         .map_err(|e| WalError::io("write", name, e))
 }
 
-/// The segments that the log reaches, and the files behind them, which are spares.
+/// Splits the files into the log's segments and the spares after them.
 fn divide(scan: Scan, end: &ScanEnd) -> (Segments, VecDeque<Spare>) {
     let mut segments = scan.run;
     segments

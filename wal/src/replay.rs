@@ -1,6 +1,6 @@
-//! Applies records to the groups, in the order of the stream. Recovery feeds it what it reads.
+//! Applies records to the groups in stream order during recovery.
 //!
-//! Always holds: what is here after the last frame is what a process that had written it would hold.
+//! Invariant: after the last frame, the groups are in the state that the writing process had at that frame.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::record::{Checkpoint, Record};
 use crate::segments::{Frame, corrupt};
 use crate::{GroupId, Lsn, WalError};
 
-/// A group as its callers see it, and as the stream has it.
+/// A group as callers see it (`log`) and as the records on disk describe it (`disk`).
 #[derive(Default)]
 pub(crate) struct Group {
     pub(crate) log: GroupLog,
@@ -21,7 +21,7 @@ pub(crate) struct Group {
 /// All groups.
 pub(crate) type Groups = BTreeMap<GroupId, Group>;
 
-/// A replay under way.
+/// The state of a replay.
 pub(crate) struct Replay {
     pub(crate) groups: Groups,
     tail_bytes_max: usize,
@@ -37,7 +37,7 @@ impl Replay {
         }
     }
 
-    /// Applies a frame that follows the last.
+    /// Applies the next frame.
     pub(crate) fn apply(&mut self, frame: &Frame) -> Result<(), WalError> {
         let lsn = frame.header().lsn;
         for item in frame.records() {
@@ -84,8 +84,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The first segment's checkpoints stand for all that came before it. A later one must agree with
-    /// what was replayed: the writer knew the same then.
+    /// The first segment's checkpoints initialize the groups. A later checkpoint must match the replayed state.
     fn checkpoint(&mut self, id: GroupId, checkpoint: Checkpoint) -> Result<(), Fault> {
         let Group { log, disk } = self.groups.entry(id).or_default();
         if !self.is_first_frame {
@@ -132,8 +131,7 @@ impl Replay {
     }
 }
 
-/// Lets go of the oldest durable entries in memory until all groups together hold at most `bytes_max`.
-/// Returns what they hold then.
+/// Evicts the oldest durable entries until all tails together hold at most `bytes_max`. Returns their new size.
 pub(crate) fn evict(groups: &mut Groups, bytes_max: usize, durable_ticket: u64) -> usize {
     let mut held: usize = groups.values().map(|group| group.log.tail_bytes()).sum();
     for group in groups.values_mut() {

@@ -1,8 +1,7 @@
-//! Reads a log from its files and reports; never changes them. Used by recovery, which then decides,
-//! and by the offline tool.
+//! A read-only scan of a log's files, shared by recovery and `holdfast-doctor`.
 //!
-//! Always holds: frames are delivered in order, each whole and chained to the one before; the scan ends
-//! at the first place where that fails, and says what lies behind it.
+//! Invariant: frames are delivered in order, each verified and chained to its predecessor. The scan stops at the first
+//! position where that fails, and reports what lies after it.
 
 use std::sync::Arc;
 
@@ -18,7 +17,7 @@ pub(crate) struct FoundFile {
     pub(crate) sequence: u64,
     pub(crate) file: Arc<dyn SegmentFile>,
     pub(crate) size_bytes: u64,
-    /// Where its part of the stream begins, by its own header or by those before it.
+    /// The stream position at which it begins, from its own header or derived from earlier files.
     pub(crate) base: Lsn,
     pub(crate) header: Option<SegmentHeader>,
 }
@@ -35,20 +34,20 @@ impl FoundFile {
 /// The segment files of a log.
 pub struct Scan {
     pub(crate) log_id: [u8; 16],
-    /// The unbroken run of segments from the first.
+    /// The contiguous run of valid segments, from the first.
     pub(crate) run: Segments,
     /// All files in order; the first ones are those of the run.
     pub(crate) files: Vec<FoundFile>,
 }
 
-/// What lies behind the place where a scan ended.
+/// What lies after the position where a scan ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Later {
     /// Nothing of this log.
     Nothing,
-    /// Headers of frames or segments that were written before that place was durable.
+    /// Frame or segment headers that were written before that position was durable.
     Unpromised,
-    /// A header that says that the place was durable.
+    /// A header that certifies that position as durable.
     Promised,
 }
 
@@ -59,11 +58,11 @@ pub struct ScanEnd {
     pub chain: Chain,
     /// Why there is none.
     pub fault: Fault,
-    /// What lies behind it.
+    /// What lies after it.
     pub later: Later,
-    /// Every byte before this is said to be durable by a frame that was read.
+    /// A frame that was read certifies every byte before this position as durable.
     pub vouched: Lsn,
-    /// End of the last header found behind it.
+    /// The end of the last header found after the scan's end.
     pub evidence_end: Lsn,
     /// File and byte position of the end.
     pub place: (String, u64),
@@ -73,12 +72,12 @@ pub struct ScanEnd {
     pub records_count: u64,
 }
 
-/// How far behind a place it is looked for headers that vouch for it: behind the place itself, behind
-/// each header found, and behind a giant that was announced. Frames are smaller than this, or announced, so
-/// that the next one is in reach even if the header of the one at the place is gone.
+/// How far to search for headers that certify a position. The distance counts from that position, from each header
+/// found, and from the end of an announced oversized frame. Every frame is smaller or announced, so the next header is
+/// in reach even if the current one is destroyed.
 const LOOK_AHEAD_BYTES: u64 = 8 << 20;
 
-/// How far ahead of the scan the disk is asked to read.
+/// The read-ahead distance of the scan.
 const READ_AHEAD_BYTES: u64 = 8 << 20;
 
 impl Scan {
@@ -116,17 +115,17 @@ impl Scan {
                 file: file_name(first.sequence),
                 offset: 0,
                 what: "header of the log's first segment",
-                expected: "a whole header".to_string(),
+                expected: "a valid header".to_string(),
                 found: "none".to_string(),
             });
         }
         Ok(Scan { log_id, run, files })
     }
 
-    /// Delivers every whole frame in order, then says why it stopped.
+    /// Delivers every valid frame in order, then returns why it stopped.
     ///
     /// # Errors
-    /// `Io`, and whatever `visit` returns. Damage is no error here: see `ScanEnd`.
+    /// `Io`, and any error of `visit`. Damage is reported in `ScanEnd` instead.
     pub fn for_each_frame(
         &self,
         mut visit: impl FnMut(&Frame) -> Result<(), WalError>,
@@ -161,7 +160,7 @@ impl Scan {
         })
     }
 
-    /// The whole frames, in order.
+    /// The valid frames, in order.
     pub(crate) fn frames(&self) -> Frames<'_> {
         let chain = self.start();
         Frames {
@@ -176,7 +175,7 @@ impl Scan {
         corrupt(end.place.0.clone(), end.place.1, end.fault.clone())
     }
 
-    /// Refuses a log whose newest files are missing: no segment was filled before the next one was there.
+    /// Refuses a log whose newest files are missing. The writer never fills a segment before the next one exists.
     pub(crate) fn refuse_missing_end(&self, end: &ScanEnd) -> Result<(), WalError> {
         let Some(last) = self.files.last() else {
             return Ok(());
@@ -197,8 +196,8 @@ impl Scan {
         })
     }
 
-    /// Where the first frame is, by the headers. The first segments may hold the rest of a frame that
-    /// began in one that was reused already: reusing goes one segment at a time.
+    /// Locates the first frame from the segment headers. Segments are recycled one at a time, so the first ones may
+    /// hold only the remainder of a frame whose start is gone.
     fn start(&self) -> Chain {
         let begins = |segment: &Arc<LiveSegment>| {
             let header = &segment.header;
@@ -211,7 +210,7 @@ impl Scan {
         self.run.list.iter().find_map(begins).unwrap_or_default()
     }
 
-    /// File and offset of a stream position, even behind the run.
+    /// File and offset of a stream position, which may lie after the run.
     fn place_of(&self, lsn: Lsn) -> (String, u64) {
         let file = self
             .files
@@ -227,7 +226,7 @@ impl Scan {
         })
     }
 
-    /// Looks for headers of this log behind `end`, and what they say about it.
+    /// Searches after `end` for headers of this log, and reports whether one certifies `end` as durable.
     fn look_behind(&self, end: Lsn, announced: Lsn) -> Result<(Later, Lsn), WalError> {
         let mut seen = Seen {
             end,
@@ -239,7 +238,7 @@ impl Scan {
         for header in behind.clone().filter_map(|file| file.header.as_ref()) {
             if header.base > end {
                 seen.note(header.durable_through);
-                // A segment that was taken into use was reached by a frame.
+                // A segment gets its header only when a frame reaches it.
                 seen.reach = seen.reach.max(header.first_frame.unwrap_or(header.base));
             }
         }
@@ -254,7 +253,7 @@ impl Scan {
     fn look_through(&self, file: &FoundFile, seen: &mut Seen) -> Result<(), WalError> {
         const CHUNK: usize = 256 * BLOCK;
         let mut chunk = vec![0u8; CHUNK];
-        // The block at the end itself is known not to hold the next frame.
+        // The block at `end` itself is known not to hold the next frame.
         let mut lsn = Lsn(seen.end.0.saturating_add(HEADER_BYTES).max(file.base.0));
         while lsn < file.end() && lsn.0 < seen.horizon() && seen.later != Later::Promised {
             let bytes = in_memory(file.end().0 - lsn.0).min(CHUNK);
@@ -290,7 +289,7 @@ impl Scan {
     }
 }
 
-/// A place in a log that is read.
+/// A cursor over a log's frames.
 pub(crate) struct Frames<'a> {
     scan: &'a Scan,
     chain: Chain,
@@ -301,7 +300,7 @@ impl Frames<'_> {
     /// The next frame. The inner error says why there is none.
     pub(crate) fn next(&mut self) -> Result<Result<Frame, Fault>, WalError> {
         let (scan, chain) = (self.scan, self.chain);
-        // The log was written past the page cache: without the hint each read waits for the disk.
+        // Direct writes leave nothing in the page cache, so without read-ahead each read waits for the disk.
         if self.hinted.0 < chain.lsn.0.saturating_add(READ_AHEAD_BYTES) {
             let hinted = self.hinted.max(chain.lsn);
             scan.run.will_read(hinted, READ_AHEAD_BYTES);
@@ -319,8 +318,8 @@ impl Frames<'_> {
         Ok(read)
     }
 
-    /// Goes on at the first whole frame behind a place that cannot be read; says whether there is one. Only for tools that
-    /// take what they can: whoever opens a log to write to it must not.
+    /// Skips to the first valid frame after the damage, and returns whether there is one. Only for salvage tools: a log
+    /// that will be written to must never skip damage.
     pub(crate) fn pass_damage(&mut self) -> Result<bool, WalError> {
         let scan = self.scan;
         let mut block = [0u8; FRAME_HEADER_BYTES];
@@ -344,19 +343,19 @@ impl Frames<'_> {
         Ok(false)
     }
 
-    /// The error that names the place, where this stands.
+    /// The error for a fault at the cursor's position.
     pub(crate) fn damage(&self, fault: &Fault) -> WalError {
         let (file, offset) = self.scan.place_of(self.chain.lsn);
         corrupt(file, offset, fault.clone())
     }
 }
 
-/// What was seen behind the end so far.
+/// The evidence found after the scan's end so far.
 struct Seen {
     end: Lsn,
     later: Later,
     evidence_end: Lsn,
-    /// Frames may reach this far, by what was seen.
+    /// By that evidence, frames may extend to this position.
     reach: Lsn,
 }
 
@@ -411,13 +410,13 @@ fn find_file(
     };
     if size_bytes < 2 * HEADER_BYTES || !size_bytes.is_multiple_of(HEADER_BYTES) {
         return Err(wrong_size(
-            "a multiple of 4096, at least two of them".to_string(),
+            "a multiple of 4096, and at least 8192".to_string(),
         ));
     }
     let mut block = [0u8; BLOCK];
     file.read_at(&mut block, 0)
         .map_err(|e| WalError::io("read", name.as_str(), e))?;
-    // A header of another number is a former use's: the file was renamed to be a spare.
+    // A header with another sequence number is stale: the file was recycled.
     let header = SegmentHeader::decode(&block).filter(|header| header.sequence == sequence);
     if let Some(header) = &header {
         if header.log_id != log_id {

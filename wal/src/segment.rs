@@ -1,8 +1,8 @@
-//! Segment files: their names and their headers.
+//! The names and headers of segment files.
 //!
-//! Always holds: a header is valid only in the file whose name carries its sequence number, so a file
-//! that was renamed to be a spare holds no log, without a write. The header block holds two copies in
-//! different sectors: one rotten sector does not make a whole segment unreadable.
+//! Invariant: a header is valid only in the file whose name has its sequence number, so a rename alone invalidates a
+//! recycled segment. The header block holds two copies in different sectors, so one bad sector does not make the
+//! segment unreadable.
 
 use crate::Lsn;
 use crate::fields::Fields;
@@ -18,14 +18,14 @@ const COPY_BYTES: usize = 92;
 const COPIES_AT: [usize; 2] = [0, BLOCK / 2];
 const NO_FRAME: u64 = u64::MAX;
 
-/// What a segment's header says.
+/// A segment's header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentHeader {
-    /// Place in the order of segments; also the file's name.
+    /// The segment's number, which is also its file name.
     pub sequence: u64,
     /// Size of the file, this header included.
     pub segment_bytes: u64,
-    /// Drawn anew for each use of the file; each frame that begins in it repeats it.
+    /// Random for each use of the file. Every frame that begins in the segment repeats it.
     pub nonce: u64,
     /// The log that it belongs to.
     pub log_id: [u8; 16],
@@ -126,7 +126,7 @@ pub(crate) fn file_name(sequence: u64) -> String {
     format!("{sequence:016x}.seg")
 }
 
-/// The name under which it is made, before it is whole.
+/// The name of a segment file while it is being created.
 pub(crate) fn unfinished_name(sequence: u64) -> String {
     format!("{sequence:016x}.tmp")
 }

@@ -1,6 +1,6 @@
-//! The segments that hold the log, as one stream of bytes. Shared by scan, reader and writer.
+//! Presents the log's segments as one byte stream to the scan, the reader and the writer.
 //!
-//! Always holds: segments are in order and each begins where the one before ends.
+//! Invariant: segments are in order, and each begins where its predecessor ends.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl LiveSegment {
     }
 }
 
-/// A frame that was read whole, its checksums verified.
+/// A frame whose checksums were verified.
 pub struct Frame {
     header: FrameHeader,
     checksum: u32,
@@ -58,7 +58,7 @@ impl Frame {
     /// Its records, in order.
     ///
     /// # Errors
-    /// `Corrupt` for a record whose checksum is right and whose content this version cannot read.
+    /// `Corrupt` for a record that has a valid checksum but that this version cannot decode.
     pub fn records(&self) -> impl Iterator<Item = Result<(GroupId, Record), WalError>> + '_ {
         self.records
             .iter()
@@ -79,7 +79,7 @@ impl Frame {
     }
 }
 
-/// Turns a fault at a place into the error that names it.
+/// Converts a fault at a file offset into an error.
 pub(crate) fn corrupt(file: String, offset: u64, fault: Fault) -> WalError {
     let (at, what, expected, found) = match fault {
         Fault::Blank => (0, "a frame", "a frame".to_string(), "zeros".to_string()),
@@ -87,7 +87,7 @@ pub(crate) fn corrupt(file: String, offset: u64, fault: Fault) -> WalError {
             0,
             "a frame",
             "a frame".to_string(),
-            "an earlier use's".to_string(),
+            "a stale frame of a recycled segment".to_string(),
         ),
         Fault::Broken {
             at,
@@ -155,7 +155,7 @@ impl Segments {
         }
     }
 
-    /// Where the frame that belongs here ends by its header, of which nothing else is looked at; `chain.lsn` if there is none.
+    /// The end of the next frame according to its header alone, or `chain.lsn` if there is no valid header.
     pub(crate) fn announced_end(&self, log_id: &[u8; 16], chain: &Chain) -> Result<Lsn, WalError> {
         let Some(segment) = self.find(chain.lsn) else {
             return Ok(chain.lsn);
@@ -169,8 +169,8 @@ impl Segments {
         Ok(Lsn(chain.lsn.0.saturating_add(extent)))
     }
 
-    /// Reads the frame at `lsn`. The inner error says why there is no whole frame; `check` may refuse
-    /// its header before its body is read.
+    /// Reads the frame at `lsn`. The inner error says why there is no valid frame. `check` can reject the header before
+    /// the body is read.
     pub(crate) fn read_frame(
         &self,
         log_id: &[u8; 16],

@@ -1,7 +1,7 @@
-//! What the callers' threads and the writer thread share: the groups, and the queue between them.
+//! The state that callers share with the writer thread: the groups and the operation queue.
 //!
-//! One short lock; nobody writes, encodes or calls back while holding it. The queue is bounded by its
-//! callers: Raft bounds what is in flight, and every payload in it is also in the memory tail.
+//! One lock protects it, and is never held during I/O or callbacks. The callers bound the queue: Raft limits the
+//! entries in flight, and every queued payload is shared with the in-memory tail.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use crate::replay::Groups;
 use crate::segments::Segments;
 use crate::{Entry, GroupId, LogPosition, Lsn, Synced, WalError};
 
-/// One thing to log.
+/// An operation to be logged.
 pub(crate) enum Op {
     Append {
         group: GroupId,
@@ -35,13 +35,13 @@ pub(crate) enum Op {
     },
 }
 
-/// An operation and its ticket. Tickets are given out in the order of the queue.
+/// An operation and its ticket. Tickets increase in queue order.
 pub(crate) struct Queued {
     pub(crate) ticket: u64,
     pub(crate) op: Op,
 }
 
-/// Whether the log takes more.
+/// Whether the log accepts operations.
 #[derive(Debug, Clone)]
 pub(crate) enum Phase {
     Open,
@@ -100,8 +100,7 @@ impl Shared {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic while the lock was held is a bug that the panicking thread reports; the state itself
-        // is never left half changed.
+        // A poisoned lock means a bug that the panicking thread reports. The state itself is never left half updated.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -113,7 +112,7 @@ impl Shared {
         self.wake(state);
     }
 
-    /// Ends the phase `Open`.
+    /// Stops accepting operations.
     pub(crate) fn close(&self) {
         let mut state = self.lock();
         if matches!(state.phase, Phase::Open) {
@@ -122,7 +121,7 @@ impl Shared {
         self.wake(state);
     }
 
-    /// Nothing can be promised any more.
+    /// Marks the log as failed. The first error wins.
     pub(crate) fn fail(&self, error: WalError) {
         let mut state = self.lock();
         if !matches!(state.phase, Phase::Failed(_)) {
@@ -140,7 +139,7 @@ impl Shared {
         }
     }
 
-    /// Sleeps until there is something to write or `limit` is over; the writer thread only.
+    /// Sleeps until there is something to write or `limit` has passed. Only the writer calls this.
     pub(crate) fn wait<'a>(
         &self,
         mut state: MutexGuard<'a, State>,
@@ -165,7 +164,7 @@ impl Shared {
 }
 
 impl State {
-    /// Refuses if the log takes nothing any more.
+    /// Fails if the log is closing or has failed.
     pub(crate) fn check_open(&self) -> Result<(), WalError> {
         match &self.phase {
             Phase::Open => Ok(()),

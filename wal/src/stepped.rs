@@ -1,7 +1,7 @@
-//! A log without threads: whoever simulates a machine says when its writer and its keeper have a turn.
+//! A log without threads, for deterministic simulation. The simulator decides when the writer and the preallocator run.
 //!
-//! What always holds: the same code as in the threads does the work, in the same order; between the two halves of a turn a
-//! frame is written and not synced, which is where a machine that loses power may lose it.
+//! It runs the same code in the same order as the threads. Between `write` and `sync` a frame is written but not
+//! durable, so a simulated power failure can lose it.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::state::Shared;
 use crate::writer::{self, Debt, Writer, Written};
 use crate::{Failure, WalError};
 
-/// Drives one log. Dropped with work left undone, it leaves the log as a process that was killed.
+/// Drives one log. Dropping it with work pending leaves the log as a killed process would.
 pub struct Stepper {
     writer: Writer,
     keeper: Arc<Keeper>,
@@ -19,12 +19,12 @@ pub struct Stepper {
     unsynced: Option<(Debt, Written)>,
 }
 
-/// What stands behind the last record and is to be written before the log rests.
+/// Whether a pending seal counts as work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seal {
-    /// A seal, if the last frame has none.
+    /// The log has been idle long enough for a seal.
     Due,
-    /// Nothing.
+    /// Only queued operations count.
     NotYet,
 }
 
@@ -71,7 +71,7 @@ impl Stepper {
         }
     }
 
-    /// Syncs the frame that was written, and tells everyone who waits.
+    /// Syncs the written frame and runs its callbacks.
     pub fn sync(&mut self) {
         let Some((debt, written)) = self.unsynced.take() else {
             return;
@@ -81,7 +81,7 @@ impl Stepper {
         }
     }
 
-    /// Prepares segments and takes used ones back, until there are enough or none can be made.
+    /// Runs the preallocator until it has enough spares or cannot create more.
     pub fn keep(&mut self) {
         let kept = loop {
             match self.keeper.turn() {

@@ -1,7 +1,7 @@
-//! What the log needs from a disk, as a trait, so that tests can swap the disk.
+//! The disk as a trait, so that tests can substitute a simulated one.
 //!
-//! Names are relative to the log's directory. Always meant: a write is durable after the file's next
-//! `sync`, a name (made, renamed, removed) after the next `sync_names`, and nothing earlier.
+//! Names are relative to the log's directory. A write is durable only after the file's next `sync`. A creation, rename
+//! or removal is durable only after the next `sync_names`.
 
 use std::io;
 use std::sync::Arc;
@@ -29,27 +29,27 @@ pub use simulated::{Crash, Observer, SimulatedDisk};
 
 /// A directory of segment files.
 pub trait Storage: Send + Sync + 'static {
-    /// Keeps other processes out for as long as this value lives; false if one is in already.
+    /// Locks the directory for the lifetime of this value. Returns false if another process holds the lock.
     fn try_lock(&self) -> io::Result<bool>;
     /// All file names.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// Makes an empty file, in place of one that has the name.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>>;
     /// Opens a file that exists.
     fn open(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>>;
-    /// The same for bulk that nobody waits for: what is written is durable after the next `sync` only, and costs less.
+    /// Opens a file for background writes. They are cheaper, and durable only after the next `sync`.
     fn open_for_bulk(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
         self.open(name)
     }
-    /// Gives a file a new name, in place of one that has the name.
+    /// Renames a file, replacing any file named `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Makes all names durable.
+    /// Syncs the directory.
     fn sync_names(&self) -> io::Result<()>;
     /// The write method in use; never `Auto`.
     fn method(&self) -> Method;
-    /// How much room is left on the disk, where that is known.
+    /// Free disk space, or `u64::MAX` if it is unknown.
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(u64::MAX)
     }
@@ -60,18 +60,18 @@ pub trait Storage: Send + Sync + 'static {
 pub trait SegmentFile: Send + Sync {
     /// Its size.
     fn size_bytes(&self) -> io::Result<u64>;
-    /// Fills `buffer` from `offset`; an error if the file ends before.
+    /// Fills `buffer` from `offset`. Fails if the file is too short.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     /// Writes all of `bytes` at `offset`.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Makes all earlier writes and the size durable.
     fn sync(&self) -> io::Result<()>;
-    /// Makes an empty file so long, of zeros, without writing them: their space is taken, so that no write fails for want of it. False
-    /// if the disk cannot do that.
+    /// Allocates `bytes` for an empty file without writing them (`fallocate`), so that later writes cannot run out of
+    /// space. Returns false if the file system does not support that.
     fn allocate(&self, _bytes: u64) -> io::Result<bool> {
         Ok(false)
     }
-    /// Gives back the space of a file that has no name any more and that nobody reads; may do nothing, as closing it does the same.
+    /// Frees the blocks of a removed file that nobody reads. May do nothing, because closing the file frees them too.
     fn give_back(&self) -> io::Result<()> {
         Ok(())
     }

@@ -1,6 +1,4 @@
-//! The words of this crate: groups, entries, positions, and what a caller can ask about the log.
-//!
-//! Called by everything. Values only: nothing here touches a file or a lock.
+//! The public value types: groups, entries, positions and statistics. Nothing here touches a file or a lock.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,29 +15,29 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// What an entry is to the caller. The log stores and returns it, and never looks at it.
+/// The caller's tag for an entry. The log stores it without interpreting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct EntryKind(pub u8);
 
 /// One entry of a group's log. Cloning shares the payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Place in the group's log; the log has no holes.
+    /// Position in the group's log. Indexes have no gaps.
     pub index: u64,
     /// The term that the entry was proposed in.
     pub term: u64,
-    /// The caller's own mark.
+    /// The caller's tag.
     pub kind: EntryKind,
     /// The caller's bytes.
     pub payload: Bytes,
 }
 
-/// Names one entry of a group: its index, and the term that tells two entries of one index apart.
+/// Identifies an entry of a group by index and term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {
-    /// Place in the group's log.
+    /// The entry's index.
     pub index: u64,
-    /// Term of the entry at that place.
+    /// The entry's term.
     pub term: u64,
 }
 
@@ -49,7 +47,7 @@ impl fmt::Display for LogPosition {
     }
 }
 
-/// A position in the stream of all bytes ever logged, segment headers not counted. It only grows.
+/// A log sequence number: a byte position in the stream of all frames ever written, not counting segment headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Lsn(pub u64);
 
@@ -59,8 +57,7 @@ impl fmt::Display for Lsn {
     }
 }
 
-/// Called by the writer thread when what it was given with is durable. It must be short and must
-/// not call back into the log's `close`.
+/// Called on the writer thread once its operation is durable. It must be short and must not call `close`.
 pub type Synced = Box<dyn FnOnce() + Send>;
 
 /// What one group's log holds at this moment (appended, not necessarily durable yet).
@@ -79,12 +76,12 @@ pub struct Bounds {
 /// How bytes reach the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Method {
-    /// `Direct` where the file system takes it, else `Fdatasync`.
+    /// `Direct` if the file system supports it, otherwise `Fdatasync`.
     #[default]
     Auto,
     /// Buffered writes followed by `fdatasync`.
     Fdatasync,
-    /// Aligned writes past the page cache (`O_DIRECT`) that return once durable (`O_DSYNC`).
+    /// Aligned writes that bypass the page cache (`O_DIRECT`) and are durable when they return (`O_DSYNC`).
     Direct,
 }
 
@@ -98,14 +95,15 @@ impl fmt::Display for Method {
     }
 }
 
-/// How much room is prepared for writes to come.
+/// How much preallocated space is ready for writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
     /// Spare segments beyond the reserve are ready.
     Plenty,
     /// Only the reserve is ready, and more is being prepared.
     Low,
-    /// Only the reserve is left and no more could be prepared (disk full): refuse clients' writes.
+    /// Only the reserve is left and no segment can be created; [`Shortage`] says why. Clients' writes should be
+    /// refused.
     ReserveOnly,
 }
 
@@ -151,13 +149,13 @@ pub struct WalStats {
     pub syncs_count: u64,
     /// Records written, of every type.
     pub records_count: u64,
-    /// Time from the start of the last write to its being durable.
+    /// How long the last group commit took to become durable.
     pub sync_last: Duration,
-    /// For how long the write that is under way has not been durable; zero if there is none.
+    /// How long the current group commit has been running, or zero if there is none.
     pub sync_running: Duration,
-    /// The longest time that a write took.
+    /// The longest group commit.
     pub sync_max: Duration,
-    /// Their moving average, the newest counting one eighth.
+    /// The exponential moving average, with a weight of one eighth for the newest.
     pub sync_average: Duration,
     /// Segments that hold a part of the log.
     pub segments_count: usize,
@@ -175,7 +173,7 @@ pub struct WalStats {
     pub archive: Option<crate::archive::ArchiveStats>,
 }
 
-/// What opening the log found.
+/// The result of crash recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovery {
     /// Every group that has ever written, with its bounds, in order.
@@ -186,9 +184,9 @@ pub struct Recovery {
     pub records_count: u64,
     /// Segments that hold a part of the log.
     pub segments_count: usize,
-    /// A torn tail that was cut off, if there was one.
+    /// The torn tail that was truncated, if any.
     pub cut: Option<Cut>,
-    /// Time that it took.
+    /// How long recovery took.
     pub took: Duration,
 }
 

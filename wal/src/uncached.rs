@@ -1,8 +1,7 @@
-//! Keeps the operating system from caching snapshots that are written or read back: nobody reads them soon, and others' files
-//! would make room for them.
+//! Keeps snapshot files out of the page cache. They are not read again soon, and would evict more useful pages.
 //!
-//! Pages are given back a megabyte at a time. Where some hundred megabytes came free at once, the disk of a virtual machine often stood
-//! still soon after, for 50 to 230 ms, and each sync of the log with it (docs/internals/performance.md).
+//! Pages are dropped a megabyte at a time. Dropping hundreds of megabytes at once stalled a virtual machine's disk, and
+//! so every sync of the log, for 50 to 230 ms (docs/internals/performance.md).
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,13 +9,13 @@ use std::num::NonZeroU64;
 
 use rustix::fs::{Advice, fadvise};
 
-/// So much is read before its pages are given back.
+/// Pages are dropped after this many bytes were read.
 const STRETCH_BYTES: u64 = 1 << 20;
 
-/// Lets the operating system forget what it has of a file between two positions, as far as it is synced.
+/// Drops the clean pages between two file offsets from the page cache.
 ///
 /// # Errors
-/// The file system takes no such advice: the pages stay until others need their memory.
+/// The file system does not support the advice. The pages then stay until memory is needed.
 pub fn forget(file: &File, start: u64, end: u64) -> io::Result<()> {
     match NonZeroU64::new(end.saturating_sub(start)) {
         Some(length) => Ok(fadvise(file, start, Some(length), Advice::DontNeed)?),
@@ -48,7 +47,7 @@ impl Read for ReadOnce {
         let count = self.file.read(into)?;
         self.position += count as u64;
         if count == 0 || self.position - self.forgotten >= STRETCH_BYTES {
-            // Whoever wrote the file has told if that cannot be.
+            // The writer of the file has already logged it if the advice is unsupported.
             let _ = forget(&self.file, self.forgotten, self.position);
             self.forgotten = self.position;
         }

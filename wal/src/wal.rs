@@ -1,7 +1,8 @@
-//! The handle of an open log: what the Raft thread calls.
+//! `Wal`, the handle of an open log.
 //!
-//! Every call changes the shared state under its lock and queues what the writer thread then makes
-//! durable. Always holds: what a call changed is seen by every later call, durable or not.
+//! Each call updates the shared state under its lock and queues an operation for the writer thread.
+//!
+//! Invariant: every later call sees that update, even before it is durable.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,7 +24,7 @@ use crate::{
     WalOptions, WalStats, reader, writer,
 };
 
-/// Largest state and hint: each segment repeats them.
+/// The maximum size of a state or hint. Every segment repeats them.
 const STATE_BYTES_MAX: usize = 64 << 10;
 
 /// An open log. Cloning shares it; all methods may be called from any thread. When the last clone is
@@ -65,8 +66,7 @@ impl Wal {
         Self::start(options, storage, kept)
     }
 
-    /// The same on a storage of the caller's, for tests; `options.method` is not looked at, and nothing is
-    /// archived.
+    /// Like `open`, on the caller's storage, for tests. It ignores `options.method` and archives nothing.
     ///
     /// # Errors
     /// As `open`.
@@ -77,7 +77,7 @@ impl Wal {
         Self::start(options, storage, None)
     }
 
-    /// The same with an archive on a storage of the caller's, for tests.
+    /// Like `open_on`, with an archive on a second storage.
     ///
     /// # Errors
     /// As `open`.
@@ -100,7 +100,7 @@ impl Wal {
         let inner = &wal.inner;
         inner.start("wal-writer", move || writer.run())?;
         let (keeper, shared) = (Arc::clone(&inner.keeper), Arc::clone(&inner.shared));
-        inner.start("wal-keeper", move || {
+        inner.start("wal-prealloc", move || {
             if let Err(error) = keeper.run() {
                 // The writer may be waiting for a segment that never comes.
                 keeper.close();
@@ -116,7 +116,7 @@ impl Wal {
         Ok((wal, recovery))
     }
 
-    /// A log without threads, on a storage of the caller's: the [`Stepper`](crate::Stepper) does their work.
+    /// Like `open_on`, without threads. The [`Stepper`](crate::Stepper) does their work.
     ///
     /// # Errors
     /// As `open`.
@@ -132,7 +132,7 @@ impl Wal {
         Ok((wal, recovery, stepper))
     }
 
-    /// Recovers a log that can be read and does not write yet, and its writer.
+    /// Runs recovery. Returns the log, which is readable, and its writer, which is not started.
     fn recover(
         options: WalOptions,
         storage: impl Storage,
@@ -203,7 +203,7 @@ impl Wal {
         ))
     }
 
-    /// A log that can only be read, for tests that look at thousands of disks: it starts no thread.
+    /// Opens a log for reading and starts no thread, for tests that check thousands of disks.
     #[cfg(test)]
     pub(crate) fn open_to_read(
         options: WalOptions,
@@ -213,9 +213,9 @@ impl Wal {
         Ok((wal, recovery))
     }
 
-    /// Appends entries to a group. They can be read by everyone on return; `on_synced` is called from
-    /// the writer thread once they are durable. Of the appends of one group commit only the newest
-    /// callback of each group is called, it speaks for all before it; the others are dropped.
+    /// Appends entries to a group. They are readable on return, and the writer thread calls `on_synced` once they are
+    /// durable. Within one group commit only each group's newest callback is called. It covers the earlier ones, which
+    /// are dropped.
     ///
     /// # Errors
     /// `OutOfOrder` or `TooLarge`, and nothing was appended; `Failed` or `Closed`.
@@ -279,8 +279,8 @@ impl Wal {
         })
     }
 
-    /// Drops the entries up to and with `upto`, which may lie past the end; then the log goes on behind
-    /// it. Segments that no group needs any more are reused once this is durable.
+    /// Drops the entries up to and including `upto`. If that lies past the end, the log continues after it. Segments
+    /// that no group needs any more are recycled once the purge is durable.
     ///
     /// # Errors
     /// `Failed` or `Closed`.
@@ -303,8 +303,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Remembers the committed position; it rides in the next frame and causes none itself. A hint that
-    /// is too large to be one is ignored.
+    /// Records the committed position. It is written with the next frame and does not cause one. An oversized hint is
+    /// ignored.
     pub fn hint_committed(&self, group: GroupId, hint: Bytes) {
         if check_size(&hint, STATE_BYTES_MAX).is_err() {
             return;
@@ -351,12 +351,12 @@ impl Wal {
             .unwrap_or_default()
     }
 
-    /// How much room is prepared.
+    /// How much preallocated space is ready.
     pub fn space(&self) -> Space {
         self.inner.keeper.space()
     }
 
-    /// Whether `space` is [`Space::ReserveOnly`], for those who ask before each write: it costs no lock.
+    /// Whether `space` is [`Space::ReserveOnly`]. Takes no lock, so it can be called before each write.
     pub fn is_exhausted(&self) -> bool {
         self.inner.keeper.is_exhausted()
     }
@@ -366,19 +366,19 @@ impl Wal {
         self.inner.keeper.shortage()
     }
 
-    /// Whether the log [is exhausted](Wal::is_exhausted), and has taken a segment of its reserve since. It costs no lock.
+    /// Whether the log [is exhausted](Wal::is_exhausted) and has started to use its reserve. Takes no lock.
     pub fn has_drawn_on_reserve(&self) -> bool {
         self.inner.keeper.is_drawn_on()
     }
 
-    /// Others lack the space that used segments take while they wait to be used again: those beyond the
-    /// spares are removed, and no more are kept until the log is opened anew. Kept again, they would be
-    /// in the way again.
+    /// Frees disk space for other files: removes surplus recycled segments, and keeps no more of them until the log is
+    /// reopened.
     pub fn give_space_back(&self) {
         self.inner.keeper.give_space_back();
     }
 
-    /// From now on the log grows only where that leaves so much of the disk free: what makes the log shorter may need that room.
+    /// From now on the log grows only if that leaves `bytes` of the disk free. The snapshot that allows the next purge
+    /// needs that space.
     pub fn leave_free(&self, bytes: u64) {
         self.inner.keeper.leave_free(bytes);
     }
@@ -424,10 +424,10 @@ impl Wal {
         }
     }
 
-    /// Writes what is queued, seals the log and ends its threads. Other clones answer `Closed` after it.
+    /// Writes what is queued, seals the log and stops its threads. Other clones then return `Closed`.
     ///
     /// # Errors
-    /// `Failed` if the log failed before or in this.
+    /// `Failed` if the log failed earlier or while closing.
     pub fn close(self) -> Result<(), WalError> {
         self.inner.stop();
         match &self.inner.shared.lock().phase {
@@ -452,7 +452,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Ends the threads, the writer first: it may still need a segment from the keeper.
+    /// Stops the threads. The writer stops first, because it may still need a segment from the preallocator.
     fn stop(&self) {
         self.shared.close();
         self.keeper.drain();
@@ -467,7 +467,7 @@ impl Inner {
             }
             // A callback may hold the last clone: the writer cannot wait for itself.
             if thread.thread().id() != std::thread::current().id() {
-                // A panic of the thread was already reported by the panic itself.
+                // The panic hook has already reported a panic of that thread.
                 let _ = thread.join();
             }
         }
@@ -480,7 +480,7 @@ impl Drop for Inner {
     }
 }
 
-/// Takes the archive for this process, and looks at what is in it.
+/// Locks the archive and lists its content.
 fn open_archive(
     storage: Arc<dyn Storage>,
     options: &WalOptions,

@@ -1,7 +1,8 @@
-//! The writer thread: takes what is queued, makes frames of it, writes and syncs them, and calls back.
+//! The writer thread, which does group commit: it encodes queued operations as a frame, writes and syncs it, and runs
+//! the callbacks.
 //!
-//! Always holds: a callback is called only when its frame and all frames before it are durable; a frame
-//! says only of such bytes that they are durable; after a failed write or sync nothing is written any more.
+//! Invariants: a callback runs only after its frame and all earlier frames are durable. A frame certifies only bytes
+//! that are durable. Nothing is written after a failed write or sync.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write as _;
@@ -20,12 +21,12 @@ use crate::segments::{LiveSegment, Segments};
 use crate::state::{Op, Phase, Queued, Shared, State};
 use crate::{Entry, Failure, GroupId, Lsn, Synced, WalError, WalOptions};
 
-/// Size of the encode buffer to begin with, and again after a pause.
+/// The initial size of the encode buffer. It shrinks back to this when the log is idle.
 const BUFFER_BYTES: usize = 256 << 10;
-/// An encode buffer that grew beyond this for a giant is not kept.
+/// An encode buffer that an oversized frame grew beyond this size is freed.
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
-/// So many zeros go to the disk with a frame whose space was only set aside: the first write there costs a sync of the file system's
-/// own notes, too, and one that is as small again needs no other for a while.
+/// This many zeros follow a small frame into allocated but unwritten space. The first write there also syncs extent
+/// metadata, and the zeros spare the next small frames that cost.
 const ZEROS_BYTES: u64 = 64 << 10;
 
 /// What the writer thread owns.
@@ -37,10 +38,10 @@ pub(crate) struct Writer {
     segments: Segments,
     chain: Chain,
     durable_through: Lsn,
-    /// Up to here the last segment's space was written to before.
+    /// The last segment has been written to, if only with zeros, up to this position.
     zeroed_through: Lsn,
     durable_ticket: u64,
-    /// The last frame announced that a giant follows.
+    /// The last frame announced an oversized frame.
     has_announced: bool,
     /// Frames that carry records were written since the last seal.
     needs_seal: bool,
@@ -72,7 +73,7 @@ impl Written {
     }
 }
 
-/// What a frame owes to its callers once it is durable.
+/// What to do once a frame is durable: the callbacks to run and the counters to advance.
 #[derive(Default)]
 pub(crate) struct Debt {
     /// The newest append of each group in the frame.
@@ -89,9 +90,10 @@ enum Stop {
     OutOfSpace,
 }
 
-/// How long the writer looks for more before it sleeps.
+/// How long the writer busy-polls for more work before it sleeps.
 const LOOK_TIME: Duration = Duration::from_micros(200);
-/// It does so only after frames with so few bytes of records: with more there are more clients, and work for all processors.
+/// It busy-polls only after a frame with at most this many bytes of records. A larger frame means more clients, which
+/// need the CPUs.
 const LITTLE_BYTES: usize = 1024;
 
 impl Writer {
@@ -115,7 +117,7 @@ impl Writer {
             zeroed_through: chain.lsn,
             durable_ticket: 0,
             has_announced: false,
-            // What recovery kept has no seal behind it for certain; and a log that never had a frame looks like one that was lost.
+            // The recovered frames may lack a seal. A new log needs a first frame, or it would look like a lost one.
             needs_seal: true,
             last_bytes: 0,
             lookout: Lookout::default(),
@@ -127,18 +129,18 @@ impl Writer {
         }
     }
 
-    /// The thread's whole life.
+    /// The thread's main loop.
     pub(crate) fn run(mut self) {
         if let Err(error) = crate::kernel::ask_for_short_slices() {
-            tracing::debug!(%error, "the log's thread waits for a processor like any other");
+            tracing::debug!(%error, "cannot request short time slices for the log writer");
         }
         loop {
             match self.turn() {
                 Ok(()) => {}
                 Err(Stop::Closed) => return,
                 Err(Stop::OutOfSpace) => {
-                    // The end of an orderly shutdown on a full disk: nothing is damaged, and whoever
-                    // waits for a callback was promised nothing.
+                    // An orderly shutdown on a full disk. Nothing is damaged, and the unwritten operations were never
+                    // reported durable.
                     let full = std::io::ErrorKind::StorageFull.into();
                     let error = WalError::io("extend", "the log", full);
                     self.shared.fail(error);
@@ -154,7 +156,7 @@ impl Writer {
         }
         let started = Instant::now();
         self.shared.lock().counters.sync_began = Some(started);
-        // Kept until the failure is told: whoever waits for what it owes learns of its end.
+        // Dropping a callback wakes its waiter, so the callbacks must live until a failure has been reported.
         let debt = self.encode();
         let written = match self.write() {
             Ok(Some(written)) => written,
@@ -173,7 +175,7 @@ impl Writer {
         Stop::Closed
     }
 
-    /// Whether a frame would have something to say; `seal` says whether a seal counts.
+    /// Whether there is a frame to write. `seal` says whether a pending seal counts.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn is_due(&self, seal: bool) -> bool {
         let state = self.shared.lock();
@@ -182,8 +184,7 @@ impl Writer {
         !is_failed && (has_work || seal && self.needs_seal)
     }
 
-    /// The first half of a turn, for a log without threads: the next frame of what is queued, written and not synced. `None` if
-    /// there is no room for it.
+    /// For a log without threads: writes the next frame and does not sync it. `None` if there is no space for it.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn write_queued(&mut self) -> Result<Option<(Debt, Written)>, WalError> {
         std::mem::swap(&mut self.shared.lock().queue, &mut self.spent);
@@ -192,7 +193,7 @@ impl Writer {
         Ok(self.write()?.map(|written| (debt, written)))
     }
 
-    /// The second half.
+    /// For a log without threads: syncs the frame from `write_queued` and completes it.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn sync_written(&mut self, debt: Debt, written: &Written) -> Result<(), WalError> {
         written.sync()?;
@@ -200,9 +201,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Looks for more for a moment, where little was written last: whoever waited for that may be
-    /// about to write again, and waking a sleeping thread costs about as much as the whole look.
-    /// Other threads that want the processor get it.
+    /// Busy-polls the queue briefly after a small frame. The client that waited for that frame may be about to write
+    /// again, and a wake-up costs about as much as the whole spin. The spin yields to other threads.
     fn look_for_more(&mut self) {
         let was_little = (1..=LITTLE_BYTES).contains(&self.last_bytes);
         if !was_little || !self.lookout.is_due() {
@@ -255,7 +255,7 @@ impl Writer {
         }
     }
 
-    /// Makes the next frame of what is pending, in `buffer`; a seal if there is nothing.
+    /// Encodes the next frame from the pending operations into `buffer`, or a seal if there are none.
     fn encode(&mut self) -> Debt {
         let kept_bytes = if self.pending.is_empty() {
             BUFFER_BYTES
@@ -272,8 +272,8 @@ impl Writer {
             .pending
             .front()
             .map_or(0, |queued| first_bytes(&queued.op));
-        // Recovery looks only so far behind a damaged frame for proof that it was durable. Before a
-        // giant it must know to look farther, even when the giant's own header is what was damaged.
+        // Recovery searches a limited distance after a damaged frame for proof that it was durable. An announcement
+        // tells it to search farther, even if the oversized frame's own header is damaged.
         let announces = giant_bytes > in_memory(GIANT_BYTES) && !self.has_announced;
         self.has_announced = announces;
         let begins_segment = lsn >= self.segments.end()
@@ -332,8 +332,7 @@ impl Writer {
             place.copy_from_slice(&bytes);
         }
         self.buffer.pad_to(in_memory(HEADER_BYTES));
-        // The next frame is written where this one's padding ends: what is written must be what the
-        // header says, or the chain breaks.
+        // The next frame starts where this one's padding ends. Any other length would break the chain.
         assert_eq!(
             on_disk(self.buffer.len()),
             header.extent(),
@@ -360,7 +359,7 @@ impl Writer {
         }
     }
 
-    /// How many zeros to write behind the frame in `buffer`: none past the last segment's end.
+    /// How many zeros to write after the frame in `buffer`. They never extend past the last segment.
     fn zeros_behind(&self) -> u64 {
         let (frame_end, end) = (self.chain.lsn.0, self.segments.end().0);
         let is_small = on_disk(self.buffer.len()) < ZEROS_BYTES / 4;
@@ -417,7 +416,8 @@ impl Writer {
                 return Err(WalError::OutsideLog(lsn));
             };
             let room = in_memory(segment.end().0 - lsn.0).min(rest.len());
-            // A segment is full only where the next one is there: so recovery knows when the newest are missing.
+            // Fill a segment only once the next one exists. Recovery relies on this to detect that the newest files are
+            // missing.
             if lsn.0 + on_disk(room) == self.segments.end().0 && !self.keeper.has_next() {
                 return Ok(None);
             }
@@ -434,12 +434,13 @@ impl Writer {
         }))
     }
 
-    /// The frame is durable: says so to everyone who waits, and lets go of what is not needed any more.
+    /// Completes a durable frame: runs its callbacks, evicts durable entries from memory, and retires purged segments.
     fn settle(&mut self, debt: Debt, written_bytes: u64, took: Duration) {
         self.durable_through = self.chain.lsn;
-        // A seal, or a part of an append that spans frames, carries no whole operation.
+        // A seal, or a frame with only a part of an append, completes no operation.
         self.durable_ticket = self.durable_ticket.max(debt.durable_ticket);
-        // A seal follows a pause, in which all have read what they lack. Who comes later reads the files.
+        // A seal means that the log was idle, so readers have caught up and the tail can go. Later readers use the
+        // files.
         let tail_bytes_max = if self.needs_seal {
             self.options.tail_bytes_max
         } else {
@@ -484,8 +485,8 @@ impl Writer {
     }
 }
 
-/// Takes the segments that no group needs from the front. The new first one must begin with a frame
-/// that is durable, for that holds the checkpoints that stand for all before.
+/// Removes the leading segments that no group needs. The new first segment must have a durable first frame, because its
+/// checkpoints replace everything before it.
 fn retire(segments: &mut Segments, durable: Lsn, state: &State) -> Vec<Arc<LiveSegment>> {
     let needed = state
         .groups
@@ -503,8 +504,8 @@ fn retire(segments: &mut Segments, durable: Lsn, state: &State) -> Vec<Arc<LiveS
     segments.list.drain(..first).collect()
 }
 
-/// Where the first frame begins in a segment that begins at `base`, while a frame up to `frame_end` is
-/// being written: there itself, or behind that frame, or nowhere.
+/// The first frame start in a new segment at `base`, while a frame that ends at `frame_end` is being written. It is
+/// `base` if that frame starts there, otherwise `frame_end`, or `None` if the frame covers the whole segment.
 fn first_frame(base: Lsn, is_frame_start: bool, frame_end: Lsn, segment_bytes: u64) -> Option<Lsn> {
     let end = base.0 + segment_bytes - HEADER_BYTES;
     let first = if is_frame_start { base } else { frame_end };
@@ -527,7 +528,7 @@ fn write(segment: &LiveSegment, bytes: &[u8], offset: u64) -> Result<(), WalErro
         .map_err(|e| WalError::io("write", segment.name(), e))
 }
 
-/// Puts in front of a frame what rides along: checkpoints where a segment begins, and hints.
+/// Writes the records that lead a frame: checkpoints if it is a segment's first frame, and commit hints.
 fn begin_frame(state: &mut State, records: &mut RecordWriter<'_>, begins_segment: bool) {
     if begins_segment {
         for (id, group) in &state.groups {
@@ -586,7 +587,7 @@ fn encode_ops(
     }
 }
 
-/// Encodes one operation; returns what of it did not fit.
+/// Encodes one operation. Returns the part that did not fit.
 fn encode_op(
     op: Op,
     frame_bytes_max: usize,
@@ -656,12 +657,12 @@ fn first_bytes(op: &Op) -> usize {
     }
 }
 
-/// Blocks that a frame with a giant of this size takes, rounded up.
+/// An upper bound on the blocks of a frame with one payload of this size.
 fn blocks_of(giant_bytes: usize) -> u32 {
     u32::try_from(on_disk(giant_bytes).div_ceil(HEADER_BYTES) + 1).unwrap_or(u32::MAX)
 }
 
-/// How many entries still fit into a frame of `used` bytes. One without operations takes one of any size.
+/// How many entries fit into a frame that holds `used` bytes. An empty frame takes one entry of any size.
 fn count_fitting(
     entries: &[Entry],
     used: usize,
@@ -683,7 +684,7 @@ fn apply_to_disk_logs(state: &mut State, applied: &[Applied], frame: Lsn) {
         match change {
             Applied::Entries { group, first, last } => {
                 let disk = &mut state.groups.entry(*group).or_default().disk;
-                // One mark serves all entries of a frame.
+                // One index point serves all entries of a frame.
                 disk.entry(*first, frame);
                 disk.entry(*last, frame);
             }
@@ -713,16 +714,16 @@ fn apply_to_disk_logs(state: &mut State, applied: &[Applied], frame: Lsn) {
     }
 }
 
-/// A write or sync failed. Nothing after it may be promised: says so last, and ends.
+/// Handles a failed write or sync according to `policy`. The log reports nothing as durable afterwards.
 pub(crate) fn fail(policy: &Failure, shared: &Shared, error: WalError) {
-    tracing::error!(%error, "the log has failed; nothing more can be promised");
+    tracing::error!(%error, "the log has failed; no further write can be made durable");
     match policy {
-        // Nobody who waits for the log is told first: what they would say and do is not the last word.
+        // Abort without waking the waiters. Their own errors would hide the cause.
         Failure::Abort => {
-            // In one piece: another thread that fails over this may be writing its own last words.
+            // One write, so that it does not interleave with another thread's output.
             let last_words = format!(
-                "holdfast: the write-ahead log has failed: {error}. What the disk holds is unknown \
-                 from here on, so the process ends; a restart recovers everything acknowledged.\n"
+                "holdfast: the write-ahead log has failed: {error}. Aborting, because the state of the \
+                 disk is unknown. A restart recovers every acknowledged write.\n"
             );
             drop(std::io::stderr().write_all(last_words.as_bytes()));
             std::process::abort();
@@ -734,7 +735,7 @@ pub(crate) fn fail(policy: &Failure, shared: &Shared, error: WalError) {
     }
 }
 
-/// Draws nonces from the randomness that seeds the standard library's hash maps.
+/// Generates nonces from the random seed of the standard library's hash maps.
 #[derive(Default)]
 struct Nonces {
     next: Option<u64>,

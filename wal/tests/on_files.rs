@@ -1,4 +1,4 @@
-//! The log on real files: what is written is there after reopening, by every write method.
+//! Tests the log on real files: with every write method, what was written is there after reopening.
 
 use std::sync::mpsc;
 use std::time::Duration;

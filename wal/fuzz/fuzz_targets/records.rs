@@ -1,6 +1,7 @@
-//! Any bytes at any place of a log: it is opened or refused, and one that opens can be read, written and opened again.
+//! Overwrites a log with arbitrary bytes. The log must open or be refused, and if it opens, it must survive reads,
+//! writes and reopening.
 //!
-//! The first byte says whether checksums count: where they do not, the bytes get as far as the records themselves.
+//! The first input byte can disable checksums, so that the input reaches the record decoder.
 
 #![no_main]
 

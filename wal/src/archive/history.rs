@@ -1,7 +1,7 @@
-//! An archive, and the log that goes on behind it, as one log that can only be read. For tools.
+//! A read-only view of an archive and the live log as one log, for offline tools.
 //!
-//! Always holds: nothing is written; what is delivered was verified by the checksums of its frames; an
-//! index is delivered once, as its last version, although truncations may have left earlier ones.
+//! Invariants: nothing is written. Every delivered entry was verified by its frame's checksums. Each index is delivered
+//! once, in its final version, even if truncations left earlier versions behind.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -21,10 +21,10 @@ use crate::segments::Frame;
 use crate::storage::{PlainFile, PlainSegment, ReadableFile, ReadableStorage, SegmentFile};
 use crate::{Entry, GroupId, WalError};
 
-/// Unpacking goes on where it was for this many files; an earlier place means to begin anew.
+/// This many files keep their decompression state. Seeking backwards restarts decompression.
 const OPEN_COUNT_MAX: usize = 2;
 
-/// What is left of a log, in its archive and in its directory.
+/// The remaining segments of a log, archived or live.
 pub struct History {
     log_id: [u8; 16],
     archived: Vec<ArchivedSegment>,
@@ -37,7 +37,7 @@ pub struct History {
 pub struct HistoryEnd {
     /// The last index that was delivered, if any was.
     pub last_index: Option<u64>,
-    /// What stands where more could be, with file and place; empty if the range was delivered whole.
+    /// What stopped the read, with file and offset. Empty if the whole range was delivered.
     pub reason: String,
 }
 
@@ -48,8 +48,8 @@ enum Place {
 }
 
 impl History {
-    /// Finds what is there of a log. `archive` is the directory of all archives; `wal` the log's own
-    /// directory, which no process may have open ([`crate::is_in_use`]).
+    /// Lists a log's segments. `archive` is the directory of all archives. `wal` is the log's own directory, which no
+    /// process may have open ([`crate::is_in_use`]).
     ///
     /// # Errors
     /// `Io` if a directory cannot be read.
@@ -68,7 +68,7 @@ impl History {
         if let Some(archive) = archive {
             for (name, path) in files_in(&directory_of(archive, &log_id))? {
                 if let Some(segment) = ArchivedSegment::of_name(&name) {
-                    // A crash between copy and reuse leaves both: they are the same.
+                    // A crash between archiving and reuse leaves two identical copies.
                     files.insert(segment.sequence, Place::Archived(path));
                     archived.push(segment);
                 }
@@ -88,11 +88,11 @@ impl History {
         &self.archived
     }
 
-    /// Delivers the entries of `group` with these indexes in order, until there is no more.
+    /// Delivers the entries of `group` in this range, in order, as far as they exist.
     ///
     /// # Errors
-    /// `OutOfOrder` if an entry is missing between others; `Io`, `Corrupt`, and whatever `visit` returns. A
-    /// damaged place ends the history, and `HistoryEnd` tells of it.
+    /// `OutOfOrder` if there is a gap; `Io`, `Corrupt`, and any error of `visit`. Damage ends the history and is
+    /// reported in `HistoryEnd`.
     pub fn for_each_entry(
         &self,
         group: GroupId,
@@ -121,7 +121,7 @@ impl History {
                 }
                 if index > due {
                     if let (None, Some(fault)) = (last_index, frames.passed.take()) {
-                        // What is missing was in the damage.
+                        // The missing entries were in the damaged frames.
                         return Ok(frames.end(None, &fault));
                     }
                     return Err(WalError::OutOfOrder {
@@ -145,7 +145,7 @@ impl History {
         Ok(frames.end(last_index, &fault))
     }
 
-    /// The unbroken run of segments in which the last version of this index, and all behind it, lie.
+    /// The contiguous run of segments that holds the final version of this index and all later entries.
     fn run_from(&self, index: u64) -> Run {
         let holds = |segment: &&ArchivedSegment| {
             let indexes = segment.indexes.as_ref();
@@ -174,7 +174,7 @@ fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        // A name that is not UTF-8 is none of ours.
+        // The log's own names are all UTF-8.
         if let Ok(name) = entry.file_name().into_string() {
             found.push((name, entry.path()));
         }
@@ -182,14 +182,14 @@ fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
     Ok(found)
 }
 
-/// The frames of a log that may hold entries which are needed. Damage before the first of them does not end it.
+/// Iterates over the frames that may hold needed entries. Damage before the first such frame is skipped.
 struct Needed<'a> {
     frames: Frames<'a>,
     group: GroupId,
     /// The first entry that is needed.
     first: u64,
     has_begun: bool,
-    /// What was wrong where frames were passed over.
+    /// The fault that caused frames to be skipped.
     passed: Option<Fault>,
 }
 
@@ -229,9 +229,9 @@ impl<'a> Needed<'a> {
     }
 }
 
-/// Which entries no later truncation takes away.
+/// Tracks which entries survive all later truncations.
 struct Survivors {
-    /// For each truncation that is still to come, the last index that it and those after it keep.
+    /// For each remaining truncation, the last index that survives it and all later ones.
     kept: VecDeque<Option<u64>>,
 }
 
@@ -260,7 +260,7 @@ impl Survivors {
     }
 }
 
-/// Some of the files, under the names that they had or have in the log's directory.
+/// A run of segment files, under their names in the log's directory.
 struct Run {
     files: BTreeMap<u64, Place>,
     unpacking: Arc<Mutex<VecDeque<Unpacking>>>,
@@ -289,13 +289,13 @@ impl ReadableStorage for Run {
     }
 }
 
-/// An archived file. It is opened when it is read, so that thousands of them cost nothing.
+/// An archived file. It is opened lazily, because there may be thousands.
 struct Packed {
     path: PathBuf,
     unpacking: Arc<Mutex<VecDeque<Unpacking>>>,
 }
 
-/// A file that is being unpacked, and how far.
+/// The state of one file's decompression.
 struct Unpacking {
     path: PathBuf,
     at: u64,
@@ -329,7 +329,7 @@ impl ReadableFile for Packed {
         let mut block = [0; BLOCK];
         self.fill_from(&mut block, 0)?;
         let header = SegmentHeader::decode(&block);
-        let what = "no header of a segment is in an archived one";
+        let what = "the archived file has no valid segment header";
         header
             .map(|header| header.segment_bytes)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, what))

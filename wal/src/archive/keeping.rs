@@ -1,7 +1,7 @@
-//! Keeps segments that the log has let go of, on a thread of its own, and hands them on to be reused.
+//! The archiver thread: copies purged segments to the archive, then releases them for reuse.
 //!
-//! Always holds: segments are handed on oldest first, each only when its copy is whole, synced, named and
-//! read back. While that fails nothing is handed on: the log then grows beside them, and says so.
+//! Invariant: segments are released oldest first, each only after its copy is synced, verified and renamed. While
+//! archiving fails, nothing is released: the log's directory grows, and the error is logged.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -20,17 +20,17 @@ use crate::segments::{LiveSegment, Segments, corrupt};
 use crate::storage::{SegmentFile, Storage};
 use crate::{GroupId, Lsn, WalError};
 
-/// How long after a failed attempt the next one comes.
+/// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Segments are read and packed in pieces of this size.
+/// Segments are read and compressed in chunks of this size.
 const PIECE_BYTES: usize = 1 << 20;
-/// Fast enough to keep up with the log; higher levels gain little on what it holds.
+/// The zstd level. It keeps up with the log, and higher levels gain little on log data.
 const LEVEL: i32 = 1;
 
-/// A segment that the log has let go of.
+/// A purged segment that waits to be archived.
 pub(crate) struct Sealed {
     pub(crate) segment: Arc<LiveSegment>,
-    /// The log as it was then: the segment's last frame may end in a later one.
+    /// The log at the time of the purge. The segment's last frame may end in a later segment.
     pub(crate) stream: Arc<Segments>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    /// Looks at what is kept already; removes what an earlier process left unfinished.
+    /// Lists the archived segments and removes an earlier process's unfinished files.
     pub(crate) fn open(
         storage: Arc<dyn Storage>,
         log_id: [u8; 16],
@@ -95,13 +95,13 @@ impl Archiver {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes segments to keep, oldest first.
+    /// Queues segments, oldest first.
     pub(crate) fn put(&self, sealed: impl IntoIterator<Item = Sealed>) {
         self.lock().waiting.extend(sealed);
         self.changed.notify_all();
     }
 
-    /// What is not kept yet is left in the log's directory; a later process finds it there.
+    /// Stops the thread. Queued segments stay in the log's directory, where the next process finds them.
     pub(crate) fn close(&self) {
         self.lock().is_closing = true;
         self.changed.notify_all();
@@ -119,14 +119,14 @@ impl Archiver {
         }
     }
 
-    /// Bytes of the segments that wait, beside the log's.
+    /// Total size of the queued segments.
     pub(crate) fn waiting_bytes(&self) -> u64 {
         let queue = self.lock();
         let bytes = |sealed: &Sealed| sealed.segment.header.segment_bytes;
         queue.waiting.iter().map(bytes).sum()
     }
 
-    /// The thread's whole life.
+    /// The thread's main loop.
     pub(crate) fn run(&self, hand_on: impl Fn(Arc<LiveSegment>)) {
         while let Some((segment, stream)) = self.next() {
             match self.keep(&segment, &stream) {
@@ -140,7 +140,7 @@ impl Archiver {
         }
     }
 
-    /// The oldest segment that waits; it stays in the queue. `None` when the log closes.
+    /// The oldest queued segment, which stays in the queue. `None` when the log closes.
     fn next(&self) -> Option<(Arc<LiveSegment>, Arc<Segments>)> {
         let mut queue = self.lock();
         loop {
@@ -160,19 +160,19 @@ impl Archiver {
     fn note(&self, kept: Kept) {
         let mut queue = self.lock();
         queue.waiting.pop_front();
-        // A crash may have come between the copy and the reuse: then it was there already.
+        // After a crash between archiving and reuse, the segment is listed already.
         let sequence = kept.segment.sequence;
         queue.kept.retain(|old| old.segment.sequence != sequence);
         queue.kept.push_back(kept);
         if queue.error.take().is_some() {
-            info!("segments of the log can be archived again");
+            info!("log archiving has resumed");
         }
     }
 
     fn pause(&self, error: &WalError) {
         let mut queue = self.lock();
         if queue.error.is_none() && !queue.is_closing {
-            warn!(%error, "ALARM: a segment of the log cannot be archived; the log keeps it until it can be");
+            warn!(%error, "ALARM: cannot archive a log segment; it stays in the log's directory until a retry succeeds");
         }
         queue.error = Some(error.to_string());
         let until_closing = |queue: &mut Queue| !queue.is_closing;
@@ -182,7 +182,7 @@ impl Archiver {
         );
     }
 
-    /// Makes the copy: write, sync, read back, rename, sync the names.
+    /// Archives a segment: write, sync, verify, rename, sync the directory.
     fn keep(&self, segment: &LiveSegment, stream: &Segments) -> Result<Kept, WalError> {
         let sequence = segment.header.sequence;
         let indexes = self.indexes(segment, stream)?;
@@ -192,7 +192,7 @@ impl Archiver {
         let bytes = match made {
             Ok(bytes) => bytes,
             Err(error) => {
-                // The space is needed by the next attempt; a leftover is removed at start.
+                // The next attempt needs the space. A leftover is removed at the next start.
                 drop(self.storage.remove(&unfinished));
                 return Err(WalError::io("archive", segment.name(), error));
             }
@@ -235,8 +235,8 @@ impl Archiver {
         Ok(bytes)
     }
 
-    /// The indexes of the first group's entries whose frames begin in the segment. Damage is told and
-    /// no reason to keep less: what is whole before and behind it may be all that is left.
+    /// The indexes of the first group's entries whose frames begin in the segment. A damaged segment is reported and
+    /// archived anyway, because its intact frames may be the only copy.
     fn indexes(
         &self,
         segment: &LiveSegment,
@@ -256,7 +256,7 @@ impl Archiver {
                 Ok(frame) => frame,
                 Err(fault) => {
                     let error = corrupt(segment.name(), segment.offset_of(lsn), fault);
-                    warn!(%error, "ALARM: a segment that is archived is damaged");
+                    warn!(%error, "ALARM: archiving a damaged log segment");
                     break;
                 }
             };
@@ -278,7 +278,7 @@ impl Archiver {
         Ok(found.map(|(_, range)| range))
     }
 
-    /// Removes the oldest files while there are more bytes than may be; never the newest one.
+    /// Removes the oldest files until the archive fits its limit. The newest file always stays.
     fn remove_surplus(&self) {
         let Some(bytes_max) = self.bytes_max else {
             return;
@@ -295,19 +295,19 @@ impl Archiver {
             drop(queue);
             let name = oldest.segment.file_name();
             if let Err(error) = self.storage.remove(&name) {
-                warn!(%error, name, "an old segment cannot be removed from the archive");
+                warn!(%error, name, "cannot remove an old segment from the archive");
             }
         }
     }
 }
 
-/// Reads a copy back: what cannot be read must not stand for what can.
+/// Decompresses the copy and compares checksums, so that an unreadable copy never replaces a readable segment.
 fn verify(file: &Arc<dyn SegmentFile>, expected: u32) -> io::Result<()> {
     let unpacker = zstd::stream::read::Decoder::new(Streaming::new(Arc::clone(file))?)?;
     let mut copy = Checked::new(unpacker);
     io::copy(&mut copy, &mut io::sink())?;
     if copy.checksum() != expected {
-        let what = "the copy that was read back differs from the segment";
+        let what = "the archived copy does not match the segment";
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     Ok(())

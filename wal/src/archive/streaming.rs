@@ -1,6 +1,6 @@
-//! Files of the storage as streams, which is how zstd wants them.
+//! Adapts storage files to `Read`, which zstd needs.
 //!
-//! Always holds: reading ends where the file ended when the stream was made.
+//! A stream ends at the size that the file had when the stream was created.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::fields::{in_memory, on_disk};
 use crate::storage::SegmentFile;
 
-/// A position in a file.
+/// A sequential reader of a file.
 pub(super) struct Streaming {
     file: Arc<dyn SegmentFile>,
     at: u64,
@@ -34,7 +34,7 @@ impl Read for Streaming {
     }
 }
 
-/// A stream, and the checksum of what went through it.
+/// A reader that computes the checksum of what passes through it.
 pub(super) struct Checked<S> {
     stream: S,
     hasher: crc32fast::Hasher,

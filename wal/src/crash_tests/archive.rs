@@ -1,4 +1,4 @@
-//! The archive under crashes, failures and rot: archive and log together always hold every entry.
+//! Crashes, I/O errors and bit rot while archiving. Archive and log together must always hold every entry.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, mpsc};

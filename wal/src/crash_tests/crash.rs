@@ -1,4 +1,4 @@
-//! Power is lost before each operation on the disk in turn.
+//! Simulates a power failure before each disk operation in turn.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! The disk refuses: failing writes and syncs, and a full disk.
+//! Failing writes, failing syncs and a full disk.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};

@@ -1,4 +1,4 @@
-//! The script, the model, and how a log is compared with it.
+//! The test script, the model, and the comparison of a log with the model.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};

@@ -1,4 +1,4 @@
-//! Bytes that were durable rot, files go missing.
+//! Bit rot in durable data, and missing files.
 
 use super::model::{Model, Run, Step, open, open_to_read, options, script};
 use crate::storage::SimulatedDisk;

@@ -1,7 +1,7 @@
-//! The production disk: files in a directory, written with `fdatasync` or past the page cache.
+//! The production storage: files in a directory, written with `fdatasync` or with direct I/O.
 //!
-//! Always holds: with the direct method a write that was aligned is durable when it returns, and `sync`
-//! does nothing for it; any other write, and bulk, is covered by the next `sync`.
+//! With the direct method, an aligned write is durable when it returns and `sync` has nothing to do. Unaligned and
+//! background writes are durable after the next `sync`.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
@@ -66,11 +66,11 @@ pub struct FileStorage {
 }
 
 impl FileStorage {
-    /// Opens the directory, making it if needed, and finds out which method it takes.
+    /// Opens the directory, creating it if needed, and probes for direct I/O.
     ///
     /// # Errors
-    /// What the operating system says. A refusal of direct writes is none: `Auto` falls back, and
-    /// `Direct` is then refused as `Unsupported`.
+    /// An I/O error, or `Unsupported` if `Direct` is wanted and the file system refuses it. `Auto` falls back to
+    /// `Fdatasync`.
     pub fn open(directory: &Path, wanted: Method) -> io::Result<FileStorage> {
         create_directory(directory)?;
         let lock = OpenOptions::new()
@@ -111,10 +111,10 @@ impl FileStorage {
     }
 }
 
-/// Flags of writes past the page cache that are durable when they return.
+/// Flags for direct writes that are durable when they return.
 const SYNCHRONOUS: OFlags = OFlags::DIRECT.union(OFlags::DSYNC);
 
-/// Some file systems refuse `O_DIRECT` when opening, some only when writing: so write.
+/// Some file systems refuse `O_DIRECT` at `open` and others only at `write`, so the probe writes.
 fn takes_direct_writes(directory: &Path) -> bool {
     let path = directory.join(PROBE_NAME);
     let attempt = || -> io::Result<()> {
@@ -124,7 +124,7 @@ fn takes_direct_writes(directory: &Path) -> bool {
         open_direct(&path, SYNCHRONOUS)?.write_all_at(block.as_slice(), 0)
     };
     let taken = attempt().is_ok();
-    // A probe that stays behind harms nothing: it is overwritten at the next start.
+    // A leftover probe file is harmless. The next start overwrites it.
     let _ = std::fs::remove_file(&path);
     taken
 }
@@ -146,7 +146,7 @@ impl Storage for FileStorage {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in std::fs::read_dir(&self.directory)? {
-            // A name that is not UTF-8 is none of ours.
+            // The log's own names are all UTF-8.
             if let Ok(name) = entry?.file_name().into_string() {
                 names.push(name);
             }
@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn where_direct_writes_are_refused_only_who_insists_on_them_is() {
         let directory = tempfile::tempdir().expect("a directory");
-        // No file system that refuses them is at hand, but the file on which they are tried can be made to.
+        // A directory in the probe file's place makes the probe fail, as on a file system without direct I/O.
         std::fs::create_dir(directory.path().join(PROBE_NAME)).expect("a directory");
         let method = |wanted| {
             let opened = FileStorage::open(directory.path(), wanted);

@@ -1,9 +1,8 @@
-//! Real files whose unsynced bytes and names die with the process: the disk of the fault-injection build.
+//! Deprecated: real files whose unsynced writes and renames are lost when the process is killed.
 //!
-//! A kill then acts like a power cut. Writes wait in memory until the file is synced, names until the
-//! names are; on the way some sectors of an unsynced write reach the file early, as a page cache that
-//! writes back would do, so that a kill also tears. It can be told to lie about syncs: an audit that does
-//! not notice that is worth nothing. Never part of a release build.
+//! Writes stay in memory until the file is synced, and directory changes until the directory is. Some sectors reach the
+//! file early, as with page cache writeback, so a kill can tear a write. Syncs can be made to do nothing, to check that
+//! a test notices.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,19 +16,19 @@ use crate::fields::{in_memory, on_disk};
 
 const SECTOR: usize = 512;
 
-/// A file is called this until its name is synced.
+/// The suffix of a new file until the directory is synced.
 const UNSYNCED_SUFFIX: &str = ".unsynced.tmp";
 
 /// How the disk misbehaves.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LossyOptions {
-    /// Syncs return at once and make nothing durable: what a build without fsync would do.
+    /// Syncs return at once and make nothing durable, like a build without `fsync`.
     pub syncs_lie: bool,
     /// Each sync takes this much longer.
     pub sync_delay: Duration,
-    /// One in so many sectors reaches the file before it is synced; 0 for none.
+    /// One in this many sectors reaches the file before it is synced. 0 disables that.
     pub tear_one_in: u64,
-    /// Where chance starts.
+    /// The random seed.
     pub seed: u64,
 }
 
@@ -53,7 +52,7 @@ impl LossyOptions {
 }
 
 impl LossyOptions {
-    /// Sleeps for `sync_delay`, but not for no time: that gives the processor away.
+    /// Sleeps for `sync_delay`. Skips a zero delay, which would still yield the CPU.
     fn wait(&self) {
         if !self.sync_delay.is_zero() {
             std::thread::sleep(self.sync_delay);
@@ -61,19 +60,19 @@ impl LossyOptions {
     }
 }
 
-/// The files of one directory, through a cache that forgets.
+/// The files of one directory behind a volatile write cache.
 pub struct LossyStorage {
     files: FileStorage,
     options: LossyOptions,
     names: Mutex<Names>,
 }
 
-/// What was done to names since they were synced.
+/// Directory changes since the last directory sync.
 #[derive(Default)]
 struct Names {
     /// The name that a file is known by, and the one that it has on disk.
     moved: BTreeMap<String, String>,
-    /// Names on disk that are gone for everyone but a crash.
+    /// Removed names that are still on disk, and so reappear after a crash.
     removed: Vec<String>,
 }
 
@@ -217,7 +216,7 @@ impl LossyFile {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a sector holds now, by cache or by file.
+    /// A sector's current content, from the cache or the file.
     fn sector(&self, cache: &Cache, number: usize) -> io::Result<Vec<u8>> {
         if let Some(sector) = cache.sectors.get(&number) {
             return Ok(sector.clone());
@@ -232,7 +231,7 @@ impl LossyFile {
         Ok(sector)
     }
 
-    /// Writes a sector to the file, no further than the file reaches for everyone.
+    /// Writes a sector to the file, up to the file's logical size.
     fn write_back(&self, cache: &Cache, number: usize, sector: &[u8]) -> io::Result<()> {
         let offset = number * SECTOR;
         let length = cache.size_bytes.saturating_sub(offset).min(SECTOR);
@@ -340,8 +339,7 @@ mod tests {
         receiver.recv().expect("durable");
     }
 
-    /// What is on disk after this process is killed now is what is on disk now: a second look at the
-    /// files, without the cache, is the crash.
+    /// Simulates a kill by reading a copy of the files, without the cache.
     fn indexes_after_kill(lossy: LossyOptions) -> Option<u64> {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let mut options = WalOptions::new(directory.path().join("wal"), [3; 16]);
@@ -355,7 +353,7 @@ mod tests {
         std::fs::create_dir(&copy).expect("the directory is writable");
         for file in std::fs::read_dir(&options.directory).expect("exists") {
             let file = file.expect("readable");
-            // A file may be renamed by the keeper between the listing and the copy.
+            // The preallocator may rename a file between the listing and the copy.
             let _ = std::fs::copy(file.path(), copy.join(file.file_name()));
         }
         wal.close().expect("nothing failed");

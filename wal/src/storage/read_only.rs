@@ -1,4 +1,4 @@
-//! Directories and files that can be read and never changed, for those who look at a log that is not theirs.
+//! Read-only storage, for tools that inspect a log without changing it.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +10,7 @@ use super::{SegmentFile, Storage};
 use crate::Method;
 use crate::segment::{BLOCK, SegmentHeader};
 
-/// A directory that can only be read: all else is refused.
+/// A read-only directory. It implements `Storage` and refuses every change.
 pub trait ReadableStorage: Send + Sync + 'static {
     /// All file names.
     ///
@@ -24,7 +24,7 @@ pub trait ReadableStorage: Send + Sync + 'static {
     fn open_to_read(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>>;
 }
 
-/// A file that can only be read: all else is refused.
+/// A read-only file. It implements `SegmentFile` and refuses every change.
 pub trait ReadableFile: Send + Sync {
     /// Its size, in bytes.
     ///
@@ -34,11 +34,11 @@ pub trait ReadableFile: Send + Sync {
     /// Fills `buffer` from `offset`.
     ///
     /// # Errors
-    /// The file ends before, or cannot be read.
+    /// The file is too short or cannot be read.
     fn fill_from(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 }
 
-/// A segment as it lies on a disk.
+/// An uncompressed segment file.
 #[derive(Debug)]
 pub struct PlainFile(pub File);
 
@@ -52,14 +52,14 @@ impl ReadableFile for PlainFile {
     }
 }
 
-/// A segment as it lies on a disk, for those who save what is left of a log. One that lost its end reads as zeros there,
-/// as if nothing had been written.
+/// An uncompressed segment file, for salvage. If the file was truncated, the missing part reads as zeros, like
+/// unwritten space.
 #[derive(Debug)]
 pub struct PlainSegment {
     file: File,
-    /// How long the file is.
+    /// The file's actual size.
     pub found_bytes: u64,
-    /// How long it was made, by its header; if that is damaged, how long it is.
+    /// The size according to its header, or the actual size if the header is damaged.
     pub whole_bytes: u64,
 }
 
@@ -85,7 +85,7 @@ impl PlainSegment {
         })
     }
 
-    /// Whether it lost its end.
+    /// Whether the file is shorter than its header says.
     pub const fn is_cut(&self) -> bool {
         self.found_bytes < self.whole_bytes
     }

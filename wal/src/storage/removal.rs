@@ -1,7 +1,7 @@
-//! Removes large files without keeping the disk from other work.
+//! Removes large files gradually, so that the log's syncs are not stalled.
 //!
-//! A file system that is mounted with `discard`, as many cloud images are, tells the disk at once of all blocks that come
-//! free together. For a file of 64 MiB that takes 30 ms, and each sync of the log waits for it.
+//! Many cloud images mount their file systems with `discard`, which trims all freed blocks at once. For a 64 MiB file
+//! that takes 30 ms, and every sync of the log waits for it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -9,32 +9,32 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// By how much a file is cut at once.
+/// Bytes freed in each step.
 const PIECE_BYTES: u64 = 1 << 20;
-/// The shortest pause between two cuts; none is shorter than the last cut took.
+/// The minimum pause between steps. A pause also lasts at least as long as the step before it.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// A file whose name is gone.
+/// A file that is unlinked but still open.
 #[derive(Debug)]
 pub struct RemovedFile(Option<File>);
 
 impl RemovedFile {
-    /// Removes a file's name.
+    /// Unlinks a file.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An I/O error.
     pub fn new(path: &Path) -> io::Result<Self> {
-        // Without a handle its space comes back at once, which is right, too.
+        // If it cannot be opened, its blocks are freed at once. That is slower but correct.
         let file = OpenOptions::new().write(true).open(path).ok();
         std::fs::remove_file(path)?;
         Ok(Self(file))
     }
 
-    /// Gives its space back piece by piece, once its removal is durable. Who reads it, or has another name for it,
-    /// keeps all of it.
+    /// Frees the file's blocks gradually. Call this after the removal is durable. A file that has another reader or
+    /// hard link is left intact.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An I/O error.
     pub fn give_back(self) -> io::Result<()> {
         match self.0 {
             Some(file) if is_nobody_elses(&file)? => shrink(&file),
@@ -43,26 +43,26 @@ impl RemovedFile {
     }
 }
 
-/// Cuts a file shorter, piece by piece, until little is left, which closing it gives back: about 2 ms for each of its megabytes.
+/// Truncates a file in steps of about 2 ms per megabyte. Closing the file frees the small remainder.
 ///
-/// The file should have no name, and its removal should be durable: otherwise a crash leaves a part of it.
+/// The file must be durably unlinked, or a crash could leave it truncated under its name.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub(super) fn shrink(file: &File) -> io::Result<()> {
     let mut bytes = file.metadata()?.len();
     while bytes > PIECE_BYTES {
         bytes -= PIECE_BYTES;
         let began = Instant::now();
         file.set_len(bytes)?;
-        // Otherwise all that was cut goes with the next sync of any file, and all at once again.
+        // Without this, the next sync of any file would discard all freed blocks at once.
         file.sync_all()?;
         std::thread::sleep(began.elapsed().max(PAUSE_MIN));
     }
     Ok(())
 }
 
-/// Whether a file has no name, and nobody else has it open. Without a name, nobody can open it any more.
+/// Whether the file has no name and no other descriptor. Nobody can open it again after that.
 fn is_nobody_elses(file: &File) -> io::Result<bool> {
     Ok(file.metadata()?.nlink() == 0 && crate::kernel::try_lease(file))
 }

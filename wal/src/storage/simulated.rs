@@ -1,8 +1,8 @@
-//! A disk in memory that can lose power. For tests, of this crate and of those above it.
+//! An in-memory disk that can simulate power failures, for tests of this crate and those above it.
 //!
-//! It keeps what was synced and what was only written apart. `after_crash` makes the disk that a machine
-//! finds after losing power now: each unsynced sector and name may be there or not. Always holds: nothing
-//! that was synced is ever lost by a crash; `flip_bit` is for that.
+//! It keeps synced and unsynced data apart. `after_crash` returns the disk as it would be after a power failure now,
+//! where each unsynced sector and directory change may or may not have survived. A crash never loses synced data; `rot`
+//! and `lose_file` do that.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,16 +15,16 @@ use crate::fields::{in_memory, on_disk};
 
 const SECTOR: usize = 512;
 
-/// What a loss of power leaves of the unsynced writes and names.
+/// Which unsynced writes and directory changes survive a power failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
     /// Nothing.
     LosesAll,
     /// Everything.
     KeepsAll,
-    /// Each sector of each write by chance, the last kept one torn by chance, and some of the names.
+    /// A random subset of the sectors and some of the directory changes. The last surviving sector may be torn.
     Random(u64),
-    /// Everything but the end of the last write, of which only this many bytes are there.
+    /// Everything, except that only this many bytes of the last write survive.
     TearsLastWriteAt(usize),
 }
 
@@ -49,7 +49,7 @@ struct Disk {
     next_file: u64,
     names: BTreeMap<String, u64>,
     synced_names: BTreeMap<String, u64>,
-    /// The states of `names` since they were synced; a crash finds one of them.
+    /// Each state of `names` since the last directory sync. A crash restores one of them.
     unsynced_names: Vec<BTreeMap<String, u64>>,
     method: Method,
     capacity_bytes: u64,
@@ -63,7 +63,7 @@ impl Disk {
         self.files.get(&file).map_or(0, |content| content.now.len())
     }
 
-    /// What the files take that have a name.
+    /// Total size of the files that have a name.
     fn used_bytes(&self) -> u64 {
         let files = self.names.values();
         on_disk(files.map(|file| self.size_of(*file)).sum())
@@ -77,12 +77,12 @@ struct Content {
     unsynced: Vec<(usize, Arc<Vec<u8>>)>,
 }
 
-/// A small generator of chance: equal seeds give equal disks.
+/// A deterministic random number generator, so that equal seeds give equal disks.
 struct Chance(u64);
 
 impl Chance {
     fn next(&mut self) -> u64 {
-        // A step of splitmix64, published by Steele, Lea and Flood.
+        // One step of SplitMix64.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -139,7 +139,7 @@ impl SimulatedDisk {
             .unwrap_or_else(PoisonError::into_inner) = Some(observer);
     }
 
-    /// A disk of its own with the same content, synced and unsynced.
+    /// An independent disk with the same synced and unsynced content.
     pub fn copy(&self) -> SimulatedDisk {
         Self::of(self.disk().clone())
     }
@@ -149,7 +149,7 @@ impl SimulatedDisk {
         self.disk().capacity_bytes = capacity_bytes;
     }
 
-    /// The sync after `count` more syncs fails, and its bytes are lost, as Linux loses them.
+    /// Makes the sync after `count` more syncs fail and drop its data, as Linux does.
     pub fn fail_sync_after(&self, count: u64) {
         self.disk().syncs_until_failure = Some(count);
     }
@@ -159,12 +159,12 @@ impl SimulatedDisk {
         self.disk().sync_delay = delay;
     }
 
-    /// The write after `count` more writes fails half done.
+    /// Makes the write after `count` more writes fail halfway.
     pub fn fail_write_after(&self, count: u64) {
         self.disk().writes_until_failure = Some(count);
     }
 
-    /// The disk that is found after losing power now.
+    /// The disk as it would be after a power failure now.
     pub fn after_crash(&self, crash: Crash) -> SimulatedDisk {
         let mut disk = self.disk().clone();
         let mut chance = Chance(if let Crash::Random(seed) = crash {
@@ -206,7 +206,7 @@ impl SimulatedDisk {
         content.map_or_else(Vec::new, |content| content.now.to_vec())
     }
 
-    /// Changes bytes behind everyone's back, as rot does.
+    /// Changes durable bytes directly, to simulate bit rot.
     pub fn rot(&self, name: &str, offset: usize, change: impl Fn(u8) -> u8, length: usize) {
         let mut disk = self.disk();
         let Some(id) = disk.names.get(name).copied() else {
@@ -222,7 +222,7 @@ impl SimulatedDisk {
         }
     }
 
-    /// Removes a file behind everyone's back.
+    /// Removes a file directly, to simulate its loss.
     pub fn lose_file(&self, name: &str) {
         let mut disk = self.disk();
         disk.names.remove(name);
@@ -448,7 +448,7 @@ impl SegmentFile for SimulatedFile {
     }
 }
 
-/// Sleeps, but not for no time: that gives the processor away, and a busy machine is slow to give it back.
+/// Sleeps. Skips a zero delay, which would still yield the CPU and slow tests on a busy machine.
 fn wait(delay: Duration) {
     if !delay.is_zero() {
         std::thread::sleep(delay);
