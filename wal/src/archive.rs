@@ -11,15 +11,15 @@
 //! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
 //! archived. Sequence numbers have no gaps, except for periods in which archiving was off.
 
+mod archiver;
 mod history;
-mod keeping;
 mod streaming;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+pub(crate) use archiver::{Archiver, PurgedSegment};
 pub use history::{History, HistoryEnd};
-pub(crate) use keeping::{Archiver, Sealed};
 
 use crate::WalError;
 

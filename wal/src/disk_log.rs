@@ -14,28 +14,28 @@ use crate::{LogPosition, Lsn};
 
 /// A point of the sparse index: the frame that holds the entry `first_index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Mark {
+struct IndexPoint {
     first_index: u64,
     frame: Lsn,
 }
 
 /// The frame at which a read starts, and the index at which it must stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ReadSpan {
     pub(crate) frame: Lsn,
     pub(crate) until: u64,
 }
 
 /// Frames closer together than this share an index point.
-const MARK_DISTANCE_BYTES: u64 = 64 << 10;
+const POINT_DISTANCE_BYTES: u64 = 64 << 10;
 
 /// One group in the stream.
 #[derive(Debug, Default)]
 pub(crate) struct DiskLog {
     checkpoint: Checkpoint,
-    marks: VecDeque<Mark>,
+    points: VecDeque<IndexPoint>,
     /// Set by a truncation. The next entry replaces an older one and needs its own index point to hide it.
-    needs_mark: bool,
+    needs_point: bool,
     /// Entries up to this index lie before the first segment; a purge must cover them.
     missing_until: Option<u64>,
 }
@@ -61,15 +61,15 @@ impl DiskLog {
 
     pub(crate) fn entry(&mut self, index: u64, frame: Lsn) {
         let close = self
-            .marks
+            .points
             .back()
-            .is_some_and(|mark| frame.0.saturating_sub(mark.frame.0) < MARK_DISTANCE_BYTES);
-        if !close || self.needs_mark {
-            self.marks.push_back(Mark {
+            .is_some_and(|point| frame.0.saturating_sub(point.frame.0) < POINT_DISTANCE_BYTES);
+        if !close || self.needs_point {
+            self.points.push_back(IndexPoint {
                 first_index: index,
                 frame,
             });
-            self.needs_mark = false;
+            self.needs_point = false;
         }
         self.checkpoint.first_index.get_or_insert(index);
         self.checkpoint.last_index = Some(index);
@@ -87,18 +87,18 @@ impl DiskLog {
         if self.checkpoint.last_index <= index || self.checkpoint.first_index.is_none() {
             return;
         }
-        self.needs_mark = true;
+        self.needs_point = true;
         if index < self.checkpoint.first_index {
             self.empty();
             return;
         }
         self.checkpoint.last_index = index;
         while self
-            .marks
+            .points
             .back()
-            .is_some_and(|mark| Some(mark.first_index) > index)
+            .is_some_and(|point| Some(point.first_index) > index)
         {
-            self.marks.pop_back();
+            self.points.pop_back();
         }
         self.missing_until = self.missing_until.min(index);
     }
@@ -124,11 +124,11 @@ impl DiskLog {
         self.checkpoint.first_index = self.checkpoint.first_index.max(Some(next));
         self.missing_until = self.missing_until.filter(|until| *until > upto.index);
         while self
-            .marks
+            .points
             .get(1)
             .is_some_and(|second| second.first_index <= next)
         {
-            self.marks.pop_front();
+            self.points.pop_front();
         }
     }
 
@@ -137,7 +137,7 @@ impl DiskLog {
         self.checkpoint.first_index = None;
         self.checkpoint.last_index = self.checkpoint.purged.map(|purged| purged.index);
         self.missing_until = None;
-        self.marks.clear();
+        self.points.clear();
     }
 
     /// The last lost entry, if any: the first segment's checkpoint names earlier entries, and no purge covers them.
@@ -147,19 +147,21 @@ impl DiskLog {
 
     /// The group needs nothing before this frame.
     pub(crate) fn first_needed(&self) -> Option<Lsn> {
-        self.marks.front().map(|mark| mark.frame)
+        self.points.front().map(|point| point.frame)
     }
 
     /// Where the entry with this index is found.
-    pub(crate) fn place_of(&self, index: u64) -> Option<Place> {
-        let after = self.marks.partition_point(|mark| mark.first_index <= index);
-        let mark = self.marks.get(after.checked_sub(1)?)?;
+    pub(crate) fn place_of(&self, index: u64) -> Option<ReadSpan> {
+        let after = self
+            .points
+            .partition_point(|point| point.first_index <= index);
+        let point = self.points.get(after.checked_sub(1)?)?;
         let until = self
-            .marks
+            .points
             .get(after)
             .map_or(u64::MAX, |next| next.first_index);
-        Some(Place {
-            frame: mark.frame,
+        Some(ReadSpan {
+            frame: point.frame,
             until,
         })
     }
@@ -169,7 +171,7 @@ impl DiskLog {
 mod tests {
     use super::*;
 
-    const FAR: u64 = MARK_DISTANCE_BYTES;
+    const FAR: u64 = POINT_DISTANCE_BYTES;
 
     #[test]
     fn an_entry_that_replaces_a_truncated_one_is_found_in_its_own_frame() {
@@ -181,14 +183,14 @@ mod tests {
         log.entry(3, Lsn(FAR + 4096));
         assert_eq!(
             log.place_of(2),
-            Some(Place {
+            Some(ReadSpan {
                 frame: Lsn(0),
                 until: 3
             })
         );
         assert_eq!(
             log.place_of(3),
-            Some(Place {
+            Some(ReadSpan {
                 frame: Lsn(FAR + 4096),
                 until: u64::MAX
             })

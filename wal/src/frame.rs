@@ -38,7 +38,7 @@ pub struct FrameHeader {
 }
 
 /// A larger frame is oversized, and the frame before it announces its size.
-pub(crate) const GIANT_BYTES: u64 = 6 << 20;
+pub(crate) const OVERSIZED_BYTES: u64 = 6 << 20;
 
 /// The position, number and predecessor checksum that the next frame must have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -19,6 +19,7 @@
 //! | `stepped`, `mutants` | for tests: a log without threads, and injected bugs |
 
 pub mod archive;
+mod busy_poll;
 #[cfg(test)]
 mod crash_tests;
 mod disk_log;
@@ -26,11 +27,10 @@ mod error;
 mod fields;
 mod frame;
 mod group_log;
-mod keeper;
 mod kernel;
-mod lookout;
 pub mod mutants;
 mod options;
+mod preallocator;
 mod reader;
 mod record;
 mod recovery;
@@ -47,9 +47,11 @@ pub mod uncached;
 mod wal;
 mod writer;
 
+pub use busy_poll::BusyPoll;
+#[doc(hidden)]
+pub use busy_poll::BusyPoll as Lookout;
 pub use error::WalError;
 pub use frame::{Chain, Fault, FrameHeader};
-pub use lookout::Lookout;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
 pub use segment::SegmentHeader;

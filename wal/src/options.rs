@@ -114,7 +114,10 @@ impl WalOptions {
         {
             return bad(
                 "segment_bytes",
-                format!("must be a multiple of {HEADER_BYTES}, and at least {}", 2 * HEADER_BYTES),
+                format!(
+                    "must be a multiple of {HEADER_BYTES}, and at least {}",
+                    2 * HEADER_BYTES
+                ),
             );
         }
         if self.segment_bytes > 1 << 40 {

@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::disk_log::Place;
+use crate::disk_log::ReadSpan;
 use crate::frame::Fault;
 use crate::group_log::Lookup;
 use crate::record::Record;
@@ -69,7 +69,11 @@ fn read_part(
         let segments = Arc::clone(&state.segments);
         drop(state);
         let Some(place) = place else {
-            let error = Fault::broken("index point of an entry", range.start.to_string(), "none".into());
+            let error = Fault::broken(
+                "index point of an entry",
+                range.start.to_string(),
+                "none".into(),
+            );
             return Err(corrupt(group.to_string(), 0, error));
         };
         let wanted = Wanted {
@@ -95,7 +99,7 @@ struct Wanted {
 fn read_frames(
     segments: &Segments,
     log_id: &[u8; 16],
-    place: Place,
+    place: ReadSpan,
     wanted: &Wanted,
 ) -> Result<Vec<Entry>, WalError> {
     let mut lsn = place.frame;

@@ -114,7 +114,7 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
     if is_refused {
         copy_aside(storage, &scan, &end)?;
     }
-    settle(&scan, &end, verdict)?;
+    make_end_durable(&scan, &end, verdict)?;
     let (segments, spares) = divide(scan, &end);
     Ok(Recovered {
         groups,
@@ -221,7 +221,7 @@ fn describe_cut(scan: &Scan, end: &ScanEnd) -> Cut {
 }
 
 /// Makes the recovered end durable: rewrites uncertified frames, erases the truncated ones, and syncs.
-fn settle(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> {
+fn make_end_durable(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> {
     // Frames that no later header certifies may exist only in the page cache. After a failed sync their pages may even
     // be marked clean. Only writing them again makes them durable for certain.
     let mut buffer = AlignedBuffer::with_capacity(256 * BLOCK);

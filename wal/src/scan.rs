@@ -146,7 +146,7 @@ impl Scan {
             records_count += u64::from(header.records_count);
         };
         let chain = frames.chain;
-        let (later, evidence_end) = self.look_behind(chain.lsn, reach)?;
+        let (later, evidence_end) = self.search_after(chain.lsn, reach)?;
         let place = self.place_of(chain.lsn);
         Ok(ScanEnd {
             chain,
@@ -227,7 +227,7 @@ impl Scan {
     }
 
     /// Searches after `end` for headers of this log, and reports whether one certifies `end` as durable.
-    fn look_behind(&self, end: Lsn, announced: Lsn) -> Result<(Later, Lsn), WalError> {
+    fn search_after(&self, end: Lsn, announced: Lsn) -> Result<(Later, Lsn), WalError> {
         let mut seen = Seen {
             end,
             later: Later::Nothing,

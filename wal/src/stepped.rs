@@ -5,18 +5,18 @@
 
 use std::sync::Arc;
 
-use crate::keeper::Keeper;
+use crate::preallocator::Preallocator;
 use crate::state::Shared;
-use crate::writer::{self, Debt, Writer, Written};
+use crate::writer::{self, Completions, Writer, Written};
 use crate::{Failure, WalError};
 
 /// Drives one log. Dropping it with work pending leaves the log as a killed process would.
 pub struct Stepper {
     writer: Writer,
-    keeper: Arc<Keeper>,
+    preallocator: Arc<Preallocator>,
     shared: Arc<Shared>,
     failure: Failure,
-    unsynced: Option<(Debt, Written)>,
+    unsynced: Option<(Completions, Written)>,
 }
 
 /// Whether a pending seal counts as work.
@@ -31,13 +31,13 @@ pub enum Seal {
 impl Stepper {
     pub(crate) fn new(
         writer: Writer,
-        keeper: Arc<Keeper>,
+        preallocator: Arc<Preallocator>,
         shared: Arc<Shared>,
         failure: Failure,
     ) -> Self {
         Self {
             writer,
-            keeper,
+            preallocator,
             shared,
             failure,
             unsynced: None,
@@ -62,7 +62,7 @@ impl Stepper {
     /// Writes the next frame. Without a spare segment nothing happens.
     pub fn write(&mut self) {
         assert!(self.unsynced.is_none(), "a frame waits for its sync");
-        if self.keeper.counts().0 == 0 {
+        if self.preallocator.counts().0 == 0 {
             return;
         }
         match self.writer.write_queued() {
@@ -73,10 +73,10 @@ impl Stepper {
 
     /// Syncs the written frame and runs its callbacks.
     pub fn sync(&mut self) {
-        let Some((debt, written)) = self.unsynced.take() else {
+        let Some((completions, written)) = self.unsynced.take() else {
             return;
         };
-        if let Err(error) = self.writer.sync_written(debt, &written) {
+        if let Err(error) = self.writer.sync_written(completions, &written) {
             writer::fail(&self.failure, &self.shared, error);
         }
     }
@@ -84,7 +84,7 @@ impl Stepper {
     /// Runs the preallocator until it has enough spares or cannot create more.
     pub fn keep(&mut self) {
         let kept = loop {
-            match self.keeper.turn() {
+            match self.preallocator.turn() {
                 Ok(true) => {}
                 Ok(false) => break Ok(()),
                 Err(error) => break Err::<(), WalError>(error),

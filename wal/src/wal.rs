@@ -12,7 +12,7 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use crate::archive::{self, Archiver};
-use crate::keeper::Keeper;
+use crate::preallocator::Preallocator;
 use crate::record::PAYLOAD_BYTES_MAX;
 use crate::recovery;
 use crate::replay::Group;
@@ -37,7 +37,7 @@ pub struct Wal {
 struct Inner {
     log_id: [u8; 16],
     shared: Arc<Shared>,
-    keeper: Arc<Keeper>,
+    preallocator: Arc<Preallocator>,
     archiver: Option<Arc<Archiver>>,
     storage: Arc<dyn Storage>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -99,18 +99,18 @@ impl Wal {
         let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
         let inner = &wal.inner;
         inner.start("wal-writer", move || writer.run())?;
-        let (keeper, shared) = (Arc::clone(&inner.keeper), Arc::clone(&inner.shared));
+        let (preallocator, shared) = (Arc::clone(&inner.preallocator), Arc::clone(&inner.shared));
         inner.start("wal-prealloc", move || {
-            if let Err(error) = keeper.run() {
+            if let Err(error) = preallocator.run() {
                 // The writer may be waiting for a segment that never comes.
-                keeper.close();
+                preallocator.close();
                 writer::fail(&failure, &shared, error);
             }
         })?;
         if let Some(archiver) = inner.archiver.clone() {
-            let keeper = Arc::clone(&inner.keeper);
+            let preallocator = Arc::clone(&inner.preallocator);
             inner.start("wal-archiver", move || {
-                archiver.run(|segment| keeper.retire([segment]));
+                archiver.run(|segment| preallocator.retire([segment]));
             })?;
         }
         Ok((wal, recovery))
@@ -127,8 +127,11 @@ impl Wal {
     ) -> Result<(Wal, Recovery, crate::Stepper), WalError> {
         let failure = options.failure.clone();
         let (wal, writer, recovery) = Self::recover(options, storage, None)?;
-        let (keeper, shared) = (Arc::clone(&wal.inner.keeper), Arc::clone(&wal.inner.shared));
-        let stepper = crate::Stepper::new(writer, keeper, shared, failure);
+        let (preallocator, shared) = (
+            Arc::clone(&wal.inner.preallocator),
+            Arc::clone(&wal.inner.shared),
+        );
+        let stepper = crate::Stepper::new(writer, preallocator, shared, failure);
         Ok((wal, recovery, stepper))
     }
 
@@ -169,7 +172,7 @@ impl Wal {
             .list
             .last()
             .map_or(0, |segment| segment.header.sequence);
-        let keeper = Arc::new(Keeper::new(
+        let preallocator = Arc::new(Preallocator::new(
             &options,
             Arc::clone(&storage),
             recovered.spares,
@@ -181,7 +184,7 @@ impl Wal {
         let writer = Writer::new(
             options,
             Arc::clone(&shared),
-            Arc::clone(&keeper),
+            Arc::clone(&preallocator),
             archiver.clone(),
             recovered.segments,
             recovered.chain,
@@ -189,7 +192,7 @@ impl Wal {
         let inner = Inner {
             log_id,
             shared,
-            keeper,
+            preallocator,
             archiver,
             storage,
             threads: Mutex::new(Vec::new()),
@@ -353,39 +356,39 @@ impl Wal {
 
     /// How much preallocated space is ready.
     pub fn space(&self) -> Space {
-        self.inner.keeper.space()
+        self.inner.preallocator.space()
     }
 
     /// Whether `space` is [`Space::ReserveOnly`]. Takes no lock, so it can be called before each write.
     pub fn is_exhausted(&self) -> bool {
-        self.inner.keeper.is_exhausted()
+        self.inner.preallocator.is_exhausted()
     }
 
     /// Why the log [is exhausted](Wal::is_exhausted), if it is. Takes no lock otherwise.
     pub fn shortage(&self) -> Option<Shortage> {
-        self.inner.keeper.shortage()
+        self.inner.preallocator.shortage()
     }
 
     /// Whether the log [is exhausted](Wal::is_exhausted) and has started to use its reserve. Takes no lock.
     pub fn has_drawn_on_reserve(&self) -> bool {
-        self.inner.keeper.is_drawn_on()
+        self.inner.preallocator.is_drawn_on()
     }
 
     /// Frees disk space for other files: removes surplus recycled segments, and keeps no more of them until the log is
     /// reopened.
     pub fn give_space_back(&self) {
-        self.inner.keeper.give_space_back();
+        self.inner.preallocator.give_space_back();
     }
 
     /// From now on the log grows only if that leaves `bytes` of the disk free. The snapshot that allows the next purge
     /// needs that space.
     pub fn leave_free(&self, bytes: u64) {
-        self.inner.keeper.leave_free(bytes);
+        self.inner.preallocator.leave_free(bytes);
     }
 
     /// Calls `listener` from a thread of the log whenever `space` changes; replaces an earlier listener.
     pub fn on_space_change(&self, listener: Box<dyn Fn(Space) + Send + Sync>) {
-        self.inner.keeper.listen(listener);
+        self.inner.preallocator.listen(listener);
     }
 
     /// Counters since the log was opened.
@@ -394,7 +397,7 @@ impl Wal {
             let state = self.inner.shared.lock();
             (state.counters.clone(), Arc::clone(&state.segments))
         };
-        let (spares_count, spare_bytes) = self.inner.keeper.counts();
+        let (spares_count, spare_bytes) = self.inner.preallocator.counts();
         let archiver = self.inner.archiver.as_ref();
         let live_bytes: u64 = segments
             .list
@@ -455,7 +458,7 @@ impl Inner {
     /// Stops the threads. The writer stops first, because it may still need a segment from the preallocator.
     fn stop(&self) {
         self.shared.close();
-        self.keeper.drain();
+        self.preallocator.drain();
         if let Some(archiver) = &self.archiver {
             archiver.close();
         }
@@ -463,7 +466,7 @@ impl Inner {
             std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
         for (index, thread) in threads.into_iter().enumerate() {
             if index > 0 {
-                self.keeper.close();
+                self.preallocator.close();
             }
             // A callback may hold the last clone: the writer cannot wait for itself.
             if thread.thread().id() != std::thread::current().id() {

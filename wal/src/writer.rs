@@ -9,11 +9,11 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::archive::{Archiver, Sealed};
+use crate::archive::{Archiver, PurgedSegment};
+use crate::busy_poll::BusyPoll;
 use crate::fields::{in_memory, on_disk};
-use crate::frame::{AlignedBuffer, Chain, FRAME_HEADER_BYTES, FrameHeader, GIANT_BYTES};
-use crate::keeper::Keeper;
-use crate::lookout::Lookout;
+use crate::frame::{AlignedBuffer, Chain, FRAME_HEADER_BYTES, FrameHeader, OVERSIZED_BYTES};
+use crate::preallocator::Preallocator;
 use crate::record::{Compression, RecordWriter, record_bytes};
 use crate::replay::evict;
 use crate::segment::{HEADER_BYTES, SegmentHeader};
@@ -33,7 +33,7 @@ const ZEROS_BYTES: u64 = 64 << 10;
 pub(crate) struct Writer {
     options: WalOptions,
     shared: Arc<Shared>,
-    keeper: Arc<Keeper>,
+    preallocator: Arc<Preallocator>,
     archiver: Option<Arc<Archiver>>,
     segments: Segments,
     chain: Chain,
@@ -47,7 +47,7 @@ pub(crate) struct Writer {
     needs_seal: bool,
     /// How many bytes of records the last frame had.
     last_bytes: usize,
-    lookout: Lookout,
+    busy_poll: BusyPoll,
     buffer: AlignedBuffer,
     compression: Compression,
     nonces: Nonces,
@@ -75,7 +75,7 @@ impl Written {
 
 /// What to do once a frame is durable: the callbacks to run and the counters to advance.
 #[derive(Default)]
-pub(crate) struct Debt {
+pub(crate) struct Completions {
     /// The newest append of each group in the frame.
     appends: BTreeMap<GroupId, Synced>,
     states: Vec<Synced>,
@@ -91,16 +91,16 @@ enum Stop {
 }
 
 /// How long the writer busy-polls for more work before it sleeps.
-const LOOK_TIME: Duration = Duration::from_micros(200);
+const POLL_TIME: Duration = Duration::from_micros(200);
 /// It busy-polls only after a frame with at most this many bytes of records. A larger frame means more clients, which
 /// need the CPUs.
-const LITTLE_BYTES: usize = 1024;
+const SMALL_FRAME_BYTES: usize = 1024;
 
 impl Writer {
     pub(crate) fn new(
         options: WalOptions,
         shared: Arc<Shared>,
-        keeper: Arc<Keeper>,
+        preallocator: Arc<Preallocator>,
         archiver: Option<Arc<Archiver>>,
         segments: Segments,
         chain: Chain,
@@ -109,7 +109,7 @@ impl Writer {
         Writer {
             options,
             shared,
-            keeper,
+            preallocator,
             archiver,
             segments,
             chain,
@@ -120,7 +120,7 @@ impl Writer {
             // The recovered frames may lack a seal. A new log needs a first frame, or it would look like a lost one.
             needs_seal: true,
             last_bytes: 0,
-            lookout: Lookout::default(),
+            busy_poll: BusyPoll::default(),
             buffer: AlignedBuffer::with_capacity(BUFFER_BYTES),
             compression,
             nonces: Nonces::default(),
@@ -157,7 +157,7 @@ impl Writer {
         let started = Instant::now();
         self.shared.lock().counters.sync_began = Some(started);
         // Dropping a callback wakes its waiter, so the callbacks must live until a failure has been reported.
-        let debt = self.encode();
+        let completions = self.encode();
         let written = match self.write() {
             Ok(Some(written)) => written,
             Ok(None) => return Err(Stop::OutOfSpace),
@@ -166,7 +166,7 @@ impl Writer {
         if let Err(error) = written.sync() {
             return Err(self.give_up(error));
         }
-        self.settle(debt, written.bytes, started.elapsed());
+        self.complete(completions, written.bytes, started.elapsed());
         Ok(())
     }
 
@@ -186,44 +186,48 @@ impl Writer {
 
     /// For a log without threads: writes the next frame and does not sync it. `None` if there is no space for it.
     #[cfg(any(test, feature = "simulated-disk"))]
-    pub(crate) fn write_queued(&mut self) -> Result<Option<(Debt, Written)>, WalError> {
+    pub(crate) fn write_queued(&mut self) -> Result<Option<(Completions, Written)>, WalError> {
         std::mem::swap(&mut self.shared.lock().queue, &mut self.spent);
         self.pending.extend(self.spent.drain(..));
-        let debt = self.encode();
-        Ok(self.write()?.map(|written| (debt, written)))
+        let completions = self.encode();
+        Ok(self.write()?.map(|written| (completions, written)))
     }
 
     /// For a log without threads: syncs the frame from `write_queued` and completes it.
     #[cfg(any(test, feature = "simulated-disk"))]
-    pub(crate) fn sync_written(&mut self, debt: Debt, written: &Written) -> Result<(), WalError> {
+    pub(crate) fn sync_written(
+        &mut self,
+        completions: Completions,
+        written: &Written,
+    ) -> Result<(), WalError> {
         written.sync()?;
-        self.settle(debt, written.bytes, Duration::ZERO);
+        self.complete(completions, written.bytes, Duration::ZERO);
         Ok(())
     }
 
     /// Busy-polls the queue briefly after a small frame. The client that waited for that frame may be about to write
     /// again, and a wake-up costs about as much as the whole spin. The spin yields to other threads.
-    fn look_for_more(&mut self) {
-        let was_little = (1..=LITTLE_BYTES).contains(&self.last_bytes);
-        if !was_little || !self.lookout.is_due() {
+    fn poll_queue(&mut self) {
+        let was_small = (1..=SMALL_FRAME_BYTES).contains(&self.last_bytes);
+        if !was_small || !self.busy_poll.is_due() {
             return;
         }
         let began = Instant::now();
-        let is_in_vain = loop {
+        let has_missed = loop {
             if !self.shared.lock().queue.is_empty() {
                 break false;
             }
-            if began.elapsed() >= LOOK_TIME {
+            if began.elapsed() >= POLL_TIME {
                 break true;
             }
             std::thread::yield_now();
         };
-        self.lookout.note(!is_in_vain);
+        self.busy_poll.note(!has_missed);
     }
 
     /// Takes what is queued. Returns with nothing pending when a seal is due.
     fn fetch(&mut self) -> Result<(), Stop> {
-        self.look_for_more();
+        self.poll_queue();
         let mut state = self.shared.lock();
         let mut deadline = None;
         loop {
@@ -256,7 +260,7 @@ impl Writer {
     }
 
     /// Encodes the next frame from the pending operations into `buffer`, or a seal if there are none.
-    fn encode(&mut self) -> Debt {
+    fn encode(&mut self) -> Completions {
         let kept_bytes = if self.pending.is_empty() {
             BUFFER_BYTES
         } else {
@@ -268,13 +272,13 @@ impl Writer {
         self.buffer.clear();
         self.buffer.resize(FRAME_HEADER_BYTES);
         let lsn = self.chain.lsn;
-        let giant_bytes = self
+        let payload_bytes = self
             .pending
             .front()
             .map_or(0, |queued| first_bytes(&queued.op));
         // Recovery searches a limited distance after a damaged frame for proof that it was durable. An announcement
         // tells it to search farther, even if the oversized frame's own header is damaged.
-        let announces = giant_bytes > in_memory(GIANT_BYTES) && !self.has_announced;
+        let announces = payload_bytes > in_memory(OVERSIZED_BYTES) && !self.has_announced;
         self.has_announced = announces;
         let begins_segment = lsn >= self.segments.end()
             || self
@@ -289,7 +293,7 @@ impl Writer {
             count: 0,
         };
         begin_frame(&mut self.shared.lock(), &mut records, begins_segment);
-        let mut debt = Debt::default();
+        let mut completions = Completions::default();
         let mut applied = Vec::new();
         self.needs_seal = !self.pending.is_empty();
         if !announces {
@@ -298,16 +302,24 @@ impl Writer {
                 &mut self.pending,
                 frame_bytes_max,
                 &mut records,
-                &mut debt,
+                &mut completions,
                 &mut applied,
             );
         }
-        debt.records_count = records.count;
+        completions.records_count = records.count;
         let records_checksum = records.checksums.finalize();
-        let announced_blocks = if announces { blocks_of(giant_bytes) } else { 0 };
-        self.finish_frame(debt.records_count, records_checksum, announced_blocks);
+        let announced_blocks = if announces {
+            blocks_of(payload_bytes)
+        } else {
+            0
+        };
+        self.finish_frame(
+            completions.records_count,
+            records_checksum,
+            announced_blocks,
+        );
         apply_to_disk_logs(&mut self.shared.lock(), &applied, lsn);
-        debt
+        completions
     }
 
     /// Puts the header before the records in `buffer`, and chains the next frame to it.
@@ -384,7 +396,7 @@ impl Writer {
         let mut touched: Vec<Arc<LiveSegment>> = Vec::with_capacity(1);
         while !rest.is_empty() {
             if lsn >= self.segments.end() {
-                let Some(spare) = self.keeper.take() else {
+                let Some(spare) = self.preallocator.take() else {
                     return Ok(None);
                 };
                 let is_frame_start = rest.len() == bytes.len();
@@ -418,7 +430,7 @@ impl Writer {
             let room = in_memory(segment.end().0 - lsn.0).min(rest.len());
             // Fill a segment only once the next one exists. Recovery relies on this to detect that the newest files are
             // missing.
-            if lsn.0 + on_disk(room) == self.segments.end().0 && !self.keeper.has_next() {
+            if lsn.0 + on_disk(room) == self.segments.end().0 && !self.preallocator.has_next() {
                 return Ok(None);
             }
             let (piece, behind) = rest.split_at(room);
@@ -435,10 +447,10 @@ impl Writer {
     }
 
     /// Completes a durable frame: runs its callbacks, evicts durable entries from memory, and retires purged segments.
-    fn settle(&mut self, debt: Debt, written_bytes: u64, took: Duration) {
+    fn complete(&mut self, completions: Completions, written_bytes: u64, took: Duration) {
         self.durable_through = self.chain.lsn;
         // A seal, or a frame with only a part of an append, completes no operation.
-        self.durable_ticket = self.durable_ticket.max(debt.durable_ticket);
+        self.durable_ticket = self.durable_ticket.max(completions.durable_ticket);
         // A seal means that the log was idle, so readers have caught up and the tail can go. Later readers use the
         // files.
         let tail_bytes_max = if self.needs_seal {
@@ -446,22 +458,22 @@ impl Writer {
         } else {
             0
         };
-        let stream =
-            (debt.purges && self.archiver.is_some()).then(|| Arc::new(self.segments.clone()));
+        let stream = (completions.purges && self.archiver.is_some())
+            .then(|| Arc::new(self.segments.clone()));
         let retired = {
             let mut state = self.shared.lock();
             let state = &mut *state;
             let counters = &mut state.counters;
             counters.written_bytes += written_bytes;
             counters.syncs_count += 1;
-            counters.records_count += u64::from(debt.records_count);
+            counters.records_count += u64::from(completions.records_count);
             counters.sync_last = took;
             counters.sync_began = None;
             counters.sync_max = counters.sync_max.max(took);
             counters.sync_average = (counters.sync_average * 7 + took) / 8;
             counters.durable_through = self.durable_through;
             counters.tail_bytes = evict(&mut state.groups, tail_bytes_max, self.durable_ticket);
-            let retired = if debt.purges {
+            let retired = if completions.purges {
                 retire(&mut self.segments, self.durable_through, state)
             } else {
                 Vec::new()
@@ -471,16 +483,20 @@ impl Writer {
             }
             retired
         };
-        for callback in debt.states.into_iter().chain(debt.appends.into_values()) {
+        for callback in completions
+            .states
+            .into_iter()
+            .chain(completions.appends.into_values())
+        {
             callback();
         }
         match (&self.archiver, stream) {
             (Some(archiver), Some(stream)) => archiver.put(retired.into_iter().map(|segment| {
                 let stream = Arc::clone(&stream);
-                Sealed { segment, stream }
+                PurgedSegment { segment, stream }
             })),
             _ if retired.is_empty() => {}
-            _ => self.keeper.retire(retired),
+            _ => self.preallocator.retire(retired),
         }
     }
 }
@@ -572,15 +588,15 @@ fn encode_ops(
     pending: &mut VecDeque<Queued>,
     frame_bytes_max: usize,
     records: &mut RecordWriter<'_>,
-    debt: &mut Debt,
+    completions: &mut Completions,
     applied: &mut Vec<Applied>,
 ) {
     while let Some(Queued { ticket, op }) = pending.pop_front() {
-        if let Some(rest) = encode_op(op, frame_bytes_max, records, debt, applied) {
+        if let Some(rest) = encode_op(op, frame_bytes_max, records, completions, applied) {
             pending.push_front(Queued { ticket, op: rest });
             return;
         }
-        debt.durable_ticket = ticket;
+        completions.durable_ticket = ticket;
         if records.buffer.len() >= frame_bytes_max {
             return;
         }
@@ -592,7 +608,7 @@ fn encode_op(
     op: Op,
     frame_bytes_max: usize,
     records: &mut RecordWriter<'_>,
-    debt: &mut Debt,
+    completions: &mut Completions,
     applied: &mut Vec<Applied>,
 ) -> Option<Op> {
     match op {
@@ -625,7 +641,7 @@ fn encode_op(
                     on_synced,
                 });
             }
-            debt.appends.insert(group, on_synced);
+            completions.appends.insert(group, on_synced);
         }
         Op::State {
             group,
@@ -634,7 +650,7 @@ fn encode_op(
         } => {
             records.state(group, &state);
             applied.push(Applied::State { group, state });
-            debt.states.push(on_synced);
+            completions.states.push(on_synced);
         }
         Op::Truncate { group, index } => {
             records.truncate_after(group, index);
@@ -643,7 +659,7 @@ fn encode_op(
         Op::Purge { group, upto } => {
             records.purge(group, upto);
             applied.push(Applied::Purge { group, upto });
-            debt.purges = true;
+            completions.purges = true;
         }
     }
     None
@@ -658,8 +674,8 @@ fn first_bytes(op: &Op) -> usize {
 }
 
 /// An upper bound on the blocks of a frame with one payload of this size.
-fn blocks_of(giant_bytes: usize) -> u32 {
-    u32::try_from(on_disk(giant_bytes).div_ceil(HEADER_BYTES) + 1).unwrap_or(u32::MAX)
+fn blocks_of(payload_bytes: usize) -> u32 {
+    u32::try_from(on_disk(payload_bytes).div_ceil(HEADER_BYTES) + 1).unwrap_or(u32::MAX)
 }
 
 /// How many entries fit into a frame that holds `used` bytes. An empty frame takes one entry of any size.
@@ -721,11 +737,11 @@ pub(crate) fn fail(policy: &Failure, shared: &Shared, error: WalError) {
         // Abort without waking the waiters. Their own errors would hide the cause.
         Failure::Abort => {
             // One write, so that it does not interleave with another thread's output.
-            let last_words = format!(
+            let message = format!(
                 "holdfast: the write-ahead log has failed: {error}. Aborting, because the state of the \
                  disk is unknown. A restart recovers every acknowledged write.\n"
             );
-            drop(std::io::stderr().write_all(last_words.as_bytes()));
+            drop(std::io::stderr().write_all(message.as_bytes()));
             std::process::abort();
         }
         Failure::Call(observer) => {

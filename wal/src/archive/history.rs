@@ -28,7 +28,7 @@ const OPEN_COUNT_MAX: usize = 2;
 pub struct History {
     log_id: [u8; 16],
     archived: Vec<ArchivedSegment>,
-    files: BTreeMap<u64, Place>,
+    files: BTreeMap<u64, Location>,
     unpacking: Arc<Mutex<VecDeque<Unpacking>>>,
 }
 
@@ -42,7 +42,7 @@ pub struct HistoryEnd {
 }
 
 #[derive(Clone)]
-enum Place {
+enum Location {
     Archived(PathBuf),
     Live(PathBuf),
 }
@@ -61,7 +61,7 @@ impl History {
         let mut files = BTreeMap::new();
         if let Some(wal) = wal {
             for (name, path) in files_in(wal)? {
-                files.extend(sequence_of(&name).map(|sequence| (sequence, Place::Live(path))));
+                files.extend(sequence_of(&name).map(|sequence| (sequence, Location::Live(path))));
             }
         }
         let mut archived = Vec::new();
@@ -69,7 +69,7 @@ impl History {
             for (name, path) in files_in(&directory_of(archive, &log_id))? {
                 if let Some(segment) = ArchivedSegment::of_name(&name) {
                     // A crash between archiving and reuse leaves two identical copies.
-                    files.insert(segment.sequence, Place::Archived(path));
+                    files.insert(segment.sequence, Location::Archived(path));
                     archived.push(segment);
                 }
             }
@@ -262,7 +262,7 @@ impl Survivors {
 
 /// A run of segment files, under their names in the log's directory.
 struct Run {
-    files: BTreeMap<u64, Place>,
+    files: BTreeMap<u64, Location>,
     unpacking: Arc<Mutex<VecDeque<Unpacking>>>,
 }
 
@@ -279,8 +279,8 @@ impl ReadableStorage for Run {
         let place = sequence_of(name).and_then(|sequence| self.files.get(&sequence));
         match place {
             None => Err(io::ErrorKind::NotFound.into()),
-            Some(Place::Live(path)) => Ok(Arc::new(PlainSegment::open(path)?)),
-            Some(Place::Archived(path)) => {
+            Some(Location::Live(path)) => Ok(Arc::new(PlainSegment::open(path)?)),
+            Some(Location::Archived(path)) => {
                 let path = path.clone();
                 let unpacking = Arc::clone(&self.unpacking);
                 Ok(Arc::new(Packed { path, unpacking }))

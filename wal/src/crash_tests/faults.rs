@@ -160,7 +160,7 @@ fn used_segments_are_kept_until_others_lack_their_space() {
         run.step(0, &Step::Purge(199)).expect("there is room");
     };
     let spares = |run: &Run, wanted: usize| {
-        // The keeper's thread gets there in its own time.
+        // The preallocator thread gets there asynchronously.
         while run.wal.stats().spares_count != wanted {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -192,9 +192,9 @@ fn a_failed_sync_ends_the_process_with_a_clear_last_message() {
         .output()
         .expect("this test binary can be run again");
     assert_eq!(ended.status.signal(), Some(SIGABRT), "{:?}", ended.status);
-    let last_words = String::from_utf8_lossy(&ended.stderr);
+    let message = String::from_utf8_lossy(&ended.stderr);
     let said = "the write-ahead log has failed: sync 0000000000000001.seg: simulated sync failure";
-    assert!(last_words.contains(said), "{last_words}");
+    assert!(message.contains(said), "{message}");
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn the_process_that_ends() {
     let mut run = Run::new(wal, Model::new(), Arc::default());
     run.step(1, &Step::State(1)).expect("open");
     run.wait();
-    // The keeper must have made all its spares, or the sync that fails is one of its own.
+    // Wait for all spares, or the failing sync could be the preallocator's.
     while run.wal.stats().spares_count < 2 {
         std::thread::yield_now();
     }

@@ -37,7 +37,7 @@ impl RemovedFile {
     /// An I/O error.
     pub fn give_back(self) -> io::Result<()> {
         match self.0 {
-            Some(file) if is_nobody_elses(&file)? => shrink(&file),
+            Some(file) if is_unshared(&file)? => shrink(&file),
             _ => Ok(()),
         }
     }
@@ -63,7 +63,7 @@ pub(super) fn shrink(file: &File) -> io::Result<()> {
 }
 
 /// Whether the file has no name and no other descriptor. Nobody can open it again after that.
-fn is_nobody_elses(file: &File) -> io::Result<bool> {
+fn is_unshared(file: &File) -> io::Result<bool> {
     Ok(file.metadata()?.nlink() == 0 && crate::kernel::try_lease(file))
 }
 
@@ -101,7 +101,7 @@ mod tests {
         std::fs::write(&path, &content).expect("written");
         let removed = remove();
         let file = removed.0.as_ref().expect("open");
-        assert!(is_nobody_elses(file).expect("a file"));
+        assert!(is_unshared(file).expect("a file"));
         shrink(file).expect("cut");
         assert!(file.metadata().expect("a file").len() < 2 << 20);
     }

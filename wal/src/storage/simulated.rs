@@ -78,9 +78,9 @@ struct Content {
 }
 
 /// A deterministic random number generator, so that equal seeds give equal disks.
-struct Chance(u64);
+struct SplitMix64(u64);
 
-impl Chance {
+impl SplitMix64 {
     fn next(&mut self) -> u64 {
         // One step of SplitMix64.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -167,7 +167,7 @@ impl SimulatedDisk {
     /// The disk as it would be after a power failure now.
     pub fn after_crash(&self, crash: Crash) -> SimulatedDisk {
         let mut disk = self.disk().clone();
-        let mut chance = Chance(if let Crash::Random(seed) = crash {
+        let mut chance = SplitMix64(if let Crash::Random(seed) = crash {
             seed
         } else {
             0
@@ -265,7 +265,7 @@ impl SimulatedDisk {
 }
 
 impl Content {
-    fn crash(&mut self, crash: Crash, chance: &mut Chance) {
+    fn crash(&mut self, crash: Crash, chance: &mut SplitMix64) {
         let mut bytes = self.synced.to_vec();
         let count = self.unsynced.len();
         for (number, (offset, written)) in self.unsynced.drain(..).enumerate() {

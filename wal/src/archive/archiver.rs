@@ -28,21 +28,21 @@ const PIECE_BYTES: usize = 1 << 20;
 const LEVEL: i32 = 1;
 
 /// A purged segment that waits to be archived.
-pub(crate) struct Sealed {
+pub(crate) struct PurgedSegment {
     pub(crate) segment: Arc<LiveSegment>,
     /// The log at the time of the purge. The segment's last frame may end in a later segment.
     pub(crate) stream: Arc<Segments>,
 }
 
-struct Kept {
+struct ArchivedFile {
     segment: ArchivedSegment,
     bytes: u64,
 }
 
 #[derive(Default)]
 struct Queue {
-    waiting: VecDeque<Sealed>,
-    kept: VecDeque<Kept>,
+    waiting: VecDeque<PurgedSegment>,
+    kept: VecDeque<ArchivedFile>,
     error: Option<String>,
     is_closing: bool,
 }
@@ -74,7 +74,7 @@ impl Archiver {
             } else if let Some(segment) = ArchivedSegment::of_name(&name) {
                 let size = storage.open(&name).and_then(|file| file.size_bytes());
                 let bytes = size.map_err(|e| failed("measure", e))?;
-                kept.push(Kept { segment, bytes });
+                kept.push(ArchivedFile { segment, bytes });
             }
         }
         kept.sort_by_key(|kept| kept.segment.sequence);
@@ -96,7 +96,7 @@ impl Archiver {
     }
 
     /// Queues segments, oldest first.
-    pub(crate) fn put(&self, sealed: impl IntoIterator<Item = Sealed>) {
+    pub(crate) fn put(&self, sealed: impl IntoIterator<Item = PurgedSegment>) {
         self.lock().waiting.extend(sealed);
         self.changed.notify_all();
     }
@@ -109,7 +109,8 @@ impl Archiver {
 
     pub(crate) fn stats(&self) -> ArchiveStats {
         let queue = self.lock();
-        let last_index = |kept: &Kept| kept.segment.indexes.as_ref().map(|range| *range.end());
+        let last_index =
+            |kept: &ArchivedFile| kept.segment.indexes.as_ref().map(|range| *range.end());
         ArchiveStats {
             segments_count: queue.kept.len(),
             bytes: queue.kept.iter().map(|kept| kept.bytes).sum(),
@@ -122,17 +123,17 @@ impl Archiver {
     /// Total size of the queued segments.
     pub(crate) fn waiting_bytes(&self) -> u64 {
         let queue = self.lock();
-        let bytes = |sealed: &Sealed| sealed.segment.header.segment_bytes;
+        let bytes = |sealed: &PurgedSegment| sealed.segment.header.segment_bytes;
         queue.waiting.iter().map(bytes).sum()
     }
 
     /// The thread's main loop.
-    pub(crate) fn run(&self, hand_on: impl Fn(Arc<LiveSegment>)) {
+    pub(crate) fn run(&self, release: impl Fn(Arc<LiveSegment>)) {
         while let Some((segment, stream)) = self.next() {
-            match self.keep(&segment, &stream) {
+            match self.archive(&segment, &stream) {
                 Ok(kept) => {
                     self.note(kept);
-                    hand_on(segment);
+                    release(segment);
                     self.remove_surplus();
                 }
                 Err(error) => self.pause(&error),
@@ -147,7 +148,7 @@ impl Archiver {
             if queue.is_closing {
                 return None;
             }
-            if let Some(Sealed { segment, stream }) = queue.waiting.front() {
+            if let Some(PurgedSegment { segment, stream }) = queue.waiting.front() {
                 return Some((Arc::clone(segment), Arc::clone(stream)));
             }
             queue = self
@@ -157,7 +158,7 @@ impl Archiver {
         }
     }
 
-    fn note(&self, kept: Kept) {
+    fn note(&self, kept: ArchivedFile) {
         let mut queue = self.lock();
         queue.waiting.pop_front();
         // After a crash between archiving and reuse, the segment is listed already.
@@ -183,7 +184,7 @@ impl Archiver {
     }
 
     /// Archives a segment: write, sync, verify, rename, sync the directory.
-    fn keep(&self, segment: &LiveSegment, stream: &Segments) -> Result<Kept, WalError> {
+    fn archive(&self, segment: &LiveSegment, stream: &Segments) -> Result<ArchivedFile, WalError> {
         let sequence = segment.header.sequence;
         let indexes = self.indexes(segment, stream)?;
         let kept = ArchivedSegment { sequence, indexes };
@@ -204,7 +205,7 @@ impl Archiver {
         self.storage
             .sync_names()
             .map_err(|e| WalError::io("sync", "the archive's directory", e))?;
-        Ok(Kept {
+        Ok(ArchivedFile {
             segment: kept,
             bytes,
         })

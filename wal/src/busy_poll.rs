@@ -10,12 +10,12 @@ const TRIED_EVERY: u32 = 64;
 
 /// The adaptive spin policy of one thread.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Lookout {
+pub struct BusyPoll {
     failed_count: u32,
     skipped_count: u32,
 }
 
-impl Lookout {
+impl BusyPoll {
     /// Whether to spin before this wait.
     pub const fn is_due(&mut self) -> bool {
         if self.failed_count < FAILED_COUNT_MAX {
@@ -40,12 +40,12 @@ mod tests {
 
     #[test]
     fn looks_in_vain_become_rare_and_one_that_pays_brings_them_back() {
-        let mut lookout = Lookout::default();
+        let mut busy_poll = BusyPoll::default();
         let mut looks = |comes: bool| {
             let due = (0..1000).filter(|_| {
-                let is_due = lookout.is_due();
+                let is_due = busy_poll.is_due();
                 if is_due {
-                    lookout.note(comes);
+                    busy_poll.note(comes);
                 }
                 is_due
             });

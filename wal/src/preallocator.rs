@@ -45,7 +45,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 type Listener = Arc<dyn Fn(Space) + Send + Sync>;
 
-struct Stock {
+struct Pool {
     spares: VecDeque<Spare>,
     retired: VecDeque<Arc<LiveSegment>>,
     next_sequence: u64,
@@ -65,7 +65,7 @@ struct Stock {
 }
 
 /// The pool of spare segments and the work of refilling it.
-pub(crate) struct Keeper {
+pub(crate) struct Preallocator {
     storage: Arc<dyn Storage>,
     segment_bytes: u64,
     spares_count: usize,
@@ -77,11 +77,11 @@ pub(crate) struct Keeper {
     is_drawn_on: AtomicBool,
     /// New segments must leave this much of the disk free.
     left_free_bytes: AtomicU64,
-    stock: Mutex<Stock>,
+    pool: Mutex<Pool>,
     changed: Condvar,
 }
 
-impl Keeper {
+impl Preallocator {
     pub(crate) fn new(
         options: &WalOptions,
         storage: Arc<dyn Storage>,
@@ -89,7 +89,7 @@ impl Keeper {
         last_sequence: u64,
     ) -> Self {
         let next_sequence = spares.back().map_or(last_sequence, |spare| spare.sequence) + 1;
-        let stock = Stock {
+        let pool = Pool {
             spares,
             retired: VecDeque::new(),
             next_sequence,
@@ -102,7 +102,7 @@ impl Keeper {
             listener: None,
             announced: Space::Plenty,
         };
-        Keeper {
+        Preallocator {
             storage,
             segment_bytes: options.segment_bytes,
             spares_count: options.spares_count,
@@ -111,65 +111,65 @@ impl Keeper {
             is_exhausted: AtomicBool::new(false),
             is_drawn_on: AtomicBool::new(false),
             left_free_bytes: AtomicU64::new(0),
-            stock: Mutex::new(stock),
+            pool: Mutex::new(pool),
             changed: Condvar::new(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Stock> {
-        self.stock.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Pool> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the next spare, and waits until one may be taken. `None` if the log closes first.
     pub(crate) fn take(&self) -> Option<Spare> {
-        let mut stock = self.lock();
+        let mut pool = self.lock();
         loop {
-            if self.may_take(&stock)
-                && let Some(spare) = stock.spares.pop_front()
+            if self.may_take(&pool)
+                && let Some(spare) = pool.spares.pop_front()
             {
-                stock.is_awaited = false;
-                self.note_space(&stock);
+                pool.is_awaited = false;
+                self.note_space(&pool);
                 self.changed.notify_all();
                 return Some(spare);
             }
-            if stock.is_closing {
+            if pool.is_closing {
                 return None;
             }
-            stock = self.await_spare(stock);
+            pool = self.await_spare(pool);
         }
     }
 
     /// Waits until there is a spare. Returns false if the log closes first.
     pub(crate) fn has_next(&self) -> bool {
-        let mut stock = self.lock();
-        while stock.spares.is_empty() {
-            if stock.is_closing {
+        let mut pool = self.lock();
+        while pool.spares.is_empty() {
+            if pool.is_closing {
                 return false;
             }
-            stock = self.await_spare(stock);
+            pool = self.await_spare(pool);
         }
-        stock.is_awaited = false;
+        pool.is_awaited = false;
         true
     }
 
     /// Tells the preallocator that the writer is waiting, and sleeps until the pool changes.
-    fn await_spare<'s>(&self, mut stock: MutexGuard<'s, Stock>) -> MutexGuard<'s, Stock> {
-        stock.is_awaited = true;
+    fn await_spare<'s>(&self, mut pool: MutexGuard<'s, Pool>) -> MutexGuard<'s, Pool> {
+        pool.is_awaited = true;
         self.changed.notify_all();
-        let changed = self.changed.wait(stock);
+        let changed = self.changed.wait(pool);
         changed.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the writer may take a spare now. It may take from the reserve only if the disk has room to refill the
     /// reserve plus one segment, or once the preallocator has found the disk full. Otherwise a fast writer could use up
     /// the reserve before clients' writes are refused, and no write could free space any more.
-    fn may_take(&self, stock: &Stock) -> bool {
-        let is_closing = stock.is_closing || stock.is_draining;
-        let is_decided = stock.is_blocked || !self.has_work(stock);
-        if is_closing || is_decided || stock.spares.len() > self.reserve_count {
+    fn may_take(&self, pool: &Pool) -> bool {
+        let is_closing = pool.is_closing || pool.is_draining;
+        let is_decided = pool.is_blocked || !self.has_work(pool);
+        if is_closing || is_decided || pool.spares.len() > self.reserve_count {
             return true;
         }
-        let missing_count = on_disk(self.reserve_count + 2 - stock.spares.len());
+        let missing_count = on_disk(self.reserve_count + 2 - pool.spares.len());
         let left_free = self.left_free_bytes.load(Ordering::Relaxed);
         let wanted_bytes = left_free.saturating_add(missing_count * self.segment_bytes);
         self.storage
@@ -213,26 +213,26 @@ impl Keeper {
         self.is_drawn_on.load(Ordering::Relaxed)
     }
 
-    fn note_space(&self, stock: &Stock) {
-        let is_exhausted = self.space_of(stock) == Space::ReserveOnly;
+    fn note_space(&self, pool: &Pool) {
+        let is_exhausted = self.space_of(pool) == Space::ReserveOnly;
         self.is_exhausted.store(is_exhausted, Ordering::Relaxed);
-        let is_drawn_on = is_exhausted && stock.spares.len() < self.reserve_count;
+        let is_drawn_on = is_exhausted && pool.spares.len() < self.reserve_count;
         self.is_drawn_on.store(is_drawn_on, Ordering::Relaxed);
     }
 
     pub(crate) fn counts(&self) -> (usize, u64) {
-        let stock = self.lock();
-        let retired = stock
+        let pool = self.lock();
+        let retired = pool
             .retired
             .iter()
             .map(|segment| segment.header.segment_bytes);
-        let bytes = stock
+        let bytes = pool
             .spares
             .iter()
             .map(|spare| spare.size_bytes)
             .chain(retired)
             .sum();
-        (stock.spares.len(), bytes)
+        (pool.spares.len(), bytes)
     }
 
     pub(crate) fn listen(&self, listener: Box<dyn Fn(Space) + Send + Sync>) {
@@ -250,8 +250,8 @@ impl Keeper {
         self.changed.notify_all();
     }
 
-    fn space_of(&self, stock: &Stock) -> Space {
-        match (stock.spares.len() > self.reserve_count, stock.is_blocked) {
+    fn space_of(&self, pool: &Pool) -> Space {
+        match (pool.spares.len() > self.reserve_count, pool.is_blocked) {
             (true, _) => Space::Plenty,
             (false, false) => Space::Low,
             (false, true) => Space::ReserveOnly,
@@ -261,27 +261,27 @@ impl Keeper {
     /// The thread's main loop. An error ends the log: after a failed directory sync, a segment could vanish with data
     /// reported durable, and a retry would prove nothing.
     pub(crate) fn run(&self) -> Result<(), WalError> {
-        let mut stock = self.lock();
+        let mut pool = self.lock();
         loop {
-            stock = self.announce(stock);
-            if stock.is_closing {
+            pool = self.announce(pool);
+            if pool.is_closing {
                 return Ok(());
             }
-            let has_work = self.has_work(&stock);
-            if has_work && !stock.is_blocked {
-                stock = self.step(stock)?;
+            let has_work = self.has_work(&pool);
+            if has_work && !pool.is_blocked {
+                pool = self.step(pool)?;
                 continue;
             }
             if !has_work {
-                stock = self
+                pool = self
                     .changed
-                    .wait(stock)
+                    .wait(pool)
                     .unwrap_or_else(PoisonError::into_inner);
                 continue;
             }
-            let waited = self.changed.wait_timeout(stock, RETRY_AFTER);
+            let waited = self.changed.wait_timeout(pool, RETRY_AFTER);
             let (back, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
-            stock = if timeout.timed_out() {
+            pool = if timeout.timed_out() {
                 self.step(back)?
             } else {
                 back
@@ -292,25 +292,25 @@ impl Keeper {
     /// Does one step for a log without threads. Returns whether it made progress.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn turn(&self) -> Result<bool, WalError> {
-        let stock = self.announce(self.lock());
-        if !self.has_work(&stock) || stock.is_closing {
+        let pool = self.announce(self.lock());
+        if !self.has_work(&pool) || pool.is_closing {
             return Ok(false);
         }
-        let stock = self.step(stock)?;
-        let stock = self.announce(stock);
-        Ok(!stock.is_blocked)
+        let pool = self.step(pool)?;
+        let pool = self.announce(pool);
+        Ok(!pool.is_blocked)
     }
 
     /// Whether a segment must be created, recycled or removed.
-    fn has_work(&self, stock: &Stock) -> bool {
-        let is_wanted = stock.spares.len() < self.spares_count + self.reserve_count;
-        is_wanted || !stock.retired.is_empty() || stock.spares.len() > self.kept_max(stock)
+    fn has_work(&self, pool: &Pool) -> bool {
+        let is_wanted = pool.spares.len() < self.spares_count + self.reserve_count;
+        is_wanted || !pool.retired.is_empty() || pool.spares.len() > self.kept_max(pool)
     }
 
     /// The maximum number of spares.
-    fn kept_max(&self, stock: &Stock) -> usize {
+    fn kept_max(&self, pool: &Pool) -> usize {
         let needed = self.spares_count + self.reserve_count;
-        if stock.is_short_of_space {
+        if pool.is_short_of_space {
             needed
         } else {
             needed.max(self.recycled_max)
@@ -321,59 +321,59 @@ impl Keeper {
     /// I/O.
     fn step<'a>(
         &'a self,
-        mut stock: MutexGuard<'a, Stock>,
-    ) -> Result<MutexGuard<'a, Stock>, WalError> {
-        let kept_max = self.kept_max(&stock);
-        if stock.spares.len() > kept_max
-            && let Some(last) = stock.spares.pop_back()
+        mut pool: MutexGuard<'a, Pool>,
+    ) -> Result<MutexGuard<'a, Pool>, WalError> {
+        let kept_max = self.kept_max(&pool);
+        if pool.spares.len() > kept_max
+            && let Some(last) = pool.spares.pop_back()
         {
             // Remove the last one, so that the numbers stay consecutive.
-            stock.next_sequence = last.sequence;
-            drop(stock);
+            pool.next_sequence = last.sequence;
+            drop(pool);
             self.remove(&last)?;
             return Ok(self.lock());
         }
-        let sequence = stock.next_sequence;
-        let retired = stock.retired.front().cloned();
-        drop(stock);
+        let sequence = pool.next_sequence;
+        let retired = pool.retired.front().cloned();
+        drop(pool);
         let result = match &retired {
-            Some(segment) => self.reuse(segment, sequence),
-            None => self.make(sequence).map(Some),
+            Some(segment) => self.recycle(segment, sequence),
+            None => self.create(sequence).map(Some),
         };
         if result.is_ok() {
             // The writer must not use a segment before its name is durable.
             self.sync_names()?;
         }
-        let mut stock = self.lock();
+        let mut pool = self.lock();
         match result {
             Ok(spare) => {
                 // Strictly oldest first: a gap in the numbers would look like a lost file.
                 if retired.is_some() {
-                    stock.retired.pop_front();
+                    pool.retired.pop_front();
                 }
-                if stock.is_blocked {
+                if pool.is_blocked {
                     info!("log segment preallocation has resumed");
                 }
-                stock.is_blocked = false;
+                pool.is_blocked = false;
                 if let Some(spare) = spare {
-                    stock.next_sequence = spare.sequence + 1;
-                    stock.spares.push_back(spare);
+                    pool.next_sequence = spare.sequence + 1;
+                    pool.spares.push_back(spare);
                 }
             }
             Err(error) => {
                 let shortage = Shortage::of(&error);
-                let is_new = !stock.is_blocked || stock.shortage != shortage;
-                stock.shortage = shortage;
-                if is_new && !stock.is_closing {
+                let is_new = !pool.is_blocked || pool.shortage != shortage;
+                pool.shortage = shortage;
+                if is_new && !pool.is_closing {
                     warn!(%error, "cannot preallocate a log segment; retrying");
                 }
-                stock.is_blocked = true;
-                stock.is_short_of_space |= error.kind() == io::ErrorKind::StorageFull;
+                pool.is_blocked = true;
+                pool.is_short_of_space |= error.kind() == io::ErrorKind::StorageFull;
             }
         }
-        self.note_space(&stock);
+        self.note_space(&pool);
         self.changed.notify_all();
-        Ok(stock)
+        Ok(pool)
     }
 
     fn sync_names(&self) -> Result<(), WalError> {
@@ -400,16 +400,16 @@ impl Keeper {
     }
 
     /// Calls the listener if `space` has changed.
-    fn announce<'a>(&'a self, mut stock: MutexGuard<'a, Stock>) -> MutexGuard<'a, Stock> {
-        let space = self.space_of(&stock);
-        if space == stock.announced {
-            return stock;
+    fn announce<'a>(&'a self, mut pool: MutexGuard<'a, Pool>) -> MutexGuard<'a, Pool> {
+        let space = self.space_of(&pool);
+        if space == pool.announced {
+            return pool;
         }
-        stock.announced = space;
-        let Some(listener) = stock.listener.clone() else {
-            return stock;
+        pool.announced = space;
+        let Some(listener) = pool.listener.clone() else {
+            return pool;
         };
-        drop(stock);
+        drop(pool);
         listener(space);
         self.lock()
     }
@@ -420,12 +420,13 @@ impl Keeper {
         if left_free == 0 || self.storage.free_bytes()? >= left_free + self.segment_bytes {
             return Ok(());
         }
-        let what = format!("the last {left_free} bytes of the disk are reserved for the next snapshot");
+        let what =
+            format!("the last {left_free} bytes of the disk are reserved for the next snapshot");
         Err(io::Error::new(io::ErrorKind::StorageFull, what))
     }
 
     /// Creates a segment: write, sync the file, rename. The caller syncs the directory.
-    fn make(&self, sequence: u64) -> io::Result<Spare> {
+    fn create(&self, sequence: u64) -> io::Result<Spare> {
         self.check_room()?;
         let unfinished = unfinished_name(sequence);
         let made = self.storage.create(&unfinished).and_then(|file| {
@@ -434,7 +435,7 @@ impl Keeper {
             let bulk = self.storage.open_for_bulk(&unfinished)?;
             let mut zeros = AlignedBuffer::with_capacity(PIECE_BYTES);
             let mut zeroed_bytes = 0;
-            while zeroed_bytes < self.segment_bytes && !(is_whole && self.is_needed(&self.lock())) {
+            while zeroed_bytes < self.segment_bytes && !(is_whole && self.is_urgent(&self.lock())) {
                 if self.lock().is_closing {
                     return Err(io::ErrorKind::Interrupted.into());
                 }
@@ -445,7 +446,7 @@ impl Keeper {
                 if zeroed_bytes.is_multiple_of(SYNCED_BYTES) {
                     bulk.sync()?;
                 }
-                self.give_way(began.elapsed());
+                self.throttle(began.elapsed());
             }
             bulk.sync()?;
             // Sync the writer's handle too, so that its first sync is cheap.
@@ -470,24 +471,24 @@ impl Keeper {
     }
 
     /// Pauses after a chunk that took `took`, to leave the disk to the writer. An urgent segment is not paused.
-    fn give_way(&self, took: Duration) {
+    fn throttle(&self, took: Duration) {
         let Some(pause) = pause_after(took) else {
             return;
         };
-        let goes_on = |stock: &mut Stock| !stock.is_closing && !self.is_needed(stock);
+        let goes_on = |pool: &mut Pool| !pool.is_closing && !self.is_urgent(pool);
         drop(self.changed.wait_timeout_while(self.lock(), pause, goes_on));
     }
 
     /// Whether the segment in progress is urgent: the writer waits for it, clients' writes are being refused, or the
     /// reserve is incomplete.
-    fn is_needed(&self, stock: &Stock) -> bool {
-        let is_reserve = stock.spares.len() < self.reserve_count;
-        stock.is_awaited || stock.is_draining || stock.is_blocked || is_reserve
+    fn is_urgent(&self, pool: &Pool) -> bool {
+        let is_reserve = pool.spares.len() < self.reserve_count;
+        pool.is_awaited || pool.is_draining || pool.is_blocked || is_reserve
     }
 
     /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
     /// A segment of another size is removed instead.
-    fn reuse(&self, segment: &LiveSegment, sequence: u64) -> io::Result<Option<Spare>> {
+    fn recycle(&self, segment: &LiveSegment, sequence: u64) -> io::Result<Option<Spare>> {
         let size_bytes = segment.header.segment_bytes;
         if size_bytes != self.segment_bytes {
             self.storage.remove(&segment.name())?;
@@ -523,17 +524,23 @@ mod tests {
         (options.spares_count, options.reserve_count) = (1, 1);
         let disk = SimulatedDisk::new(Method::Fdatasync);
         disk.limit_bytes(3 * options.segment_bytes);
-        let keeper = Keeper::new(&options, Arc::new(disk), VecDeque::new(), 0);
-        let turn = || keeper.turn().expect("a full disk is no failure");
+        let preallocator = Preallocator::new(&options, Arc::new(disk), VecDeque::new(), 0);
+        let turn = || preallocator.turn().expect("a full disk is no failure");
         while turn() {}
         for is_full in [false, true] {
-            assert!(keeper.take().is_some());
-            assert!(!keeper.may_take(&keeper.lock()), "the reserve is left");
-            assert_eq!(keeper.space(), Space::Low);
+            assert!(preallocator.take().is_some());
+            assert!(
+                !preallocator.may_take(&preallocator.lock()),
+                "the reserve is left"
+            );
+            assert_eq!(preallocator.space(), Space::Low);
             assert_eq!(turn(), !is_full);
         }
-        assert_eq!(keeper.space(), Space::ReserveOnly);
-        assert!(keeper.take().is_some(), "what was on its way takes it");
+        assert_eq!(preallocator.space(), Space::ReserveOnly);
+        assert!(
+            preallocator.take().is_some(),
+            "what was on its way takes it"
+        );
     }
 
     #[test]
@@ -543,14 +550,20 @@ mod tests {
         (options.spares_count, options.reserve_count) = (2, 1);
         let disk = Arc::new(SimulatedDisk::new(Method::Fdatasync));
         disk.limit_bytes(options.segment_bytes);
-        let keeper = Keeper::new(&options, disk.clone(), VecDeque::new(), 0);
-        let turn = || keeper.turn().expect("a full disk is no failure");
-        assert!(keeper.is_needed(&keeper.lock()), "the reserve is missing");
+        let preallocator = Preallocator::new(&options, disk.clone(), VecDeque::new(), 0);
+        let turn = || preallocator.turn().expect("a full disk is no failure");
+        assert!(
+            preallocator.is_urgent(&preallocator.lock()),
+            "the reserve is missing"
+        );
         while turn() {}
-        assert!(keeper.is_needed(&keeper.lock()), "writes are refused");
+        assert!(
+            preallocator.is_urgent(&preallocator.lock()),
+            "writes are refused"
+        );
         disk.limit_bytes(9 * options.segment_bytes);
         assert!(turn());
-        assert!(!keeper.is_needed(&keeper.lock()));
+        assert!(!preallocator.is_urgent(&preallocator.lock()));
     }
 
     #[test]
