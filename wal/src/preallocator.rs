@@ -356,6 +356,7 @@ impl Preallocator {
                 }
                 pool.is_blocked = false;
                 if let Some(spare) = spare {
+                    assert_eq!(spare.sequence, pool.next_sequence, "number of a new spare");
                     pool.next_sequence = spare.sequence + 1;
                     pool.spares.push_back(spare);
                 }

@@ -222,6 +222,11 @@ fn describe_cut(scan: &Scan, end: &ScanEnd) -> Cut {
 
 /// Makes the recovered end durable: rewrites uncertified frames, erases the truncated ones, and syncs.
 fn make_end_durable(scan: &Scan, end: &ScanEnd, verdict: Verdict) -> Result<(), WalError> {
+    let (certified, kept) = (end.vouched, end.chain.lsn);
+    assert!(
+        certified <= kept,
+        "ending the log at {kept}, but it is durable up to {certified}"
+    );
     // Frames that no later header certifies may exist only in the page cache. After a failed sync their pages may even
     // be marked clean. Only writing them again makes them durable for certain.
     let mut buffer = AlignedBuffer::with_capacity(256 * BLOCK);

@@ -402,6 +402,7 @@ impl Writer {
                 let Some(spare) = self.preallocator.take() else {
                     return Ok(None);
                 };
+                self.assert_follows(spare.sequence, lsn);
                 let is_frame_start = rest.len() == bytes.len();
                 let header = SegmentHeader {
                     sequence: spare.sequence,
@@ -449,9 +450,30 @@ impl Writer {
         }))
     }
 
+    /// Recovery takes a gap in segment numbers or stream positions for a lost file.
+    fn assert_follows(&self, sequence: u64, base: Lsn) {
+        if let Some(last) = self.segments.list.last() {
+            assert_eq!(
+                sequence,
+                last.header.sequence + 1,
+                "number of a new segment"
+            );
+            assert_eq!(base, last.end(), "start of segment {sequence}");
+        }
+    }
+
     /// Completes a durable frame: runs its callbacks, evicts durable entries from memory, and retires purged segments.
     fn complete(&mut self, completions: Completions, written_bytes: u64, took: Duration) {
-        self.durable_through = self.chain.lsn;
+        let (durable, end) = (self.chain.lsn, self.segments.end());
+        assert!(
+            self.durable_through < durable,
+            "the frame that ends at {durable} was durable already"
+        );
+        assert!(
+            durable <= end,
+            "{durable} is durable, but the segments end at {end}"
+        );
+        self.durable_through = durable;
         // A seal, or a frame with only a part of an append, completes no operation.
         self.durable_ticket = self.durable_ticket.max(completions.durable_ticket);
         // A seal means that the log was idle, so readers have caught up and the tail can go. Later readers use the
@@ -520,7 +542,14 @@ fn retire(segments: &mut Segments, durable: Lsn, state: &State) -> Vec<Arc<LiveS
             .is_some_and(|first| first <= needed && first < durable)
     };
     let first = segments.list.iter().rposition(may_be_first).unwrap_or(0);
-    segments.list.drain(..first).collect()
+    let retired: Vec<_> = segments.list.drain(..first).collect();
+    if let Some(end) = retired.last().map(|last| last.end()) {
+        assert!(
+            end <= needed,
+            "retiring up to {end}, but {needed} is still needed"
+        );
+    }
+    retired
 }
 
 /// The first frame start in a new segment at `base`, while a frame that ends at `frame_end` is being written. It is
@@ -541,6 +570,11 @@ fn previous_checksum(frame: &[u8]) -> u32 {
 }
 
 fn write(segment: &LiveSegment, bytes: &[u8], offset: u64) -> Result<(), WalError> {
+    let (end, size) = (offset + on_disk(bytes.len()), segment.header.segment_bytes);
+    assert!(
+        end <= size,
+        "a write up to byte {end} of a segment of {size} bytes"
+    );
     segment
         .file
         .write_at(bytes, offset)

@@ -160,7 +160,15 @@ impl Archiver {
 
     fn note(&self, kept: ArchivedFile) {
         let mut queue = self.lock();
-        queue.waiting.pop_front();
+        let released = queue
+            .waiting
+            .pop_front()
+            .map(|it| it.segment.header.sequence);
+        assert_eq!(
+            released,
+            Some(kept.segment.sequence),
+            "only the archived segment may be recycled"
+        );
         // After a crash between archiving and reuse, the segment is listed already.
         let sequence = kept.segment.sequence;
         queue.kept.retain(|old| old.segment.sequence != sequence);

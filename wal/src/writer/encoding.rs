@@ -165,6 +165,9 @@ pub(super) fn apply_to_disk_logs(state: &mut State, applied: &[Applied], frame: 
         match change {
             Applied::Entries { group, first, last } => {
                 let disk = &mut state.groups.entry(*group).or_default().disk;
+                // Recovery refuses a log with a gap, so none may be written.
+                let expected = disk.next_index().unwrap_or(*first);
+                assert_eq!(*first, expected, "next index of {group}");
                 // One index point serves all entries of a frame.
                 disk.entry(*first, frame);
                 disk.entry(*last, frame);
