@@ -55,6 +55,7 @@ impl Stepper {
     }
 
     /// Whether a frame was written and is to be synced.
+    #[deprecated(note = "call `sync`, which does nothing if no frame was written")]
     pub fn must_sync(&self) -> bool {
         self.unsynced.is_some()
     }

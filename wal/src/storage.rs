@@ -21,6 +21,7 @@ mod simulated;
 pub use directories::create_directory;
 pub use files::{DESCRIPTORS_MAX, FileStorage, is_in_use, is_log_file};
 #[cfg(any(test, feature = "lossy-disk"))]
+#[expect(deprecated, reason = "exported for programs that still use them")]
 pub use lossy::{LossyOptions, LossyStorage};
 pub use read_only::{PlainFile, PlainSegment, ReadableFile, ReadableStorage};
 pub use removal::RemovedFile;

@@ -4,6 +4,8 @@
 //! file early, as with page cache writeback, so a kill can tear a write. Syncs can be made to do nothing, to check that
 //! a test notices.
 
+#![expect(deprecated, reason = "this module implements the deprecated types")]
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -21,6 +23,7 @@ const UNSYNCED_SUFFIX: &str = ".unsynced.tmp";
 
 /// How the disk misbehaves.
 #[derive(Debug, Clone, Copy, Default)]
+#[deprecated(note = "use `SimulatedDisk`, of the feature `simulated-disk`")]
 pub struct LossyOptions {
     /// Syncs return at once and make nothing durable, like a build without `fsync`.
     pub syncs_lie: bool,
@@ -61,6 +64,7 @@ impl LossyOptions {
 }
 
 /// The files of one directory behind a volatile write cache.
+#[deprecated(note = "use `SimulatedDisk`, of the feature `simulated-disk`")]
 pub struct LossyStorage {
     files: FileStorage,
     options: LossyOptions,

@@ -155,6 +155,7 @@ impl SimulatedDisk {
     }
 
     /// Each sync takes this long from now on.
+    #[deprecated(note = "it sleeps in real time; use `Stepper` to decide when a sync completes")]
     pub fn delay_syncs(&self, delay: Duration) {
         self.disk().sync_delay = delay;
     }
