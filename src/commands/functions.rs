@@ -15,11 +15,11 @@ use super::scripting::{
 };
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
-use crate::scripting::Kind;
-use crate::scripting::libraries::Libraries;
-use crate::scripting::machine::{Job, Machine};
 use crate::scripting::run::{self, ScriptFlags, Start};
 use crate::session::Session;
+use holdfast_lua::FunctionRegistry;
+use holdfast_lua::Kind;
+use holdfast_lua::{Job, Vm};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
@@ -199,20 +199,20 @@ fn call(
     let need = core.keyspace.dirty.need_of_libraries();
     session.need = need;
     follow(core)?;
-    let Some((key, facts)) = core.scripts.libraries.function(wanted) else {
+    let Some((key, info)) = core.scripts.libraries.function(wanted) else {
         return Err(CommandError::NoFunction);
     };
-    let flags = ScriptFlags::read(&facts.flags).unwrap_or_default();
-    let name = String::from_utf8_lossy(&facts.name).into_owned();
+    let flags = ScriptFlags::read(&info.flags).unwrap_or_default();
+    let name = String::from_utf8_lossy(&info.name).into_owned();
     let count = number::parse_i64(args.next()?).ok_or(CommandError::KeysNotANumber)?;
     let keys = check_keys_count(count, args)?;
-    let machine = take(core)?;
+    let vm = take(core)?;
     run::start(
         core,
         session,
         Start {
             kind: Kind::Function,
-            machine,
+            vm,
             job: Job::CallFunction(key, keys),
             name: &name,
             flags,
@@ -224,7 +224,7 @@ fn call(
     )
 }
 
-fn take(core: &mut Core) -> Result<Box<Machine>, CommandError> {
+fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let memory_bytes_max = core.config.scripts.memory_bytes_max;
     core.scripts
         .take(Kind::Function, memory_bytes_max)
@@ -236,20 +236,20 @@ pub(crate) fn follow(core: &mut Core) -> Result<(), CommandError> {
     if core.scripts.libraries.is_current(&core.keyspace.scripts) {
         return Ok(());
     }
-    with_machine(core, |core, machine| {
+    with_vm(core, |core, vm| {
         let store = &core.keyspace.scripts;
-        core.scripts.libraries.follow(store, machine);
+        core.scripts.libraries.follow(store, vm);
         Ok(())
     })
 }
 
-fn with_machine<R>(
+fn with_vm<R>(
     core: &mut Core,
-    body: impl FnOnce(&mut Core, &mut Machine) -> Result<R, CommandError>,
+    body: impl FnOnce(&mut Core, &mut Vm) -> Result<R, CommandError>,
 ) -> Result<R, CommandError> {
-    let mut machine = take(core)?;
-    let result = body(core, &mut machine);
-    core.scripts.put_back(Kind::Function, machine);
+    let mut vm = take(core)?;
+    let result = body(core, &mut vm);
+    core.scripts.put_back(Kind::Function, vm);
     result
 }
 
@@ -275,11 +275,11 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     if is_there && !replaces {
         return Err(CommandError::LibraryExists(text(&name)));
     }
-    with_machine(core, |core, machine| {
+    with_vm(core, |core, vm| {
         let leaving: &[&[u8]] = if is_there { &[&name] } else { &[] };
         let libraries = &mut core.scripts.libraries;
         libraries
-            .load(&name, &code, machine, leaving)
+            .load(&name, &code, vm, leaving)
             .map_err(run::error)
     })?;
     run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
@@ -298,8 +298,8 @@ fn delete(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if core.keyspace.scripts.library(name).is_none() {
         return Err(CommandError::NoLibrary);
     }
-    with_machine(core, |core, machine| {
-        core.scripts.libraries.remove(name, machine);
+    with_vm(core, |core, vm| {
+        core.scripts.libraries.remove(name, vm);
         Ok(())
     })?;
     run::record(core, &[b"FUNCTION", b"DELETE", name])?;
@@ -361,7 +361,7 @@ impl Policy {
     }
 }
 
-/// All that is there and all that comes is loaded into a new machine first: if any of it does not go
+/// All that is there and all that comes is loaded into a new vm first: if any of it does not go
 /// together, nothing has changed.
 fn restore(
     core: &mut Core,
@@ -375,15 +375,15 @@ fn restore(
         RestoreError::BadData(_) => CommandError::FunctionPayload,
     })?;
     session.need = core.keyspace.dirty.need_of_libraries();
-    let machine = Machine::new(Kind::Function, core.config.scripts.memory_bytes_max);
-    let mut machine = machine.map_err(|_| CommandError::FunctionPayload)?;
-    let mut libraries = Libraries::default();
-    if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut machine) {
-        machine.quit();
+    let vm = Vm::new(Kind::Function, core.config.scripts.memory_bytes_max);
+    let mut vm = vm.map_err(|_| CommandError::FunctionPayload)?;
+    let mut libraries = FunctionRegistry::default();
+    if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut vm) {
+        vm.quit();
         return Err(error);
     }
     core.scripts.forget_functions();
-    core.scripts.put_back(Kind::Function, Box::new(machine));
+    core.scripts.put_back(Kind::Function, Box::new(vm));
     core.scripts.libraries = libraries;
     if policy == Policy::Flush {
         run::record(core, &[b"FUNCTION", b"FLUSH"])?;
@@ -403,8 +403,8 @@ fn load_together(
     core: &Core,
     arriving: &[Vec<u8>],
     policy: Policy,
-    libraries: &mut Libraries,
-    machine: &mut Machine,
+    libraries: &mut FunctionRegistry,
+    vm: &mut Vm,
 ) -> Result<(), CommandError> {
     let mut named = Vec::with_capacity(arriving.len());
     for code in arriving {
@@ -419,13 +419,13 @@ fn load_together(
             return Err(CommandError::RestoredLibraryExists(text(&kept.name)));
         }
         if !arrives && policy != Policy::Flush {
-            let loaded = libraries.load(&kept.name, &kept.code, machine, &[]);
+            let loaded = libraries.load(&kept.name, &kept.code, vm, &[]);
             loaded.map_err(run::error)?;
         }
     }
     for (name, code) in named {
         let code: Arc<[u8]> = code.as_slice().into();
-        let loaded = libraries.load(&name, &code, machine, &[]);
+        let loaded = libraries.load(&name, &code, vm, &[]);
         loaded.map_err(run::error)?;
     }
     Ok(())

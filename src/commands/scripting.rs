@@ -10,10 +10,10 @@ use holdfast_engine::{Args, CommandError, number};
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
 use crate::registry::Registered;
-use crate::scripting::Kind;
-use crate::scripting::machine::{Job, Machine};
 use crate::scripting::run::{self, ScriptFlags, Start};
 use crate::session::Session;
+use holdfast_lua::Kind;
+use holdfast_lua::{Job, Vm};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
@@ -202,7 +202,7 @@ pub(crate) fn may_write(core: &Core, command: &Registered, words: &[&[u8]]) -> b
             .scripts
             .libraries
             .function(wanted)
-            .and_then(|(_, facts)| ScriptFlags::read(&facts.flags).ok()),
+            .and_then(|(_, info)| ScriptFlags::read(&info.flags).ok()),
         _ => return false,
     };
     !flags.unwrap_or_default().no_writes
@@ -268,20 +268,20 @@ fn evaluate(
     let keys = read_keys_count(args)?;
     let sha = ScriptSha::of(body);
     core.scripts.follow(core.keyspace.scripts.scripts_version());
-    let mut machine = take(core)?;
+    let mut vm = take(core)?;
     let flags = match core.scripts.flags(&sha) {
         Some(flags) => flags,
         None => {
-            let flags = compile(core, &mut machine, sha, body);
+            let flags = compile(core, &mut vm, sha, body);
             let flags = match flags {
                 Ok(flags) => flags,
                 Err(error) => {
-                    core.scripts.put_back(Kind::Eval, machine);
+                    core.scripts.put_back(Kind::Eval, vm);
                     return Err(error);
                 }
             };
             if core.keyspace.scripts.script(&sha).is_none() {
-                core.scripts.note_evaluated(&mut machine, sha, body.len());
+                core.scripts.note_evaluated(&mut vm, sha, body.len());
             }
             flags
         }
@@ -291,7 +291,7 @@ fn evaluate(
         session,
         args,
         Called {
-            machine,
+            vm,
             sha,
             keys,
             flags,
@@ -310,7 +310,7 @@ fn evaluate_known(
     let keys = read_keys_count(args)?;
     core.scripts.follow(core.keyspace.scripts.scripts_version());
     session.need = core.keyspace.dirty.need_of_scripts();
-    let (flags, machine) = match core.scripts.flags(&sha) {
+    let (flags, vm) = match core.scripts.flags(&sha) {
         Some(flags) => (flags, take(core)?),
         None => compile_loaded(core, sha)?,
     };
@@ -319,7 +319,7 @@ fn evaluate_known(
         session,
         args,
         Called {
-            machine,
+            vm,
             sha,
             keys,
             flags,
@@ -329,23 +329,20 @@ fn evaluate_known(
 }
 
 /// Compiles a script that was loaded, by this process or before it.
-fn compile_loaded(
-    core: &mut Core,
-    sha: ScriptSha,
-) -> Result<(ScriptFlags, Box<Machine>), CommandError> {
+fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<Vm>), CommandError> {
     let loaded = core.keyspace.scripts.script(&sha);
     let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
-    let mut machine = take(core)?;
-    match compile(core, &mut machine, sha, &body) {
-        Ok(flags) => Ok((flags, machine)),
+    let mut vm = take(core)?;
+    match compile(core, &mut vm, sha, &body) {
+        Ok(flags) => Ok((flags, vm)),
         Err(error) => {
-            core.scripts.put_back(Kind::Eval, machine);
+            core.scripts.put_back(Kind::Eval, vm);
             Err(error)
         }
     }
 }
 
-fn take(core: &mut Core) -> Result<Box<Machine>, CommandError> {
+fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let memory_bytes_max = core.config.scripts.memory_bytes_max;
     core.scripts
         .take(Kind::Eval, memory_bytes_max)
@@ -354,16 +351,16 @@ fn take(core: &mut Core) -> Result<Box<Machine>, CommandError> {
 
 fn compile(
     core: &mut Core,
-    machine: &mut Machine,
+    vm: &mut Vm,
     sha: ScriptSha,
     body: &[u8],
 ) -> Result<ScriptFlags, CommandError> {
-    core.scripts.compile(machine, sha, body).map_err(run::error)
+    core.scripts.compile(vm, sha, body).map_err(run::error)
 }
 
 /// A script that is about to run.
 struct Called {
-    machine: Box<Machine>,
+    vm: Box<Vm>,
     sha: ScriptSha,
     keys: usize,
     flags: ScriptFlags,
@@ -382,7 +379,7 @@ fn start(
         session,
         Start {
             kind: Kind::Eval,
-            machine: called.machine,
+            vm: called.vm,
             job: Job::Run(called.sha, called.keys),
             name: called.sha.as_str(),
             flags: called.flags,
@@ -401,9 +398,9 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let sha = ScriptSha::of(body);
     core.scripts.follow(core.keyspace.scripts.scripts_version());
     if core.scripts.flags(&sha).is_none() {
-        let mut machine = take(core)?;
-        let compiled = compile(core, &mut machine, sha, body);
-        core.scripts.put_back(Kind::Eval, machine);
+        let mut vm = take(core)?;
+        let compiled = compile(core, &mut vm, sha, body);
+        core.scripts.put_back(Kind::Eval, vm);
         compiled?;
     }
     core.scripts.note_loaded(&sha);

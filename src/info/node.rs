@@ -3,9 +3,9 @@
 use super::leader_counts::LeaderCounts;
 use super::{Text, human, process};
 use crate::core::Core;
-use crate::scripting::Kind;
 use crate::session::{Closing, Session};
 use crate::{REDIS_VERSION, allocator};
+use holdfast_lua::Kind;
 
 /// `# Server`.
 pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {

@@ -3,10 +3,19 @@
 //! value of its own of each argument and each result costs as much as the command itself
 //! (`docs/internals/performance.md`). All that is not passed through by every call is on mlua, in the server.
 
-mod calls;
-#[cfg(test)]
-mod tests;
-mod words;
+mod argv;
+mod ffi;
+mod functions;
+mod hook;
+mod interpreter;
+mod native;
+mod result;
+mod stdlib;
+mod vm;
 
-pub use calls::{Entry, Host, with_calls};
-pub use words::{Words, number_text};
+#[doc(hidden)]
+pub use argv::Argv as Words;
+pub use argv::{Argv, number_text};
+pub use ffi::{Entry, Host, with_calls};
+pub use functions::{FunctionRegistry, LoadedLibrary};
+pub use vm::{FunctionInfo, Job, Kind, Mailbox, Outcome, Request, Vm};

@@ -8,11 +8,10 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError, Engine};
+use holdfast_lua::{Job, Kind, Mailbox, Outcome, Request, Vm};
 use holdfast_resp::Reply;
 use smallvec::SmallVec;
 
-use super::Kind;
-use super::machine::{Ask, Exchange, Job, Machine, Outcome};
 use super::suspended::Suspended;
 use crate::acl::denials::DenialContext;
 use crate::core::Core;
@@ -77,7 +76,7 @@ impl ScriptFlags {
 /// What is to run.
 pub(crate) struct Start<'a> {
     pub kind: Kind,
-    pub machine: Box<Machine>,
+    pub vm: Box<Vm>,
     pub job: Job,
     /// What errors call it.
     pub name: &'a str,
@@ -131,7 +130,7 @@ pub(crate) fn start(
     session.need = session.need.max(start.need);
     let is_out_of_memory = memory::make_room(core) == memory::Room::Lacking;
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
-        core.scripts.put_back(start.kind, start.machine);
+        core.scripts.put_back(start.kind, start.vm);
         return Err(error(Outcome::failed(text)));
     }
     if let Some(cacher) = &session.tracking {
@@ -149,21 +148,21 @@ pub(crate) fn start(
         is_out_of_memory,
         effects_bytes_before: core.replication.effects.bytes(),
     };
-    let mut machine = start.machine;
-    prepare(core, session, &machine, start.name, start.words);
-    machine.give(start.job);
-    let step = advance(core, &mut machine, &mut running);
+    let mut vm = start.vm;
+    prepare(core, session, &vm, start.name, start.words);
+    vm.give(start.job);
+    let step = advance(core, &mut vm, &mut running);
     match step {
         Step::Done => {
             session.need = session.need.max(running.need);
-            let outcome = machine.outcome();
-            let result = finish(session, &machine, outcome);
-            core.scripts.put_back(running.kind, machine);
+            let outcome = vm.outcome();
+            let result = finish(session, &vm, outcome);
+            core.scripts.put_back(running.kind, vm);
             result
         }
         Step::Suspended => {
             blocked::block_for_work(core, session, start.command);
-            let suspended = Suspended::new(machine, running, start.name, start.command);
+            let suspended = Suspended::new(vm, running, start.name, start.command);
             core.suspend(suspended);
             Ok(())
         }
@@ -190,41 +189,35 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
     Ok(())
 }
 
-fn prepare(core: &Core, session: &Session, machine: &Machine, name: &str, words: &[&[u8]]) {
-    let exchange = &machine.exchange;
-    let mut given = exchange.words.borrow_mut();
+fn prepare(core: &Core, session: &Session, vm: &Vm, name: &str, words: &[&[u8]]) {
+    let mailbox = &vm.mailbox;
+    let mut given = mailbox.words.borrow_mut();
     given.clear();
     for word in words {
         given.push(word);
     }
-    let mut shown = exchange.name.borrow_mut();
+    let mut shown = mailbox.name.borrow_mut();
     shown.clear();
     shown.push_str(name);
-    exchange.position.replace(None);
-    let mut result = exchange.result.borrow_mut();
+    mailbox.position.replace(None);
+    let mut result = mailbox.result.borrow_mut();
     result.truncate(0);
     result.set_protocol(session.out.reply.protocol());
     let threshold = Duration::from_millis(core.config.busy_reply_threshold_ms);
     let far = Duration::from_secs(365 * 24 * 3600);
     let threshold = if threshold.is_zero() { far } else { threshold };
-    exchange
+    mailbox
         .slice_ends
         .set(core.command_began + threshold.min(far));
     let steps_max = core.config.scripts.steps_max;
-    exchange
-        .steps_left
-        .set((steps_max > 0).then_some(steps_max));
+    mailbox.steps_left.set((steps_max > 0).then_some(steps_max));
 }
 
 /// Writes what a script answers, or returns its error.
-pub(super) fn finish(
-    session: &mut Session,
-    machine: &Machine,
-    outcome: Outcome,
-) -> Result<(), CommandError> {
+pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result<(), CommandError> {
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
-            let mut result = machine.exchange.result.borrow_mut();
+            let mut result = vm.mailbox.result.borrow_mut();
             session.out.reply.append(&mut result);
             trim(&mut result);
             Ok(())
@@ -257,26 +250,26 @@ fn trim(reply: &mut Reply) {
 }
 
 /// Lets a script go on until it ends or its slice of time does.
-pub(super) fn advance(core: &mut Core, machine: &mut Machine, running: &mut Running) -> Step {
+pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> Step {
     loop {
-        match machine.resume() {
-            Ask::Call => running.execute(core, &machine.exchange),
-            Ask::Check => running.check(core, &machine.exchange),
-            Ask::Tick => return Step::Suspended,
-            Ask::Done => return Step::Done,
+        match vm.resume() {
+            Request::Call => running.execute(core, &vm.mailbox),
+            Request::Check => running.check(core, &vm.mailbox),
+            Request::Tick => return Step::Suspended,
+            Request::Done => return Step::Done,
         }
     }
 }
 
 impl Running {
-    /// Executes the command in the exchange.
-    fn execute(&mut self, core: &mut Core, exchange: &Exchange) {
-        let words = exchange.words.borrow();
+    /// Executes the command in the mailbox.
+    fn execute(&mut self, core: &mut Core, mailbox: &Mailbox) {
+        let words = mailbox.words.borrow();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
-        let mut reply = exchange.reply.borrow_mut();
+        let mut reply = mailbox.reply.borrow_mut();
         trim(&mut reply);
-        reply.set_protocol(exchange.protocol.get());
+        reply.set_protocol(mailbox.protocol.get());
         let registry = Rc::clone(&core.registry);
         match self.admit(core, &registry, arguments) {
             Ok(command) => {
@@ -287,7 +280,7 @@ impl Running {
                     ..Caller::default()
                 };
                 // Without it the command began where the last one ended, or nearly so.
-                if exchange.has_run_on.replace(false) {
+                if mailbox.has_run_on.replace(false) {
                     core.command_began = Instant::now();
                 }
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
@@ -376,16 +369,16 @@ impl Running {
         bytes > core.config.scripts.effects_bytes_max
     }
 
-    /// Whether the caller's user may run the command in the exchange.
-    fn check(&self, core: &Core, exchange: &Exchange) {
-        let words = exchange.words.borrow();
+    /// Whether the caller's user may run the command in the mailbox.
+    fn check(&self, core: &Core, mailbox: &Mailbox) {
+        let words = mailbox.words.borrow();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
         let permission = match core.registry.find(arguments) {
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
-        exchange.permission.set(permission);
+        mailbox.permission.set(permission);
     }
 }
 

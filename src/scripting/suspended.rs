@@ -8,10 +8,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use holdfast_lua::{Kind, Vm};
 use holdfast_net::Stream;
 
-use super::Kind;
-use super::machine::Machine;
 use super::run::{self, Running, Step, advance};
 use crate::commands::transactions::{self, Rest};
 use crate::core::{Core, Shared};
@@ -25,7 +24,7 @@ const KILLED: &str = "ERR Script killed by user with SCRIPT KILL.";
 /// A script between two slices.
 #[derive(Debug)]
 pub(crate) struct Suspended {
-    machine: Box<Machine>,
+    vm: Box<Vm>,
     pub(crate) running: Running,
     /// The script's or function's name.
     pub(crate) name: String,
@@ -37,14 +36,9 @@ pub(crate) struct Suspended {
 }
 
 impl Suspended {
-    pub(super) fn new(
-        machine: Box<Machine>,
-        running: Running,
-        name: &str,
-        command: &[&[u8]],
-    ) -> Self {
+    pub(super) fn new(vm: Box<Vm>, running: Running, name: &str, command: &[&[u8]]) -> Self {
         Self {
-            machine,
+            vm,
             stream: Rc::clone(&running.session.stream),
             running,
             name: name.to_owned(),
@@ -65,7 +59,7 @@ impl Suspended {
 
     /// Makes it fail at its next step.
     pub(crate) fn kill(&self) {
-        self.machine.exchange.dying.set(Some(KILLED));
+        self.vm.mailbox.abort_reason.set(Some(KILLED));
     }
 }
 
@@ -84,12 +78,8 @@ impl Core {
         let Some(mut suspended) = self.scripts.suspended.take() else {
             return false;
         };
-        suspended
-            .machine
-            .exchange
-            .slice_ends
-            .set(Instant::now() + SLICE);
-        match advance(self, &mut suspended.machine, &mut suspended.running) {
+        suspended.vm.mailbox.slice_ends.set(Instant::now() + SLICE);
+        match advance(self, &mut suspended.vm, &mut suspended.running) {
             Step::Suspended => self.scripts.suspended = Some(suspended),
             Step::Done => self.end_suspended(suspended),
         }
@@ -101,7 +91,7 @@ impl Core {
         self.tick();
         self.command_began = Instant::now();
         let Suspended {
-            machine,
+            vm,
             running,
             rest,
             stream,
@@ -117,12 +107,12 @@ impl Core {
         if let Some(rest) = &rest {
             session.out.reply.raw(&rest.partial);
         }
-        let outcome = machine.outcome();
-        if let Err(error) = run::finish(&mut session, &machine, outcome) {
+        let outcome = vm.outcome();
+        if let Err(error) = run::finish(&mut session, &vm, outcome) {
             session.out.reply.error(error.to_string());
             self.stats.count_error_of(&error);
         }
-        self.scripts.put_back(running.kind, machine);
+        self.scripts.put_back(running.kind, vm);
         session.need = 0;
         let mut need = running.need;
         if let Some(mut rest) = rest {

@@ -12,7 +12,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-raft", &["holdfast-wal"]),
     ("holdfast-formats", &["holdfast-resp"]),
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
-    ("holdfast-lua", &["holdfast-resp"]),
+    ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
     ("holdfast-net", &["holdfast-raft"]),
     ("holdfast-config", BELOW_THE_CONFIG),
     ("holdfast", SERVER),

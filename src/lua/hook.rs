@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use mlua::{Function, HookTriggers, Lua, VmState};
 
-use super::machine::Exchange;
-use super::native;
+use crate::native;
+use crate::vm::Mailbox;
 
 /// Interpreter steps between two looks at the clock: some 5 µs of ordinary steps.
 const STEPS_MAX: u32 = 1_000;
@@ -19,12 +19,12 @@ const PACE: Duration = Duration::from_millis(1);
 
 /// How many steps pass between two looks at the clock.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct Interval {
     steps: Cell<u32>,
     looked: Cell<Option<Instant>>,
 }
 
-impl Default for Pace {
+impl Default for Interval {
     fn default() -> Self {
         Self {
             steps: Cell::new(STEPS_MAX),
@@ -33,7 +33,7 @@ impl Default for Pace {
     }
 }
 
-impl Pace {
+impl Interval {
     /// Another number of steps, where these have taken too long, or could be more.
     fn next(&self, now: Instant) -> Option<u32> {
         let steps = self.steps.get();
@@ -46,23 +46,23 @@ impl Pace {
 }
 
 /// Installs the hook. What the prelude registers as `tick` is how it gives way.
-pub(super) fn install(lua: &Lua, exchange: &Rc<Exchange>) -> mlua::Result<()> {
-    exchange.pace.looked.set(None);
-    every(lua, exchange, STEPS_MAX)
+pub(crate) fn install(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
+    mailbox.interval.looked.set(None);
+    every(lua, mailbox, STEPS_MAX)
 }
 
 /// After a script: the next one begins with the usual pace.
-pub(super) fn reset(lua: &Lua, exchange: &Rc<Exchange>) {
-    exchange.pace.looked.set(None);
-    if exchange.pace.steps.get() != STEPS_MAX {
+pub(crate) fn reset(lua: &Lua, mailbox: &Rc<Mailbox>) {
+    mailbox.interval.looked.set(None);
+    if mailbox.interval.steps.get() != STEPS_MAX {
         // It was there before: putting it back needs no memory.
-        drop(every(lua, exchange, STEPS_MAX));
+        drop(every(lua, mailbox, STEPS_MAX));
     }
 }
 
-fn every(lua: &Lua, exchange: &Rc<Exchange>, steps: u32) -> mlua::Result<()> {
-    exchange.pace.steps.set(steps);
-    let inner = Rc::clone(exchange);
+fn every(lua: &Lua, mailbox: &Rc<Mailbox>, steps: u32) -> mlua::Result<()> {
+    mailbox.interval.steps.set(steps);
+    let inner = Rc::clone(mailbox);
     let triggers = HookTriggers::new().every_nth_instruction(steps);
     lua.set_global_hook(triggers, move |lua, _| {
         look(lua, &inner)?;
@@ -70,51 +70,51 @@ fn every(lua: &Lua, exchange: &Rc<Exchange>, steps: u32) -> mlua::Result<()> {
     })
 }
 
-fn look(lua: &Lua, exchange: &Rc<Exchange>) -> mlua::Result<()> {
-    exchange.has_run_on.set(true);
-    let was_dying = exchange.dying.get().is_some();
+fn look(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
+    mailbox.has_run_on.set(true);
+    let was_dying = mailbox.abort_reason.get().is_some();
     if !was_dying {
         let now = Instant::now();
-        find_end(exchange, now);
-        if exchange.dying.get().is_none() && now >= exchange.slice_ends.get() {
+        find_end(mailbox, now);
+        if mailbox.abort_reason.get().is_none() && now >= mailbox.slice_ends.get() {
             let tick: Function = lua.named_registry_value("tick")?;
             // It fails when the script was killed meanwhile: that is looked at below.
             drop(tick.call::<()>(()));
         }
-        if exchange.dying.get().is_none() {
-            if let Some(steps) = exchange.pace.next(now) {
-                every(lua, exchange, steps)?;
+        if mailbox.abort_reason.get().is_none() {
+            if let Some(steps) = mailbox.interval.next(now) {
+                every(lua, mailbox, steps)?;
             }
-            exchange.pace.looked.set(Some(Instant::now()));
+            mailbox.interval.looked.set(Some(Instant::now()));
         }
     }
-    let Some(why) = exchange.dying.get() else {
+    let Some(why) = mailbox.abort_reason.get() else {
         return Ok(());
     };
     if !was_dying {
         // A script that catches the error meets it again at its next step.
-        every(lua, exchange, 1)?;
-        exchange.position.replace(native::position(lua));
+        every(lua, mailbox, 1)?;
+        mailbox.position.replace(native::position(lua));
     }
     Err(mlua::Error::runtime(why))
 }
 
 /// Whether the script's time, or its steps, are used up.
-fn find_end(exchange: &Exchange, now: Instant) {
-    let deadline = exchange.deadline.get();
+fn find_end(mailbox: &Mailbox, now: Instant) {
+    let deadline = mailbox.deadline.get();
     if deadline.is_some_and(|deadline| now >= deadline) {
-        exchange.dying.set(Some("ERR FUNCTION LOAD timeout"));
+        mailbox.abort_reason.set(Some("ERR FUNCTION LOAD timeout"));
     }
-    let Some(left) = exchange.steps_left.get() else {
+    let Some(left) = mailbox.steps_left.get() else {
         return;
     };
-    let left = left.checked_sub(u64::from(exchange.pace.steps.get()));
+    let left = left.checked_sub(u64::from(mailbox.interval.steps.get()));
     if left.is_none() {
-        exchange.dying.set(Some(
+        mailbox.abort_reason.set(Some(
             "ERR the script took more steps than holdfast-script-steps-max allows",
         ));
     }
-    exchange.steps_left.set(Some(left.unwrap_or_default()));
+    mailbox.steps_left.set(Some(left.unwrap_or_default()));
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn slow_steps_are_looked_at_more_often_and_quick_ones_as_usual() {
-        let pace = Pace::default();
+        let pace = Interval::default();
         let began = Instant::now();
         assert_eq!(
             pace.next(began),

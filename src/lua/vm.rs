@@ -12,25 +12,44 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::Argv;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult};
 use holdfast_engine::scripts::ScriptSha;
-use holdfast_lua::Words;
 use holdfast_resp::{Protocol, Reply};
 
-use super::hook::Pace;
-use super::{Kind, world};
+use crate::hook::Interval;
+use crate::interpreter;
 
 /// Room for Lua's nested calls in C, which Lua itself bounds, and for our own recursions, which have
 /// bounds of their own. Pages that are never touched cost nothing.
 const STACK_BYTES: usize = 16 << 20;
 
+/// Which vm runs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Scripts.
+    Eval,
+    /// Functions.
+    Function,
+}
+
+impl Kind {
+    /// Its command.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Eval => "SCRIPT",
+            Self::Function => "FUNCTION",
+        }
+    }
+}
+
 /// Why the coroutine gives way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ask {
-    /// The words in the exchange are a command to be executed.
+pub enum Request {
+    /// The words in the mailbox are a command to be executed.
     Call,
-    /// The words in the exchange are a command: may the user run it?
+    /// The words in the mailbox are a command: may the user run it?
     Check,
     /// The slice of time is used up.
     Tick,
@@ -38,9 +57,9 @@ pub(crate) enum Ask {
     Done,
 }
 
-/// What the world inside is to do next.
+/// What the interpreter inside is to do next.
 #[derive(Debug)]
-pub(crate) enum Job {
+pub enum Job {
     /// Compile a script.
     Compile(ScriptSha, Arc<[u8]>),
     /// Forget a script.
@@ -61,7 +80,7 @@ pub(crate) enum Job {
 
 /// A function that a library registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FunctionFacts {
+pub struct FunctionInfo {
     /// Its name as it was written.
     pub name: Vec<u8>,
     /// What it does.
@@ -72,11 +91,11 @@ pub(crate) struct FunctionFacts {
 
 /// How a job ended.
 #[derive(Debug)]
-pub(crate) enum Outcome {
-    /// Well; a reply, if there is one, is in the exchange.
+pub enum Outcome {
+    /// Well; a reply, if there is one, is in the mailbox.
     Done,
     /// A library was run, and registered these.
-    Loaded(Vec<FunctionFacts>),
+    Loaded(Vec<FunctionInfo>),
     /// With an error; whether it was counted when a command answered it.
     Failed {
         /// The text on the wire.
@@ -88,7 +107,7 @@ pub(crate) enum Outcome {
 
 impl Outcome {
     /// An error that nobody has counted yet.
-    pub(crate) fn failed(text: impl Into<String>) -> Self {
+    pub fn failed(text: impl Into<String>) -> Self {
         Self::Failed {
             text: text.into(),
             counted: false,
@@ -96,12 +115,12 @@ impl Outcome {
     }
 }
 
-/// What the core and the world inside hand each other.
+/// What the core and the interpreter inside hand each other.
 #[derive(Debug)]
-pub(crate) struct Exchange {
+pub struct Mailbox {
     pub job: RefCell<Option<Job>>,
     pub outcome: RefCell<Option<Outcome>>,
-    pub words: RefCell<Words>,
+    pub words: RefCell<Argv>,
     /// What the last command answered, in the script's protocol.
     pub reply: RefCell<Reply>,
     /// What `Check` answered; nothing if there is no such command.
@@ -119,9 +138,9 @@ pub(crate) struct Exchange {
     /// Interpreter steps that are left; nothing for no limit.
     pub steps_left: Cell<Option<u64>>,
     /// How often the hook looks.
-    pub pace: Pace,
+    pub(crate) interval: Interval,
     /// Why it must end: every step fails from then on.
-    pub dying: Cell<Option<&'static str>>,
+    pub abort_reason: Cell<Option<&'static str>>,
     /// Where the last error came from.
     pub position: RefCell<Option<(String, i32)>>,
     /// The script has run for a while since this was last reset.
@@ -130,7 +149,7 @@ pub(crate) struct Exchange {
     pub used_bytes: Cell<usize>,
 }
 
-impl Exchange {
+impl Mailbox {
     fn new() -> Self {
         Self {
             job: RefCell::default(),
@@ -144,8 +163,8 @@ impl Exchange {
             slice_ends: Cell::new(Instant::now()),
             deadline: Cell::new(None),
             steps_left: Cell::new(None),
-            pace: Pace::default(),
-            dying: Cell::new(None),
+            interval: Interval::default(),
+            abort_reason: Cell::new(None),
             position: RefCell::default(),
             has_run_on: Cell::new(false),
             used_bytes: Cell::new(0),
@@ -154,78 +173,78 @@ impl Exchange {
 }
 
 /// One Lua state.
-pub(crate) struct Machine {
+pub struct Vm {
     // Never dropped while it is suspended inside a script: that would unwind through frames in C.
     // `quit` lets it return first; a process that ends in the middle of a script leaves it.
-    coroutine: ManuallyDrop<Coroutine<(), Ask, ()>>,
-    pub exchange: Rc<Exchange>,
+    coroutine: ManuallyDrop<Coroutine<(), Request, ()>>,
+    pub mailbox: Rc<Mailbox>,
 }
 
-impl fmt::Debug for Machine {
+impl fmt::Debug for Vm {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Machine").finish_non_exhaustive()
+        formatter.debug_struct("Vm").finish_non_exhaustive()
     }
 }
 
-impl Machine {
+impl Vm {
     /// A new state that may use so many bytes.
     ///
     /// # Errors
     /// There is no memory for its stack.
-    pub(crate) fn new(kind: Kind, memory_bytes_max: usize) -> std::io::Result<Self> {
-        let exchange = Rc::new(Exchange::new());
-        let inner = Rc::clone(&exchange);
+    pub fn new(kind: Kind, memory_bytes_max: usize) -> std::io::Result<Self> {
+        let mailbox = Rc::new(Mailbox::new());
+        let inner = Rc::clone(&mailbox);
         let stack = DefaultStack::new(STACK_BYTES)?;
         let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
-            world::live(yielder, &inner, kind, memory_bytes_max);
+            interpreter::live(yielder, &inner, kind, memory_bytes_max);
         });
         Ok(Self {
             coroutine: ManuallyDrop::new(coroutine),
-            exchange,
+            mailbox,
         })
     }
 
     /// Lets it go on until it asks for something.
-    pub(crate) fn resume(&mut self) -> Ask {
+    pub fn resume(&mut self) -> Request {
         if self.coroutine.done() {
-            return Ask::Done;
+            return Request::Done;
         }
         match self.coroutine.resume(()) {
             CoroutineResult::Yield(ask) => ask,
-            CoroutineResult::Return(()) => Ask::Done,
+            CoroutineResult::Return(()) => Request::Done,
         }
     }
 
     /// Whether it has ended: of itself only where there was no memory for a Lua state.
-    pub(crate) fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         self.coroutine.done()
     }
 
     /// Gives it its next job; `resume` does it.
-    pub(crate) fn give(&self, job: Job) {
-        self.exchange.dying.set(None);
-        self.exchange.deadline.set(None);
-        self.exchange.outcome.replace(None);
-        self.exchange.job.replace(Some(job));
+    pub fn give(&self, job: Job) {
+        self.mailbox.abort_reason.set(None);
+        self.mailbox.deadline.set(None);
+        self.mailbox.outcome.replace(None);
+        self.mailbox.job.replace(Some(job));
     }
 
     /// How the job ended, once `resume` has said that it did.
-    pub(crate) fn outcome(&self) -> Outcome {
-        let outcome = self.exchange.outcome.take();
+    pub fn outcome(&self) -> Outcome {
+        let outcome = self.mailbox.outcome.take();
         outcome.unwrap_or_else(|| Outcome::failed("ERR there is no memory to run scripts"))
     }
 
     /// Does a job that calls no commands.
-    pub(crate) fn perform(&mut self, job: Job) -> Outcome {
+    pub fn perform(&mut self, job: Job) -> Outcome {
         self.give(job);
-        while self.resume() != Ask::Done {}
+        while self.resume() != Request::Done {}
         self.outcome()
     }
 
     /// Ends it, and gives its memory back.
-    pub(crate) fn quit(mut self) {
+    pub fn quit(mut self) {
         self.give(Job::Quit);
-        while self.resume() != Ask::Done {}
+        while self.resume() != Request::Done {}
         if self.coroutine.done() {
             drop(ManuallyDrop::into_inner(self.coroutine));
         }

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use holdfast_resp::Reply;
 use mlua::{Function, Lua, Value};
 
-use super::{Entry, Host, Words, with_calls};
+use crate::{Argv, Entry, Host, with_calls};
 
 /// Answers every command with the same bytes, and keeps its words.
 #[derive(Default)]
@@ -25,7 +25,7 @@ impl Answers {
 }
 
 impl Host for Answers {
-    fn execute(&self, words: &mut Words, reply: &mut Reply) -> Result<(), &'static str> {
+    fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str> {
         *self.words.borrow_mut() = words.iter().map(<[u8]>::to_vec).collect();
         reply.truncate(0);
         reply.raw(&self.reply);
@@ -176,7 +176,7 @@ fn functions_that_outlive_their_host_fail() {
 #[test]
 fn a_script_is_given_its_keys_and_its_arguments() {
     let lua = Lua::new();
-    let mut words = Words::default();
+    let mut words = Argv::default();
     for word in [&b"k1"[..], b"k2", b"a1"] {
         words.push(word);
     }

@@ -2,16 +2,16 @@
 
 use mlua::{Lua, Table, Value};
 
-use super::{DEPTH_LIMIT, Invalid, Switches};
-use crate::scripting::native::{self, Problem, Shape, Steps, text};
+use super::{DEPTH_LIMIT, Invalid, Settings};
+use crate::native::{self, NativeError, Shape, Steps, text};
 
 /// The longest text.
 const JSON_BYTES_MAX: usize = 512 << 20;
 
-pub(super) fn write(lua: &Lua, value: &Value, switches: &Switches) -> Result<Vec<u8>, Problem> {
+pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Vec<u8>, NativeError> {
     let mut writer = Writer {
         out: Vec::new(),
-        switches,
+        settings,
         steps: Steps::new(lua),
     };
     writer.value(value, 0)?;
@@ -20,12 +20,12 @@ pub(super) fn write(lua: &Lua, value: &Value, switches: &Switches) -> Result<Vec
 
 struct Writer<'l, 's> {
     out: Vec<u8>,
-    switches: &'s Switches,
+    settings: &'s Settings,
     steps: Steps<'l>,
 }
 
 impl Writer<'_, '_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<(), Problem> {
+    fn value(&mut self, value: &Value, depth: usize) -> Result<(), NativeError> {
         self.steps.take()?;
         if self.out.len() > JSON_BYTES_MAX {
             return text("resulting string too large");
@@ -51,9 +51,9 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    fn number(&mut self, number: f64) -> Result<(), Problem> {
+    fn number(&mut self, number: f64) -> Result<(), NativeError> {
         if !number.is_finite() {
-            match self.switches.encode_invalid {
+            match self.settings.encode_invalid {
                 Invalid::Refused => {
                     return text("Cannot serialise number: must not be NaN or Inf");
                 }
@@ -68,7 +68,7 @@ impl Writer<'_, '_> {
             }
             return Ok(());
         }
-        let written = general(number, self.switches.precision);
+        let written = general(number, self.settings.precision);
         self.out.extend_from_slice(written.as_bytes());
         Ok(())
     }
@@ -100,8 +100,8 @@ impl Writer<'_, '_> {
         self.out.push(b'"');
     }
 
-    fn table(&mut self, table: &Table, depth: usize) -> Result<(), Problem> {
-        if depth > self.switches.encode_depth_max.min(DEPTH_LIMIT) {
+    fn table(&mut self, table: &Table, depth: usize) -> Result<(), NativeError> {
+        if depth > self.settings.encode_depth_max.min(DEPTH_LIMIT) {
             return text(format!("Cannot serialise, excessive nesting ({depth})"));
         }
         let shape = Shape::of(table)?;
@@ -113,8 +113,8 @@ impl Writer<'_, '_> {
     }
 
     /// Whether an array has so many holes that it is written as an object.
-    fn is_too_sparse(&self, len: usize, count: usize) -> Result<bool, Problem> {
-        let (converts, ratio, safe) = self.switches.sparse;
+    fn is_too_sparse(&self, len: usize, count: usize) -> Result<bool, NativeError> {
+        let (converts, ratio, safe) = self.settings.sparse;
         if ratio > 0 && len > count.saturating_mul(ratio) && len > safe {
             if !converts {
                 return text("Cannot serialise table: excessively sparse array");
@@ -124,7 +124,7 @@ impl Writer<'_, '_> {
         Ok(false)
     }
 
-    fn array(&mut self, table: &Table, len: i64, depth: usize) -> Result<(), Problem> {
+    fn array(&mut self, table: &Table, len: i64, depth: usize) -> Result<(), NativeError> {
         self.out.push(b'[');
         for index in 1..=len {
             if index > 1 {
@@ -137,7 +137,7 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    fn object(&mut self, table: &Table, depth: usize) -> Result<(), Problem> {
+    fn object(&mut self, table: &Table, depth: usize) -> Result<(), NativeError> {
         self.out.push(b'{');
         let mut is_first = true;
         native::each_pair(table, |key, value| {

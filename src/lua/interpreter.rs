@@ -1,29 +1,28 @@
-//! The inside of a machine: the Lua state, and the loop that does jobs with it. Everything here runs
+//! The inside of a vm: the Lua state, and the loop that does jobs with it. Everything here runs
 //! on the coroutine's stack.
 
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use crate::Entry;
 use corosensei::Yielder;
 use holdfast_engine::scripts::{Header, ScriptSha};
-use holdfast_lua::Entry;
 use holdfast_resp::Protocol;
 use mlua::{
     ChunkMode, Function, Lua, LuaOptions, MultiValue, StdLib, String as LuaString, Table, Value,
 };
 
-use super::machine::{Ask, Exchange, FunctionFacts, Job, Outcome};
-use super::native::{PRELUDE, Takes};
-use super::values;
-use super::{Kind, api};
-use super::{bits, hook, json, msgpack, native, packing, random, text};
+use crate::native::{ArgType, PRELUDE};
+use crate::stdlib::{bit, cjson, cmsgpack, random, redis, string, structs};
+use crate::vm::{FunctionInfo, Job, Mailbox, Outcome, Request};
+use crate::{Kind, hook, native, result};
 
 /// How long the text of a library may run when it is loaded.
 const LOAD_TIME_MAX: Duration = Duration::from_millis(500);
 
-const PRELUDE_CODE: &str = include_str!("prelude.lua");
-const LIBRARY_CODE: &str = include_str!("library.lua");
+const PRELUDE_CODE: &str = include_str!("stdlib/prelude.lua");
+const LIBRARY_CODE: &str = include_str!("stdlib/library.lua");
 /// How much memory may grow before the collector begins anew, in per cent.
 const COLLECTOR_PAUSE: i32 = 135;
 /// What may be left of a script, beside as much as is in use.
@@ -34,82 +33,82 @@ const SCRIPT: &str = "@user_script";
 const FUNCTION: &str = "@user_function";
 
 /// Does jobs until it is told to end. Ends at once if there is no memory for a Lua state.
-pub(super) fn live(
-    yielder: &Yielder<(), Ask>,
-    exchange: &Rc<Exchange>,
+pub(crate) fn live(
+    yielder: &Yielder<(), Request>,
+    mailbox: &Rc<Mailbox>,
     kind: Kind,
     memory_bytes_max: usize,
 ) {
-    if let Err(error) = try_to_live(yielder, exchange, kind, memory_bytes_max) {
+    if let Err(error) = try_to_live(yielder, mailbox, kind, memory_bytes_max) {
         let text = format!("ERR scripts cannot run: {error}");
-        exchange.outcome.replace(Some(Outcome::failed(text)));
+        mailbox.outcome.replace(Some(Outcome::failed(text)));
     }
 }
 
 fn try_to_live(
-    yielder: &Yielder<(), Ask>,
-    exchange: &Rc<Exchange>,
+    yielder: &Yielder<(), Request>,
+    mailbox: &Rc<Mailbox>,
     kind: Kind,
     memory_bytes_max: usize,
 ) -> mlua::Result<()> {
     let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
     let lua = Lua::new_with(libraries, LuaOptions::default())?;
-    let commands = api::Commands { yielder, exchange };
+    let commands = redis::Commands { yielder, mailbox };
     // The functions that suspend borrow the yielder: Lua cannot keep them beyond this scope.
-    holdfast_lua::with_calls(&lua, &commands, |call, protected_call| {
+    crate::with_calls(&lua, &commands, |call, protected_call| {
         lua.scope(|scope| {
-            let check = |lua: &Lua, words: MultiValue| api::check(lua, yielder, exchange, &words);
+            let check = |lua: &Lua, words: MultiValue| redis::check(lua, yielder, mailbox, &words);
             let tick = |_: &Lua, ()| {
-                exchange.has_run_on.set(true);
-                if Instant::now() >= exchange.slice_ends.get() {
-                    yielder.suspend(Ask::Tick);
+                mailbox.has_run_on.set(true);
+                if Instant::now() >= mailbox.slice_ends.get() {
+                    yielder.suspend(Request::Tick);
                 }
-                exchange
-                    .dying
+                mailbox
+                    .abort_reason
                     .get()
                     .map_or(Ok(()), |why| Err(mlua::Error::runtime(why)))
             };
-            let natives = natives(&lua, exchange)?;
+            let natives = natives(&lua, mailbox)?;
             natives.raw_set("call", call)?;
             natives.raw_set("pcall", protected_call)?;
             natives.raw_set("acl_check_cmd", scope.create_function(check)?)?;
             lua.set_named_registry_value("tick", scope.create_function(tick)?)?;
-            let mut world = World::new(&lua, exchange, &natives, kind)?;
+            let mut interpreter = Interpreter::new(&lua, mailbox, &natives, kind)?;
             lua.gc_set_pause(COLLECTOR_PAUSE);
             lua.gc_set_step_multiplier(COLLECTOR_SPEED);
             lua.gc_collect()?;
             lua.set_memory_limit(memory_bytes_max)?;
             loop {
-                let Some(job) = exchange.job.take() else {
+                let Some(job) = mailbox.job.take() else {
                     return Ok(());
                 };
                 if matches!(job, Job::Quit) {
                     return Ok(());
                 }
-                let outcome = world.perform(job);
-                exchange.outcome.replace(Some(outcome));
-                exchange.used_bytes.set(lua.used_memory());
-                yielder.suspend(Ask::Done);
+                let outcome = interpreter.perform(job);
+                mailbox.outcome.replace(Some(outcome));
+                mailbox.used_bytes.set(lua.used_memory());
+                yielder.suspend(Request::Done);
             }
         })
     })
 }
 
 /// What the prelude is given.
-fn natives(lua: &Lua, exchange: &Rc<Exchange>) -> mlua::Result<Table> {
+fn natives(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<Table> {
     let table = lua.create_table()?;
-    text::register(lua, &table)?;
+    string::register(lua, &table)?;
     random::register(lua, &table)?;
-    api::register(lua, &table, exchange)?;
-    table.raw_set("bit", bits::table(lua)?)?;
-    table.raw_set("struct", packing::table(lua)?)?;
-    table.raw_set("cmsgpack", msgpack::table(lua)?)?;
-    table.raw_set("cjson", lua.create_function(|lua, ()| json::table(lua))?)?;
+    redis::register(lua, &table, mailbox)?;
+    table.raw_set("bit", bit::table(lua)?)?;
+    table.raw_set("struct", structs::table(lua)?)?;
+    table.raw_set("cmsgpack", cmsgpack::table(lua)?)?;
+    table.raw_set("cjson", lua.create_function(|lua, ()| cjson::table(lua))?)?;
     table.raw_set("expect", native::function(lua, &[], native::expect)?)?;
     table.raw_set("fail", native::function(lua, &[], native::fail)?)?;
     table.raw_set(
         "loadstring",
-        native::function(lua, &[Takes::Text, Takes::MaybeText], loadstring)?,
+        native::function(lua, &[ArgType::Text, ArgType::MaybeText], loadstring)?,
     )?;
     Ok(table)
 }
@@ -117,7 +116,7 @@ fn natives(lua: &Lua, exchange: &Rc<Exchange>) -> mlua::Result<Table> {
 fn loadstring(
     lua: &Lua,
     (code, name): (LuaString, Option<LuaString>),
-) -> Result<(Value, Option<String>), native::Problem> {
+) -> Result<(Value, Option<String>), native::NativeError> {
     let environment: Table = lua.named_registry_value("environment")?;
     let name = match &name {
         Some(name) => name.to_string_lossy(),
@@ -131,7 +130,7 @@ fn loadstring(
     ) {
         Ok(function) => Ok((Value::Function(function), None)),
         Err(mlua::Error::SyntaxError { message, .. }) => Ok((Value::Nil, Some(message))),
-        Err(error) => Err(native::Problem::Lua(error)),
+        Err(error) => Err(native::NativeError::Lua(error)),
     }
 }
 
@@ -151,9 +150,9 @@ fn compile(lua: &Lua, code: &[u8], name: &str, environment: Table) -> mlua::Resu
     function
 }
 
-struct World<'l> {
+struct Interpreter<'l> {
     lua: &'l Lua,
-    exchange: &'l Rc<Exchange>,
+    mailbox: &'l Rc<Mailbox>,
     environment: Table,
     entry: Entry,
     /// For functions: what loads a library, and what ends that.
@@ -167,21 +166,21 @@ struct World<'l> {
     live_bytes: usize,
 }
 
-impl<'l> World<'l> {
+impl<'l> Interpreter<'l> {
     fn new(
         lua: &'l Lua,
-        exchange: &'l Rc<Exchange>,
+        mailbox: &'l Rc<Mailbox>,
         natives: &Table,
         kind: Kind,
     ) -> mlua::Result<Self> {
-        let describing = Rc::clone(exchange);
-        let describe = move |lua: &Lua, error: Value| api::describe(lua, &describing, error);
+        let describing = Rc::clone(mailbox);
+        let describe = move |lua: &Lua, error: Value| redis::describe(lua, &describing, error);
         let describe = lua.create_function(describe)?;
         natives.raw_set("describe", &describe)?;
         let host: Table = lua.load(PRELUDE_CODE).set_name(PRELUDE).call(natives)?;
         let environment: Table = host.raw_get("environment")?;
         lua.set_named_registry_value("environment", &environment)?;
-        hook::install(lua, exchange)?;
+        hook::install(lua, mailbox)?;
         let (globals, library) = match kind {
             Kind::Eval => (Some(host.raw_get("globals")?), None),
             Kind::Function => {
@@ -196,7 +195,7 @@ impl<'l> World<'l> {
         };
         Ok(Self {
             lua,
-            exchange,
+            mailbox,
             environment,
             entry: Entry::new(lua, &describe, globals.as_ref())?,
             library,
@@ -234,8 +233,8 @@ impl<'l> World<'l> {
             Job::Quit => Ok(Outcome::Done),
         };
         let outcome = outcome.unwrap_or_else(|error| Outcome::failed(self.without_frame(&error)));
-        self.exchange.dying.set(None);
-        hook::reset(self.lua, self.exchange);
+        self.mailbox.abort_reason.set(None);
+        hook::reset(self.lua, self.mailbox);
         self.collect_if_due();
         outcome
     }
@@ -252,9 +251,9 @@ impl<'l> World<'l> {
 
     /// The text of an error that the prelude did not catch: no memory, or the end of the script.
     fn without_frame(&self, error: &mlua::Error) -> String {
-        match self.exchange.dying.get() {
+        match self.mailbox.abort_reason.get() {
             Some(why) => self.located(why),
-            None => self.located(&format!("ERR {}", api::message(error))),
+            None => self.located(&format!("ERR {}", redis::message(error))),
         }
     }
 
@@ -269,18 +268,18 @@ impl<'l> World<'l> {
             }
             Err(error) => Ok(Outcome::failed(format!(
                 "ERR Error compiling script (new function): {}",
-                api::message(&error)
+                redis::message(&error)
             ))),
         }
     }
 
     /// Calls a script or a function with the words, of which so many are keys.
     fn call(&self, script: &Function, keys: usize) -> mlua::Result<Outcome> {
-        self.exchange.protocol.set(Protocol::Resp2);
+        self.mailbox.protocol.set(Protocol::Resp2);
         // Commands that it calls have their words in their place.
-        let words = self.exchange.words.take();
+        let words = self.mailbox.words.take();
         let called = self.entry.call(script, &words, keys);
-        self.exchange.words.replace(words);
+        self.mailbox.words.replace(words);
         let (ok, result) = called?;
         self.end(ok, &result)
     }
@@ -302,10 +301,10 @@ impl<'l> World<'l> {
     }
 
     fn end(&self, ok: bool, result: &Value) -> mlua::Result<Outcome> {
-        if let Some(why) = self.exchange.dying.get() {
+        if let Some(why) = self.mailbox.abort_reason.get() {
             return Ok(Outcome::failed(self.located(why)));
         }
-        let failed = values::error_of(result);
+        let failed = result::error_of(result);
         if let Some((text, counted)) = failed {
             let text = if ok { text } else { self.located(&text) };
             return Ok(Outcome::Failed { text, counted });
@@ -316,18 +315,18 @@ impl<'l> World<'l> {
             let text = text.map_or_else(String::new, |text| text.to_string_lossy());
             return Ok(Outcome::failed(self.located(&format!("ERR {text}"))));
         }
-        let mut reply = self.exchange.result.borrow_mut();
-        let written = values::write(result, &mut reply, self.exchange.protocol.get());
+        let mut reply = self.mailbox.result.borrow_mut();
+        let written = result::write(result, &mut reply, self.mailbox.protocol.get());
         Ok(match written {
             Ok(()) => Outcome::Done,
-            Err(error) => Outcome::failed(format!("ERR {}", api::message(&error))),
+            Err(error) => Outcome::failed(format!("ERR {}", redis::message(&error))),
         })
     }
 
     /// An error with what Redis says of where it came from.
     fn located(&self, text: &str) -> String {
-        let name = self.exchange.name.borrow();
-        match &*self.exchange.position.borrow() {
+        let name = self.mailbox.name.borrow();
+        match &*self.mailbox.position.borrow() {
             Some((source, line)) => format!("{text} script: {name}, on {source}:{line}."),
             None => format!("{text} script: {name}."),
         }
@@ -343,19 +342,19 @@ impl<'l> World<'l> {
             Err(error) => {
                 return Ok(Outcome::failed(format!(
                     "ERR Error compiling function: {}",
-                    api::message(&error)
+                    redis::message(&error)
                 )));
             }
         };
         let Some([load_library, end_load]) = &self.library else {
             return Ok(Outcome::failed("ERR this is not the place of functions"));
         };
-        self.exchange
+        self.mailbox
             .deadline
             .set(Some(Instant::now() + LOAD_TIME_MAX));
         let called: mlua::Result<(bool, Value, Option<Table>)> = load_library.call(chunk);
-        self.exchange.deadline.set(None);
-        if let Some(why) = self.exchange.dying.get() {
+        self.mailbox.deadline.set(None);
+        if let Some(why) = self.mailbox.abort_reason.get() {
             // The prelude did not come to the end of its work.
             self.lua.remove_global_hook();
             end_load.call::<()>(())?;
@@ -363,9 +362,9 @@ impl<'l> World<'l> {
                 "ERR Error registering functions: {why}"
             )));
         }
-        let (ok, problem, registered) = called?;
+        let (ok, error, registered) = called?;
         if !ok {
-            let text = values::error_of(&problem).map_or_else(String::new, |(text, _)| text);
+            let text = result::error_of(&error).map_or_else(String::new, |(text, _)| text);
             return Ok(Outcome::failed(format!(
                 "ERR Error registering functions: {text}"
             )));
@@ -375,14 +374,14 @@ impl<'l> World<'l> {
 
     fn take_registered(&mut self, registered: Option<Table>) -> mlua::Result<Outcome> {
         let mut all = Vec::new();
-        for facts in registered.iter().flat_map(Table::sequence_values::<Table>) {
-            let facts = facts?;
-            let name: LuaString = facts.raw_get("function_name")?;
-            let description: Option<LuaString> = facts.raw_get("description")?;
-            let flags: Vec<LuaString> = facts.raw_get("flags")?;
+        for info in registered.iter().flat_map(Table::sequence_values::<Table>) {
+            let info = info?;
+            let name: LuaString = info.raw_get("function_name")?;
+            let description: Option<LuaString> = info.raw_get("description")?;
+            let flags: Vec<LuaString> = info.raw_get("flags")?;
             let key = name.as_bytes().to_ascii_lowercase().into();
-            self.registered.push((key, facts.raw_get("callback")?));
-            all.push(FunctionFacts {
+            self.registered.push((key, info.raw_get("callback")?));
+            all.push(FunctionInfo {
                 name: name.as_bytes().to_vec(),
                 description: description.map(|text| text.as_bytes().to_vec()),
                 flags: flags.iter().map(|flag| flag.as_bytes().to_vec()).collect(),

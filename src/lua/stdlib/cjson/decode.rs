@@ -2,10 +2,10 @@
 
 use mlua::{Lua, Value};
 
-use super::{DEPTH_LIMIT, Invalid, Switches, number};
-use crate::scripting::native::{Problem, Steps, text};
+use super::{DEPTH_LIMIT, Invalid, Settings, number};
+use crate::native::{NativeError, Steps, text};
 
-pub(super) fn read(lua: &Lua, json: &[u8], switches: &Switches) -> Result<Value, Problem> {
+pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value, NativeError> {
     if let [0, ..] | [_, 0, ..] = json {
         return text("JSON parser does not support UTF-16 or UTF-32");
     }
@@ -15,7 +15,7 @@ pub(super) fn read(lua: &Lua, json: &[u8], switches: &Switches) -> Result<Value,
         at: 0,
         start_of_last: 0,
         wrong_at: 0,
-        switches,
+        settings,
         steps: Steps::new(lua),
     };
     let value = reader.value(0)?;
@@ -70,7 +70,7 @@ struct Reader<'a> {
     start_of_last: usize,
     /// Where it went wrong, if it did.
     wrong_at: usize,
-    switches: &'a Switches,
+    settings: &'a Settings,
     steps: Steps<'a>,
 }
 
@@ -80,7 +80,7 @@ impl Reader<'_> {
     }
 
     /// Says what should have stood at the last token's place.
-    fn expected<R>(&mut self, what: &str) -> Result<R, Problem> {
+    fn expected<R>(&mut self, what: &str) -> Result<R, NativeError> {
         // The token is read again, from where it began, to name it.
         let at = self.at;
         self.at = self.start_of_last;
@@ -94,12 +94,12 @@ impl Reader<'_> {
         text(message)
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, Problem> {
+    fn value(&mut self, depth: usize) -> Result<Value, NativeError> {
         let token = self.token()?;
         self.value_of(token, depth)
     }
 
-    fn value_of(&mut self, token: Token, depth: usize) -> Result<Value, Problem> {
+    fn value_of(&mut self, token: Token, depth: usize) -> Result<Value, NativeError> {
         self.steps.take()?;
         Ok(match token {
             Token::String(string) => Value::String(self.lua.create_string(&string)?),
@@ -112,8 +112,8 @@ impl Reader<'_> {
         })
     }
 
-    fn check_depth(&self, depth: usize) -> Result<(), Problem> {
-        if depth <= self.switches.decode_depth_max.min(DEPTH_LIMIT) {
+    fn check_depth(&self, depth: usize) -> Result<(), NativeError> {
+        if depth <= self.settings.decode_depth_max.min(DEPTH_LIMIT) {
             return Ok(());
         }
         text(format!(
@@ -122,7 +122,7 @@ impl Reader<'_> {
         ))
     }
 
-    fn object(&mut self, depth: usize) -> Result<Value, Problem> {
+    fn object(&mut self, depth: usize) -> Result<Value, NativeError> {
         self.check_depth(depth)?;
         let table = self.lua.create_table()?;
         let mut token = self.token()?;
@@ -146,7 +146,7 @@ impl Reader<'_> {
         }
     }
 
-    fn array(&mut self, depth: usize) -> Result<Value, Problem> {
+    fn array(&mut self, depth: usize) -> Result<Value, NativeError> {
         self.check_depth(depth)?;
         let table = self.lua.create_table()?;
         let mut token = self.token()?;
@@ -167,7 +167,7 @@ impl Reader<'_> {
 
     // ---- tokens --------------------------------------------------------------------------------
 
-    fn token(&mut self) -> Result<Token, Problem> {
+    fn token(&mut self) -> Result<Token, NativeError> {
         let blank = self
             .rest()
             .iter()
@@ -197,7 +197,7 @@ impl Reader<'_> {
     fn word(&mut self) -> Token {
         let rest = self.rest();
         if matches!(rest, [b'-' | b'0'..=b'9', ..]) {
-            return if self.switches.decode_invalid == Invalid::Refused && is_extended(rest) {
+            return if self.settings.decode_invalid == Invalid::Refused && is_extended(rest) {
                 Token::Invalid("invalid number")
             } else {
                 self.number()
@@ -213,7 +213,7 @@ impl Reader<'_> {
                 return token;
             }
         }
-        if self.switches.decode_invalid != Invalid::Refused && is_extended(rest) {
+        if self.settings.decode_invalid != Invalid::Refused && is_extended(rest) {
             return self.number();
         }
         Token::Invalid("invalid token")
@@ -229,7 +229,7 @@ impl Reader<'_> {
         }
     }
 
-    fn string(&mut self) -> Result<Token, Problem> {
+    fn string(&mut self) -> Result<Token, NativeError> {
         let mut string = Vec::new();
         loop {
             self.steps.take()?;

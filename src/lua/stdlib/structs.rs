@@ -2,8 +2,8 @@
 
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
-use super::native::Takes::{MaybeNumber, Text};
-use super::native::{self, Problem, bad_argument, number_at, text, text_at};
+use crate::native::ArgType::{MaybeNumber, Text};
+use crate::native::{self, NativeError, bad_argument, number_at, text, text_at};
 
 const INTEGER_BYTES_MAX: usize = 32;
 /// Bytes of an integer that count: the others are zeros.
@@ -11,9 +11,9 @@ const INTEGER_BYTES_USED: usize = 8;
 const PACKED_BYTES_MAX: usize = 512 << 20;
 
 /// Makes the library's table.
-pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
+pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
-    const UNPACKED: &[native::Takes] = &[Text, Text, MaybeNumber];
+    const UNPACKED: &[native::ArgType] = &[Text, Text, MaybeNumber];
     library.raw_set("pack", native::function(lua, &[Text], pack)?)?;
     library.raw_set("unpack", native::function(lua, UNPACKED, unpack)?)?;
     library.raw_set("size", native::function(lua, &[Text], size)?)?;
@@ -79,7 +79,7 @@ impl<'f> Layout<'f> {
         }
     }
 
-    fn number(&mut self, otherwise: usize) -> Result<usize, Problem> {
+    fn number(&mut self, otherwise: usize) -> Result<usize, NativeError> {
         let digits = self
             .rest
             .iter()
@@ -99,7 +99,7 @@ impl<'f> Layout<'f> {
             .map_or_else(|| text("integral size overflow"), Ok)
     }
 
-    fn integer_bytes(&mut self, otherwise: usize) -> Result<usize, Problem> {
+    fn integer_bytes(&mut self, otherwise: usize) -> Result<usize, NativeError> {
         match self.number(otherwise)? {
             bytes @ ..=INTEGER_BYTES_MAX => Ok(bytes),
             bytes => text(format!(
@@ -109,7 +109,7 @@ impl<'f> Layout<'f> {
     }
 
     /// The next item, and how much padding stands before it at this position.
-    fn next(&mut self, at: usize) -> Result<Option<(Item, usize)>, Problem> {
+    fn next(&mut self, at: usize) -> Result<Option<(Item, usize)>, NativeError> {
         while let Some((&code, rest)) = self.rest.split_first() {
             self.rest = rest;
             let item = match code {
@@ -157,7 +157,7 @@ impl<'f> Layout<'f> {
     }
 }
 
-fn unknown<R>(option: u8) -> Result<R, Problem> {
+fn unknown<R>(option: u8) -> Result<R, NativeError> {
     bad_argument(1, format!("invalid format option '{}'", char::from(option)))
 }
 
@@ -170,7 +170,7 @@ fn integer(number: f64) -> u64 {
     }
 }
 
-fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, Problem> {
+fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, NativeError> {
     let format = text_at(lua, &arguments, 1)?;
     // One that is missing is nil here, not absent.
     arguments.push_back(Value::Nil);
@@ -217,7 +217,7 @@ fn pack_string(
     number: usize,
     item: Item,
     packed: &mut Vec<u8>,
-) -> Result<(), Problem> {
+) -> Result<(), NativeError> {
     let string = text_at(lua, arguments, number)?;
     let string = string.as_bytes();
     let count = match item {
@@ -238,7 +238,7 @@ fn pack_string(
 fn unpack(
     lua: &Lua,
     (format, data, from): (LuaString, LuaString, Option<f64>),
-) -> Result<MultiValue, Problem> {
+) -> Result<MultiValue, NativeError> {
     let (format, data) = (format.as_bytes(), data.as_bytes());
     let mut at = match from.map_or(1, |from| from as i64) {
         0 => return bad_argument(3, "offset must be 1 or greater"),
@@ -279,7 +279,7 @@ fn unpack(
 }
 
 /// `c0` takes as many bytes as the number before it says.
-fn count_before(lua: &Lua, found: &mut MultiValue) -> Result<usize, Problem> {
+fn count_before(lua: &Lua, found: &mut MultiValue) -> Result<usize, NativeError> {
     let before = found.pop_back().unwrap_or(Value::Nil);
     match lua.coerce_number(before)? {
         Some(count) => Ok(usize::try_from(count as i64).unwrap_or(usize::MAX)),
@@ -305,7 +305,7 @@ fn decoded(item: Item, little: &[u8]) -> f64 {
     }
 }
 
-fn size(_: &Lua, format: LuaString) -> Result<f64, Problem> {
+fn size(_: &Lua, format: LuaString) -> Result<f64, NativeError> {
     let format = format.as_bytes();
     let mut layout = Layout::new(&format);
     let mut at = 0_usize;

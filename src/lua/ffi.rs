@@ -11,7 +11,7 @@ use std::ptr;
 use holdfast_resp::{Reply, parse_i64};
 use mlua::{Function, LightUserData, Lua, Table, Value, ffi, lua_State};
 
-use crate::words::{Words, number_text};
+use crate::argv::{Argv, number_text};
 
 /// How deep a reply may be nested.
 const DEPTH_MAX: usize = 256;
@@ -26,13 +26,13 @@ pub trait Host {
     ///
     /// # Errors
     /// The script is to end; its error.
-    fn execute(&self, words: &mut Words, reply: &mut Reply) -> Result<(), &'static str>;
+    fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str>;
 }
 
 /// What the two functions share: the host, and room for what they hand it.
 struct Port<'h> {
     host: &'h dyn Host,
-    words: RefCell<Words>,
+    words: RefCell<Argv>,
     reply: RefCell<Reply>,
 }
 
@@ -105,7 +105,7 @@ pub struct Entry(Function);
 
 /// The words of one call, of which the first are keys.
 struct Given<'w> {
-    words: &'w Words,
+    words: &'w Argv,
     keys: usize,
 }
 
@@ -131,7 +131,7 @@ impl Entry {
     pub fn call(
         &self,
         script: &Function,
-        words: &Words,
+        words: &Argv,
         keys: usize,
     ) -> mlua::Result<(bool, Value)> {
         let given = Given { words, keys };
@@ -520,3 +520,6 @@ impl<'a> Reader<'a> {
         Some(())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,4 @@
-//! Function libraries as the machine for functions holds them: which functions there are, and of
+//! Function libraries as the vm for functions holds them: which functions there are, and of
 //! which library. Follows what the engine keeps, so that it is right after replay and roll-back too.
 
 use std::collections::{BTreeMap, HashMap};
@@ -6,27 +6,27 @@ use std::sync::Arc;
 
 use holdfast_engine::scripts::ScriptStore;
 
-use super::machine::{FunctionFacts, Job, Machine, Outcome};
+use crate::vm::{FunctionInfo, Job, Outcome, Vm};
 
 /// A name in lower case.
 type Name = Box<[u8]>;
 
 /// A library that was run.
 #[derive(Clone, Debug)]
-pub(crate) struct Loaded {
+pub struct LoadedLibrary {
     /// Its name as it was written.
     pub name: Box<[u8]>,
     /// Its text.
     pub code: Arc<[u8]>,
     /// What it registered.
-    pub functions: Vec<FunctionFacts>,
+    pub functions: Vec<FunctionInfo>,
 }
 
 /// All functions.
 #[derive(Debug, Default)]
-pub(crate) struct Libraries {
+pub struct FunctionRegistry {
     /// By name in lower case.
-    loaded: BTreeMap<Box<[u8]>, Loaded>,
+    loaded: BTreeMap<Box<[u8]>, LoadedLibrary>,
     /// Functions by name in lower case, with their libraries' names.
     functions: HashMap<Name, (Name, usize)>,
     version: u64,
@@ -36,38 +36,38 @@ fn lower(name: &[u8]) -> Box<[u8]> {
     name.to_ascii_lowercase().into()
 }
 
-impl Libraries {
+impl FunctionRegistry {
     /// Nothing is loaded; what the engine keeps is loaded when it is needed.
-    pub(crate) fn clear(&mut self) {
+    pub fn clear(&mut self) {
         *self = Self::default();
     }
 
     /// A function with its name in lower case.
-    pub(crate) fn function(&self, name: &[u8]) -> Option<(Box<[u8]>, &FunctionFacts)> {
+    pub fn function(&self, name: &[u8]) -> Option<(Box<[u8]>, &FunctionInfo)> {
         let name = lower(name);
         let (library, index) = self.functions.get(&name)?;
-        let facts = self.loaded.get(library)?.functions.get(*index)?;
-        Some((name, facts))
+        let info = self.loaded.get(library)?.functions.get(*index)?;
+        Some((name, info))
     }
 
     /// Every library, by name.
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &Loaded> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &LoadedLibrary> {
         self.loaded.values()
     }
 
     /// How many functions there are.
-    pub(crate) fn functions_count(&self) -> usize {
+    pub fn functions_count(&self) -> usize {
         self.functions.len()
     }
 
     /// Whether it holds what the engine keeps.
-    pub(crate) const fn is_current(&self, store: &ScriptStore) -> bool {
+    pub const fn is_current(&self, store: &ScriptStore) -> bool {
         self.version == store.libraries_version()
     }
 
     /// Loads and drops what has changed in the engine. A library that cannot be loaded any more,
     /// for want of memory, is missing until the next change.
-    pub(crate) fn follow(&mut self, store: &ScriptStore, machine: &mut Machine) {
+    pub fn follow(&mut self, store: &ScriptStore, vm: &mut Vm) {
         if self.is_current(store) {
             return;
         }
@@ -82,11 +82,11 @@ impl Libraries {
             .map(|(name, _)| name.clone())
             .collect();
         for name in gone {
-            self.remove(&name, machine);
+            self.remove(&name, vm);
         }
         for kept in store.libraries() {
             if !self.loaded.contains_key(&lower(&kept.name))
-                && let Err(failed) = self.load(&kept.name, &kept.code, machine, &[])
+                && let Err(failed) = self.load(&kept.name, &kept.code, vm, &[])
             {
                 tracing::warn!(?failed, "a function library cannot be loaded");
             }
@@ -95,7 +95,7 @@ impl Libraries {
     }
 
     /// Says that the engine keeps what was just loaded or removed here.
-    pub(crate) const fn is_followed_by(&mut self, store: &ScriptStore) {
+    pub const fn is_followed_by(&mut self, store: &ScriptStore) {
         self.version = store.libraries_version();
     }
 
@@ -105,14 +105,14 @@ impl Libraries {
     /// # Errors
     /// It does not compile, fails, registers nothing, or a function that is there: then nothing
     /// has changed.
-    pub(crate) fn load(
+    pub fn load(
         &mut self,
         name: &[u8],
         code: &Arc<[u8]>,
-        machine: &mut Machine,
+        vm: &mut Vm,
         leaving: &[&[u8]],
     ) -> Result<(), Outcome> {
-        let functions = match machine.perform(Job::Load(Arc::clone(code))) {
+        let functions = match vm.perform(Job::Load(Arc::clone(code))) {
             Outcome::Loaded(functions) => functions,
             failed => return Err(failed),
         };
@@ -120,10 +120,10 @@ impl Libraries {
             let mut leaving = leaving.iter();
             leaving.any(|name| name.eq_ignore_ascii_case(library))
         };
-        for facts in &functions {
-            let taken = self.functions.get(&lower(&facts.name));
+        for info in &functions {
+            let taken = self.functions.get(&lower(&info.name));
             if taken.is_some_and(|(library, _)| !is_leaving(library)) {
-                let name = String::from_utf8_lossy(&facts.name);
+                let name = String::from_utf8_lossy(&info.name);
                 return Err(Outcome::failed(format!(
                     "ERR Function {name} already exists"
                 )));
@@ -133,12 +133,12 @@ impl Libraries {
         for library in leaving {
             removed.extend(self.forget(library));
         }
-        machine.perform(Job::Adopt(removed));
-        for (index, facts) in functions.iter().enumerate() {
+        vm.perform(Job::Adopt(removed));
+        for (index, info) in functions.iter().enumerate() {
             self.functions
-                .insert(lower(&facts.name), (lower(name), index));
+                .insert(lower(&info.name), (lower(name), index));
         }
-        let loaded = Loaded {
+        let loaded = LoadedLibrary {
             name: name.into(),
             code: Arc::clone(code),
             functions,
@@ -148,10 +148,10 @@ impl Libraries {
     }
 
     /// Removes a library.
-    pub(crate) fn remove(&mut self, name: &[u8], machine: &mut Machine) {
+    pub fn remove(&mut self, name: &[u8], vm: &mut Vm) {
         let removed = self.forget(name);
         // Nothing is registered that could be adopted: a load that failed is cleared by this too.
-        machine.perform(Job::Drop(removed));
+        vm.perform(Job::Drop(removed));
     }
 
     /// Removes a library from the lists; returns its functions' names.
@@ -162,7 +162,7 @@ impl Libraries {
         let names: Vec<_> = loaded
             .functions
             .iter()
-            .map(|facts| lower(&facts.name))
+            .map(|info| lower(&info.name))
             .collect();
         for name in &names {
             self.functions.remove(name);

@@ -1,6 +1,6 @@
 //! A script's result as a reply. (Replies of commands become values of Lua in `holdfast_lua`.)
 
-use holdfast_lua::number_text;
+use crate::number_text;
 use holdfast_resp::{Protocol, Reply};
 use mlua::{Table, Value};
 
@@ -9,7 +9,7 @@ use mlua::{Table, Value};
 const DEPTH_MAX: usize = 256;
 
 /// The error that a result is, and whether a command answered it before.
-pub(super) fn error_of(value: &Value) -> Option<(String, bool)> {
+pub(crate) fn error_of(value: &Value) -> Option<(String, bool)> {
     let table = value.as_table()?;
     let text: mlua::String = match table.raw_get("err") {
         Ok(Value::String(text)) => text,
@@ -20,7 +20,7 @@ pub(super) fn error_of(value: &Value) -> Option<(String, bool)> {
 }
 
 /// Writes a script's result. `script` is the protocol that the script asked for.
-pub(super) fn write(value: &Value, reply: &mut Reply, script: Protocol) -> mlua::Result<()> {
+pub(crate) fn write(value: &Value, reply: &mut Reply, script: Protocol) -> mlua::Result<()> {
     Writer { script }.value(value, reply, 0)
 }
 
@@ -136,7 +136,7 @@ fn number(value: &Value) -> Option<f64> {
 }
 
 /// Calls `push` with the text of an argument of a command; false for what is no text.
-pub(super) fn argument(value: &Value, push: impl FnOnce(&[u8])) -> bool {
+pub(crate) fn argument(value: &Value, push: impl FnOnce(&[u8])) -> bool {
     match value {
         Value::String(text) => push(&text.as_bytes()),
         _ => match number(value) {

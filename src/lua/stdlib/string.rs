@@ -4,9 +4,9 @@ use std::cell::Cell;
 
 use mlua::{Function, IntoLua, Lua, MultiValue, String as LuaString, Value};
 
-use super::native::Takes::{self, MaybeNumber, Number, Text};
-use super::native::{self, Problem, Steps, bad_argument, text};
 use super::pattern::{Captured, Matcher};
+use crate::native::ArgType::{self, MaybeNumber, Number, Text};
+use crate::native::{self, NativeError, Steps, bad_argument, text};
 
 /// The longest string that `rep` and `gsub` make, beside the limit of memory.
 const STRING_BYTES_MAX: usize = 256 << 20;
@@ -15,8 +15,8 @@ const STRING_BYTES_MAX: usize = 256 << 20;
 const SPECIALS: &[u8] = b"^$*+?.([%-";
 
 /// Puts the functions into the prelude's table.
-pub(super) fn register(lua: &Lua, into: &mlua::Table) -> mlua::Result<()> {
-    const SEARCHED: &[Takes] = &[Text, Text, MaybeNumber];
+pub(crate) fn register(lua: &Lua, into: &mlua::Table) -> mlua::Result<()> {
+    const SEARCHED: &[ArgType] = &[Text, Text, MaybeNumber];
     into.raw_set("find", native::function(lua, SEARCHED, find)?)?;
     into.raw_set("match", native::function(lua, SEARCHED, first_match)?)?;
     into.raw_set("gmatch", native::function(lua, &[Text, Text], every_match)?)?;
@@ -51,7 +51,7 @@ fn value(lua: &Lua, captured: Captured<'_>) -> mlua::Result<Value> {
     }
 }
 
-fn values(lua: &Lua, captured: Vec<Captured<'_>>) -> Result<MultiValue, Problem> {
+fn values(lua: &Lua, captured: Vec<Captured<'_>>) -> Result<MultiValue, NativeError> {
     let values = captured.into_iter().map(|one| value(lua, one));
     Ok(values.collect::<mlua::Result<MultiValue>>()?)
 }
@@ -64,7 +64,7 @@ fn anchored(pattern: &[u8]) -> (bool, &[u8]) {
     }
 }
 
-fn find(lua: &Lua, (subject, pattern, init, plain): Searched) -> Result<MultiValue, Problem> {
+fn find(lua: &Lua, (subject, pattern, init, plain): Searched) -> Result<MultiValue, NativeError> {
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
     let from = start(init, subject.len());
     let is_plain = plain.is_some_and(|plain| !matches!(plain, Value::Nil | Value::Boolean(false)));
@@ -96,7 +96,7 @@ fn find_plain(
     wanted: &[u8],
     from: usize,
     steps: &mut Steps<'_>,
-) -> Result<Option<usize>, Problem> {
+) -> Result<Option<usize>, NativeError> {
     let Some((&first, rest)) = wanted.split_first() else {
         return Ok(Some(from));
     };
@@ -125,7 +125,10 @@ fn find_plain(
     Ok(None)
 }
 
-fn first_match(lua: &Lua, (subject, pattern, init, _): Searched) -> Result<MultiValue, Problem> {
+fn first_match(
+    lua: &Lua,
+    (subject, pattern, init, _): Searched,
+) -> Result<MultiValue, NativeError> {
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
     let from = start(init, subject.len());
     let (is_anchored, pattern) = anchored(&pattern);
@@ -137,7 +140,10 @@ fn first_match(lua: &Lua, (subject, pattern, init, _): Searched) -> Result<Multi
     }
 }
 
-fn every_match(lua: &Lua, (subject, pattern): (LuaString, LuaString)) -> Result<Function, Problem> {
+fn every_match(
+    lua: &Lua,
+    (subject, pattern): (LuaString, LuaString),
+) -> Result<Function, NativeError> {
     let next = Cell::new(0);
     let step = native::function(lua, &[], move |lua, ()| {
         let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
@@ -168,7 +174,7 @@ fn every_match(lua: &Lua, (subject, pattern): (LuaString, LuaString)) -> Result<
 fn find_next(
     lua: &Lua,
     (subject, pattern, from): (LuaString, LuaString, usize),
-) -> Result<MultiValue, Problem> {
+) -> Result<MultiValue, NativeError> {
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
     let (is_anchored, pattern) = anchored(&pattern);
     let mut steps = Steps::new(lua);
@@ -188,7 +194,7 @@ fn find_next(
 }
 
 /// What Lua's `gsub` says of its arguments.
-fn check_substitution(lua: &Lua, arguments: MultiValue) -> Result<(), Problem> {
+fn check_substitution(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
     native::text_at(lua, &arguments, 1)?;
     native::text_at(lua, &arguments, 2)?;
     match arguments.get(2) {
@@ -212,7 +218,7 @@ type Substitution = (LuaString, LuaString, LuaString, Option<f64>);
 fn substitute(
     lua: &Lua,
     (subject, pattern, replacement, limit): Substitution,
-) -> Result<(LuaString, f64), Problem> {
+) -> Result<(LuaString, f64), NativeError> {
     let (subject, pattern, replacement) = (
         subject.as_bytes(),
         pattern.as_bytes(),
@@ -264,7 +270,7 @@ fn fill(
     matched: &[u8],
     captured: &[Captured<'_>],
     result: &mut Vec<u8>,
-) -> Result<(), Problem> {
+) -> Result<(), NativeError> {
     let mut parts = replacement.split(|&byte| byte == b'%');
     result.extend_from_slice(parts.next().unwrap_or_default());
     while let Some(part) = parts.next() {
@@ -293,7 +299,7 @@ fn fill(
     Ok(())
 }
 
-fn repeated(lua: &Lua, (part, count): (LuaString, f64)) -> Result<Value, Problem> {
+fn repeated(lua: &Lua, (part, count): (LuaString, f64)) -> Result<Value, NativeError> {
     let part = part.as_bytes();
     let count = usize::try_from(native::int(count)).unwrap_or(0);
     let bytes = part.len().checked_mul(count);

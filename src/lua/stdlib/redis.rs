@@ -2,16 +2,16 @@
 
 use std::rc::Rc;
 
+use crate::{Argv, Host};
 use corosensei::Yielder;
 use holdfast_engine::scripts::{ScriptSha, is_library_name};
-use holdfast_lua::{Host, Words};
 use holdfast_resp::{Protocol, Reply};
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 use tracing::{debug, info, warn};
 
-use super::machine::{Ask, Exchange};
-use super::native::{self, Problem, position, reply};
-use super::values;
+use crate::native::{self, NativeError, position, reply};
+use crate::result;
+use crate::vm::{Mailbox, Request};
 
 const LOG_LEVELS: [&str; 4] = ["LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
 const REPLICATION: [(&str, i64); 5] = [
@@ -21,11 +21,11 @@ const REPLICATION: [(&str, i64); 5] = [
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
 ];
-/// 7.0.15.
+const VERSION: &str = "7.0.15";
 const VERSION_NUMBER: i64 = 0x0007_000f;
 
 /// Puts the functions and constants into the prelude's table.
-pub(super) fn register(lua: &Lua, into: &Table, exchange: &Rc<Exchange>) -> mlua::Result<()> {
+pub(crate) fn register(lua: &Lua, into: &Table, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
     let constants = lua.create_table()?;
     for (level, name) in LOG_LEVELS.into_iter().enumerate() {
         constants.raw_set(name, level)?;
@@ -33,13 +33,13 @@ pub(super) fn register(lua: &Lua, into: &Table, exchange: &Rc<Exchange>) -> mlua
     for (name, flags) in REPLICATION {
         constants.raw_set(name, flags)?;
     }
-    constants.raw_set("REDIS_VERSION", crate::REDIS_VERSION)?;
+    constants.raw_set("REDIS_VERSION", VERSION)?;
     constants.raw_set("REDIS_VERSION_NUM", VERSION_NUMBER)?;
     into.raw_set("constants", constants)?;
     into.raw_set("log", native::function(lua, &[], log)?)?;
     into.raw_set("sha1hex", native::function(lua, &[], sha1hex)?)?;
     into.raw_set("set_repl", native::function(lua, &[], set_repl)?)?;
-    let shared = Rc::clone(exchange);
+    let shared = Rc::clone(mailbox);
     let setresp = move |lua: &Lua, arguments: MultiValue| set_protocol(lua, &shared, arguments);
     into.raw_set("setresp", native::function(lua, &[], setresp)?)?;
     let unwrap = |lua: &Lua, error: Value| match error {
@@ -58,32 +58,32 @@ pub(super) fn register(lua: &Lua, into: &Table, exchange: &Rc<Exchange>) -> mlua
 }
 
 /// Executes the commands of scripts: the core does, as soon as the stack gives way.
-pub(super) struct Commands<'a> {
-    pub yielder: &'a Yielder<(), Ask>,
-    pub exchange: &'a Exchange,
+pub(crate) struct Commands<'a> {
+    pub yielder: &'a Yielder<(), Request>,
+    pub mailbox: &'a Mailbox,
 }
 
 impl Host for Commands<'_> {
-    fn execute(&self, words: &mut Words, reply: &mut Reply) -> Result<(), &'static str> {
-        let exchange = self.exchange;
-        std::mem::swap(&mut *exchange.words.borrow_mut(), words);
-        self.yielder.suspend(Ask::Call);
-        std::mem::swap(&mut *exchange.words.borrow_mut(), words);
-        std::mem::swap(&mut *exchange.reply.borrow_mut(), reply);
-        exchange.dying.get().map_or(Ok(()), Err)
+    fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str> {
+        let mailbox = self.mailbox;
+        std::mem::swap(&mut *mailbox.words.borrow_mut(), words);
+        self.yielder.suspend(Request::Call);
+        std::mem::swap(&mut *mailbox.words.borrow_mut(), words);
+        std::mem::swap(&mut *mailbox.reply.borrow_mut(), reply);
+        mailbox.abort_reason.get().map_or(Ok(()), Err)
     }
 }
 
 /// `redis.acl_check_cmd`.
-pub(super) fn check(
+pub(crate) fn check(
     lua: &Lua,
-    yielder: &Yielder<(), Ask>,
-    exchange: &Exchange,
+    yielder: &Yielder<(), Request>,
+    mailbox: &Mailbox,
     words: &MultiValue,
 ) -> mlua::Result<bool> {
-    let result = give_words(exchange, words).map_or_else(reply, |()| {
-        yielder.suspend(Ask::Check);
-        match exchange.permission.get() {
+    let result = give_words(mailbox, words).map_or_else(reply, |()| {
+        yielder.suspend(Request::Check);
+        match mailbox.permission.get() {
             Some(permission) => Ok(permission),
             None => reply("Invalid command passed to redis.acl_check_cmd()"),
         }
@@ -91,14 +91,14 @@ pub(super) fn check(
     native::raise(lua, result)
 }
 
-fn give_words(exchange: &Exchange, words: &MultiValue) -> Result<(), &'static str> {
+fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str> {
     if words.is_empty() {
         return Err("Please specify at least one argument for this redis lib call");
     }
-    let mut given = exchange.words.borrow_mut();
+    let mut given = mailbox.words.borrow_mut();
     given.clear();
     for word in words {
-        if !values::argument(word, |word| given.push(word)) {
+        if !result::argument(word, |word| given.push(word)) {
             return Err("Lua redis lib command arguments must be strings or integers");
         }
     }
@@ -128,7 +128,7 @@ fn error_text(text: &[u8]) -> Vec<u8> {
     line
 }
 
-fn log(_: &Lua, arguments: MultiValue) -> Result<(), Problem> {
+fn log(_: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
     let mut arguments = arguments.iter();
     let (Some(level), Some(first)) = (arguments.next(), arguments.next()) else {
         return reply("redis.log() requires two arguments or more.");
@@ -143,7 +143,7 @@ fn log(_: &Lua, arguments: MultiValue) -> Result<(), Problem> {
         if !message.is_empty() {
             message.push(b' ');
         }
-        values::argument(part, |part| message.extend_from_slice(part));
+        result::argument(part, |part| message.extend_from_slice(part));
     }
     let message = String::from_utf8_lossy(&message);
     match level {
@@ -155,7 +155,7 @@ fn log(_: &Lua, arguments: MultiValue) -> Result<(), Problem> {
     Ok(())
 }
 
-fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, Problem> {
+fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, NativeError> {
     let (1, Some(value)) = (arguments.len(), arguments.pop_front()) else {
         return reply("wrong number of arguments");
     };
@@ -168,7 +168,7 @@ fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, Problem> {
 }
 
 /// Effects are always logged: what Redis lets a script switch off is checked and not done.
-fn set_repl(lua: &Lua, mut arguments: MultiValue) -> Result<(), Problem> {
+fn set_repl(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
     let (1, Some(flags)) = (arguments.len(), arguments.pop_front()) else {
         return reply("redis.set_repl() requires two arguments.");
     };
@@ -181,12 +181,16 @@ fn set_repl(lua: &Lua, mut arguments: MultiValue) -> Result<(), Problem> {
     }
 }
 
-fn set_protocol(lua: &Lua, exchange: &Exchange, mut arguments: MultiValue) -> Result<(), Problem> {
+fn set_protocol(
+    lua: &Lua,
+    mailbox: &Mailbox,
+    mut arguments: MultiValue,
+) -> Result<(), NativeError> {
     let (1, Some(version)) = (arguments.len(), arguments.pop_front()) else {
         return reply("redis.setresp() requires one argument.");
     };
     let version = native::int(lua.coerce_number(version)?.unwrap_or_default());
-    exchange.protocol.set(match version {
+    mailbox.protocol.set(match version {
         2 => Protocol::Resp2,
         3 => Protocol::Resp3,
         _ => return reply("RESP version must be 2 or 3."),
@@ -195,9 +199,9 @@ fn set_protocol(lua: &Lua, exchange: &Exchange, mut arguments: MultiValue) -> Re
 }
 
 /// What a script's error is, and where it was raised: run by Lua where the error happens.
-pub(super) fn describe(lua: &Lua, exchange: &Exchange, error: Value) -> mlua::Result<Table> {
+pub(crate) fn describe(lua: &Lua, mailbox: &Mailbox, error: Value) -> mlua::Result<Table> {
     let at = position(lua);
-    exchange.position.replace(at.clone());
+    mailbox.position.replace(at.clone());
     let error = match error {
         Value::Error(error) => native::unwrap(lua, &error)?,
         other => other,
@@ -237,7 +241,7 @@ fn shown(lua: &Lua, error: &Value) -> Vec<u8> {
 }
 
 /// What an error of Lua says, without what mlua puts around it.
-pub(super) fn message(error: &mlua::Error) -> String {
+pub(crate) fn message(error: &mlua::Error) -> String {
     match error {
         mlua::Error::SyntaxError { message, .. } | mlua::Error::RuntimeError(message) => {
             let message = message

@@ -5,13 +5,13 @@ use mlua::{
 };
 
 /// The name of our own Lua code in tracebacks.
-pub(super) const PRELUDE: &str = "=holdfast";
+pub(crate) const PRELUDE: &str = "=holdfast";
 /// Frames that are looked at to find the script's line.
 const LEVELS_MAX: usize = 64;
 
 /// What goes wrong in a native function.
 #[derive(Debug)]
-pub(super) enum Problem {
+pub(crate) enum NativeError {
     /// A text, behind the position of the call.
     Text(String),
     /// The argument with this number is not what the function takes.
@@ -22,27 +22,27 @@ pub(super) enum Problem {
     Lua(mlua::Error),
 }
 
-impl From<mlua::Error> for Problem {
+impl From<mlua::Error> for NativeError {
     fn from(error: mlua::Error) -> Self {
         Self::Lua(error)
     }
 }
 
-pub(super) fn text<R>(message: impl Into<String>) -> Result<R, Problem> {
-    Err(Problem::Text(message.into()))
+pub(crate) fn text<R>(message: impl Into<String>) -> Result<R, NativeError> {
+    Err(NativeError::Text(message.into()))
 }
 
-pub(super) fn reply<R>(message: &str) -> Result<R, Problem> {
-    Err(Problem::Reply(format!("ERR {message}")))
+pub(crate) fn reply<R>(message: &str) -> Result<R, NativeError> {
+    Err(NativeError::Reply(format!("ERR {message}")))
 }
 
-pub(super) fn bad_argument<R>(number: usize, message: impl Into<String>) -> Result<R, Problem> {
-    Err(Problem::Argument(number, message.into()))
+pub(crate) fn bad_argument<R>(number: usize, message: impl Into<String>) -> Result<R, NativeError> {
+    Err(NativeError::Argument(number, message.into()))
 }
 
 /// What a function takes as an argument, as Lua's own functions say it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Takes {
+pub(crate) enum ArgType {
     Anything,
     Text,
     MaybeText,
@@ -54,7 +54,7 @@ pub(super) enum Takes {
     Coroutine,
 }
 
-impl Takes {
+impl ArgType {
     const fn of(letter: u8) -> Self {
         match letter {
             b's' => Self::Text,
@@ -69,7 +69,7 @@ impl Takes {
     }
 
     /// Looks at the argument with this number, counted from 1.
-    fn check(self, lua: &Lua, arguments: &MultiValue, number: usize) -> Result<(), Problem> {
+    fn check(self, lua: &Lua, arguments: &MultiValue, number: usize) -> Result<(), NativeError> {
         let value = arguments.get(number - 1);
         let is_absent = matches!(value, None | Some(Value::Nil));
         let wanted = match self {
@@ -107,7 +107,7 @@ impl Takes {
 }
 
 /// A value's type as Lua calls it.
-pub(super) fn kind(value: &Value) -> &'static str {
+pub(crate) fn kind(value: &Value) -> &'static str {
     match value {
         Value::Integer(_) => "number",
         Value::LightUserData(_) | Value::Error(_) => "userdata",
@@ -116,19 +116,23 @@ pub(super) fn kind(value: &Value) -> &'static str {
 }
 
 /// The argument with this number as a number.
-pub(super) fn number_at(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<f64, Problem> {
-    Takes::Number.check(lua, arguments, number)?;
+pub(crate) fn number_at(
+    lua: &Lua,
+    arguments: &MultiValue,
+    number: usize,
+) -> Result<f64, NativeError> {
+    ArgType::Number.check(lua, arguments, number)?;
     let value = arguments.get(number - 1).cloned().unwrap_or(Value::Nil);
     Ok(lua.coerce_number(value)?.unwrap_or_default())
 }
 
 /// The argument with this number as a text.
-pub(super) fn text_at(
+pub(crate) fn text_at(
     lua: &Lua,
     arguments: &MultiValue,
     number: usize,
-) -> Result<LuaString, Problem> {
-    Takes::Text.check(lua, arguments, number)?;
+) -> Result<LuaString, NativeError> {
+    ArgType::Text.check(lua, arguments, number)?;
     let value = arguments.get(number - 1).cloned().unwrap_or(Value::Nil);
     match lua.coerce_string(value)? {
         Some(text) => Ok(text),
@@ -137,7 +141,7 @@ pub(super) fn text_at(
 }
 
 /// A number as C makes an `int` of it on the machines that Redis runs on.
-pub(super) fn int(number: f64) -> i32 {
+pub(crate) fn int(number: f64) -> i32 {
     const BEYOND: f64 = 9_223_372_036_854_775_808.0;
     if (-BEYOND..BEYOND).contains(&number) {
         // Its low half, as C takes it.
@@ -148,10 +152,10 @@ pub(super) fn int(number: f64) -> i32 {
 }
 
 /// A function of the prelude's `native` table, and what it takes.
-pub(super) fn function<A, R>(
+pub(crate) fn function<A, R>(
     lua: &Lua,
-    takes: &'static [Takes],
-    run: impl Fn(&Lua, A) -> Result<R, Problem> + 'static,
+    takes: &'static [ArgType],
+    run: impl Fn(&Lua, A) -> Result<R, NativeError> + 'static,
 ) -> mlua::Result<Function>
 where
     A: FromLuaMulti,
@@ -163,14 +167,14 @@ where
             .zip(1..)
             .try_for_each(|(takes, number)| takes.check(lua, &arguments, number));
         let result = checked
-            .and_then(|()| A::from_lua_multi(arguments, lua).map_err(Problem::from))
+            .and_then(|()| A::from_lua_multi(arguments, lua).map_err(NativeError::from))
             .and_then(|arguments| run(lua, arguments));
         raise(lua, result)
     })
 }
 
 /// `expect`: fails as Lua's own functions do where what follows the letters is not what they stand for.
-pub(super) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), Problem> {
+pub(crate) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
     let Some(Value::String(letters)) = arguments.pop_front() else {
         return Ok(());
     };
@@ -178,11 +182,11 @@ pub(super) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), Problem
     letters
         .iter()
         .zip(1..)
-        .try_for_each(|(&letter, number)| Takes::of(letter).check(lua, &arguments, number))
+        .try_for_each(|(&letter, number)| ArgType::of(letter).check(lua, &arguments, number))
 }
 
 /// `fail`: an error of the prelude, at the script's line.
-pub(super) fn fail(_: &Lua, message: LuaString) -> Result<(), Problem> {
+pub(crate) fn fail(_: &Lua, message: LuaString) -> Result<(), NativeError> {
     text(message.to_string_lossy())
 }
 
@@ -190,14 +194,14 @@ pub(super) fn fail(_: &Lua, message: LuaString) -> Result<(), Problem> {
 /// stands for.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", String::from_utf8_lossy(.text))]
-pub(super) struct Raised {
+pub(crate) struct Raised {
     text: Box<[u8]>,
     form: Form,
 }
 
 /// As what scripts catch it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     /// A text.
     Text,
     /// A table with the field `err`.
@@ -225,30 +229,30 @@ impl Raised {
 }
 
 /// What a caught error stands for.
-pub(super) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
+pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
     match error {
         mlua::Error::CallbackError { cause, .. } => unwrap(lua, cause),
         mlua::Error::ExternalError(error) if error.is::<Raised>() => error
             .downcast_ref::<Raised>()
             .map_or(Ok(Value::Nil), |raised| raised.value(lua)),
         other => {
-            let message = super::api::message(other);
+            let message = crate::stdlib::redis::message(other);
             lua.create_string(message).map(Value::String)
         }
     }
 }
 
-/// Turns a problem into what is raised.
-pub(super) fn raise<R>(lua: &Lua, result: Result<R, Problem>) -> mlua::Result<R> {
-    result.map_err(|problem| {
-        let message = match problem {
-            Problem::Reply(message) => {
+/// Turns a error into what is raised.
+pub(crate) fn raise<R>(lua: &Lua, result: Result<R, NativeError>) -> mlua::Result<R> {
+    result.map_err(|error| {
+        let message = match error {
+            NativeError::Reply(message) => {
                 let raised = Raised::new(message.as_bytes(), Form::Reply);
                 return mlua::Error::external(raised);
             }
-            Problem::Lua(error) => return error,
-            Problem::Text(message) => located(lua, |_| message),
-            Problem::Argument(number, message) => located(lua, |name| {
+            NativeError::Lua(error) => return error,
+            NativeError::Text(message) => located(lua, |_| message),
+            NativeError::Argument(number, message) => located(lua, |name| {
                 let name = name.unwrap_or("?");
                 format!("bad argument #{number} to '{name}' ({message})")
             }),
@@ -294,7 +298,7 @@ fn name_at(lua: &Lua, level: usize) -> Option<String> {
 }
 
 /// The script's own innermost frame: its source and line.
-pub(super) fn position(lua: &Lua) -> Option<(String, i32)> {
+pub(crate) fn position(lua: &Lua) -> Option<(String, i32)> {
     for level in 1..LEVELS_MAX {
         let found = lua.inspect_stack(level, |debug| {
             let source = debug.source().source.map(std::borrow::Cow::into_owned);
@@ -311,7 +315,7 @@ pub(super) fn position(lua: &Lua) -> Option<(String, i32)> {
 }
 
 /// What a table's keys are like.
-pub(super) struct Shape {
+pub(crate) struct Shape {
     pub count: usize,
     /// All keys are whole numbers from 1 on.
     pub is_array: bool,
@@ -319,7 +323,7 @@ pub(super) struct Shape {
 }
 
 impl Shape {
-    pub(super) fn of(table: &Table) -> mlua::Result<Self> {
+    pub(crate) fn of(table: &Table) -> mlua::Result<Self> {
         let mut shape = Self {
             count: 0,
             is_array: true,
@@ -338,25 +342,25 @@ impl Shape {
 }
 
 /// Does something with each pair of a table, in no particular order.
-pub(super) fn each_pair(
+pub(crate) fn each_pair(
     table: &Table,
-    mut run: impl FnMut(&Value, &Value) -> Result<(), Problem>,
-) -> Result<(), Problem> {
-    let mut problem = None;
+    mut run: impl FnMut(&Value, &Value) -> Result<(), NativeError>,
+) -> Result<(), NativeError> {
+    let mut error = None;
     let walked = table.for_each(|key: Value, value: Value| {
         run(&key, &value).map_err(|found| {
-            problem = Some(found);
+            error = Some(found);
             mlua::Error::runtime("stopped")
         })
     });
-    match problem {
-        Some(problem) => Err(problem),
+    match error {
+        Some(error) => Err(error),
         None => Ok(walked?),
     }
 }
 
 /// Counts the steps of a native function that may take long, and lets the script give way.
-pub(super) struct Steps<'l> {
+pub(crate) struct Steps<'l> {
     lua: &'l Lua,
     taken: u64,
 }
@@ -369,12 +373,12 @@ const BYTES_PER_STEP: usize = 64;
 const STEPS_MAX: u64 = 1 << 26;
 
 impl<'l> Steps<'l> {
-    pub(super) const fn new(lua: &'l Lua) -> Self {
+    pub(crate) const fn new(lua: &'l Lua) -> Self {
         Self { lua, taken: 0 }
     }
 
     /// So many bytes were copied.
-    pub(super) fn copied(&mut self, bytes: usize) -> Result<(), Problem> {
+    pub(crate) fn copied(&mut self, bytes: usize) -> Result<(), NativeError> {
         for _ in 0..bytes / BYTES_PER_STEP {
             self.take()?;
         }
@@ -382,7 +386,7 @@ impl<'l> Steps<'l> {
     }
 
     /// One more step.
-    pub(super) fn take(&mut self) -> Result<(), Problem> {
+    pub(crate) fn take(&mut self) -> Result<(), NativeError> {
         self.taken += 1;
         if self.taken.is_multiple_of(STEPS_PER_TICK) {
             if self.taken >= STEPS_MAX {

@@ -1,10 +1,10 @@
-//! The `cjson` library: JSON, nested at most so deep, with the switches of lua-cjson.
+//! The `cjson` library: JSON, nested at most so deep, with the settings of lua-cjson.
 //!
 //! - `writer` values to text · `reader` text to values · `number` the numbers in it
 
+mod decode;
+mod encode;
 mod number;
-mod reader;
-mod writer;
 
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Table, Value};
 
-use super::native::{self, Problem, bad_argument};
+use crate::native::{self, NativeError, bad_argument};
 
 /// The deepest nesting, whatever a script asks for: beyond it our own stack would be at risk.
 const DEPTH_LIMIT: usize = 1000;
@@ -20,7 +20,7 @@ const PRECISION_MAX: i32 = 14;
 
 /// What a script has switched.
 #[derive(Clone, Copy, Debug)]
-struct Switches {
+struct Settings {
     encode_depth_max: usize,
     decode_depth_max: usize,
     precision: usize,
@@ -39,7 +39,7 @@ enum Invalid {
     Null,
 }
 
-impl Default for Switches {
+impl Default for Settings {
     fn default() -> Self {
         Self {
             encode_depth_max: DEPTH_LIMIT,
@@ -53,29 +53,29 @@ impl Default for Switches {
     }
 }
 
-type Shared = Rc<RefCell<Switches>>;
+type Shared = Rc<RefCell<Settings>>;
 
-/// Makes a table of the library's functions, with switches of its own.
-pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
+/// Makes a table of the library's functions, with settings of its own.
+pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cjson")?;
     library.raw_set("_VERSION", "2.1.0")?;
     library.raw_set("null", Value::NULL)?;
     let shared = Shared::default();
-    let switches = Rc::clone(&shared);
+    let settings = Rc::clone(&shared);
     let encode = move |lua: &Lua, arguments: MultiValue| {
         let value = only(arguments)?;
-        let switches = *switches.borrow();
-        let json = writer::write(lua, &value, &switches)?;
-        Ok::<_, Problem>(lua.create_string(&json)?)
+        let settings = *settings.borrow();
+        let json = encode::write(lua, &value, &settings)?;
+        Ok::<_, NativeError>(lua.create_string(&json)?)
     };
     library.raw_set("encode", native::function(lua, &[], encode)?)?;
-    let switches = Rc::clone(&shared);
+    let settings = Rc::clone(&shared);
     let decode = move |lua: &Lua, arguments: MultiValue| {
         only(arguments.clone())?;
         let json = native::text_at(lua, &arguments, 1)?;
-        let switches = *switches.borrow();
-        reader::read(lua, &json.as_bytes(), &switches)
+        let settings = *settings.borrow();
+        decode::read(lua, &json.as_bytes(), &settings)
     };
     library.raw_set("decode", native::function(lua, &[], decode)?)?;
     sizes(lua, &library, &shared)?;
@@ -84,7 +84,7 @@ pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
 }
 
 /// The one argument that there must be.
-fn only(mut arguments: MultiValue) -> Result<Value, Problem> {
+fn only(mut arguments: MultiValue) -> Result<Value, NativeError> {
     match (arguments.len(), arguments.pop_front()) {
         (1, Some(value)) => Ok(value),
         _ => bad_argument(1, "expected 1 argument"),
@@ -92,7 +92,7 @@ fn only(mut arguments: MultiValue) -> Result<Value, Problem> {
 }
 
 /// Refuses more arguments than a switch takes.
-fn at_most(count: usize, arguments: &MultiValue) -> Result<(), Problem> {
+fn at_most(count: usize, arguments: &MultiValue) -> Result<(), NativeError> {
     if arguments.len() > count {
         return bad_argument(count + 1, "found too many arguments");
     }
@@ -105,7 +105,7 @@ fn wanted(
     arguments: &MultiValue,
     number: usize,
     range: RangeInclusive<i32>,
-) -> Result<Option<usize>, Problem> {
+) -> Result<Option<usize>, NativeError> {
     if matches!(arguments.get(number - 1), None | Some(Value::Nil)) {
         return Ok(None);
     }
@@ -119,7 +119,7 @@ fn wanted(
 }
 
 /// Which of these words a switch is to become, if one is given; true and false stand for the first two.
-fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<usize>, Problem> {
+fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<usize>, NativeError> {
     match arguments.front() {
         None | Some(Value::Nil) => return Ok(None),
         Some(Value::Boolean(value)) => return Ok(Some(usize::from(*value))),
@@ -136,9 +136,9 @@ fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<us
     }
 }
 
-/// The switches that are numbers.
+/// The settings that are numbers.
 fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
-    type Place = fn(&mut Switches) -> &mut usize;
+    type Place = fn(&mut Settings) -> &mut usize;
     let all: [(&str, i32, Place); 3] = [
         ("encode_max_depth", i32::MAX, |all| {
             &mut all.encode_depth_max
@@ -154,8 +154,8 @@ fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
         let shared = Rc::clone(shared);
         let set = move |lua: &Lua, arguments: MultiValue| {
             at_most(1, &arguments)?;
-            let mut switches = shared.borrow_mut();
-            let value = place(&mut switches);
+            let mut settings = shared.borrow_mut();
+            let value = place(&mut settings);
             if let Some(wanted) = wanted(lua, &arguments, 1, 1..=largest)? {
                 *value = wanted;
             }
@@ -166,9 +166,9 @@ fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     Ok(())
 }
 
-/// The switches that are words.
+/// The settings that are words.
 fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
-    type Place = fn(&mut Switches) -> &mut Invalid;
+    type Place = fn(&mut Settings) -> &mut Invalid;
     let all: [(&str, Place); 2] = [
         ("encode_invalid_numbers", |all| &mut all.encode_invalid),
         ("decode_invalid_numbers", |all| &mut all.decode_invalid),
@@ -182,8 +182,8 @@ fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
         };
         let set = move |lua: &Lua, arguments: MultiValue| {
             at_most(1, &arguments)?;
-            let mut switches = shared.borrow_mut();
-            let value = place(&mut switches);
+            let mut settings = shared.borrow_mut();
+            let value = place(&mut settings);
             match choice(lua, &arguments, words)? {
                 None => {}
                 Some(0) => *value = Invalid::Refused,
@@ -201,11 +201,11 @@ fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     let keeping = Rc::clone(shared);
     let keep = move |lua: &Lua, arguments: MultiValue| {
         at_most(1, &arguments)?;
-        let mut switches = keeping.borrow_mut();
+        let mut settings = keeping.borrow_mut();
         if let Some(chosen) = choice(lua, &arguments, &["off", "on"])? {
-            switches.keeps_buffer = chosen == 1;
+            settings.keeps_buffer = chosen == 1;
         }
-        Ok(switches.keeps_buffer)
+        Ok(settings.keeps_buffer)
     };
     library.raw_set("encode_keep_buffer", native::function(lua, &[], keep)?)?;
     let sparse = Rc::clone(shared);

@@ -2,14 +2,14 @@
 
 use mlua::{Lua, MultiValue, Table};
 
-use super::native::Takes::Number;
-use super::native::{self, Problem, number_at};
+use crate::native::ArgType::Number;
+use crate::native::{self, NativeError, number_at};
 
 type Operation = fn(u32, u32) -> u32;
 type Single = fn(u32) -> u32;
 
 /// Makes the library's table.
-pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
+pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     let folding: [(&str, Operation); 3] = [
         ("band", |one, other| one & other),
@@ -60,7 +60,7 @@ fn signed(bits: u32) -> f64 {
     f64::from(bits.cast_signed())
 }
 
-fn fold(lua: &Lua, all: &MultiValue, operation: Operation) -> Result<f64, Problem> {
+fn fold(lua: &Lua, all: &MultiValue, operation: Operation) -> Result<f64, NativeError> {
     let mut folded = bits(number_at(lua, all, 1)?);
     // From the last one on, as BitOp takes them from Lua's stack.
     for number in (2..=all.len()).rev() {
@@ -69,7 +69,7 @@ fn fold(lua: &Lua, all: &MultiValue, operation: Operation) -> Result<f64, Proble
     Ok(signed(folded))
 }
 
-fn hexadecimal(lua: &Lua, arguments: MultiValue) -> Result<String, Problem> {
+fn hexadecimal(lua: &Lua, arguments: MultiValue) -> Result<String, NativeError> {
     let bits_of = |number| number_at(lua, &arguments, number).map(bits);
     let number = bits_of(1)?;
     let digits = if arguments.len() < 2 {

@@ -2,15 +2,15 @@
 
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
-use super::native::Takes::Text;
-use super::native::{self, Problem, Shape, bad_argument, number_at, text, text_at};
+use crate::native::ArgType::Text;
+use crate::native::{self, NativeError, Shape, bad_argument, number_at, text, text_at};
 
 /// What is nested deeper is written as nil.
 const WRITTEN_DEPTH_MAX: usize = 16;
 const READ_DEPTH_MAX: usize = 128;
 
 /// Makes the library's table.
-pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
+pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cmsgpack")?;
     library.raw_set("_VERSION", "lua-cmsgpack 0.4.0")?;
@@ -25,7 +25,7 @@ pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
 
 // ---- writing -----------------------------------------------------------------------------------
 
-fn pack(lua: &Lua, values: MultiValue) -> Result<LuaString, Problem> {
+fn pack(lua: &Lua, values: MultiValue) -> Result<LuaString, NativeError> {
     if values.is_empty() {
         return bad_argument(0, "MessagePack pack needs input.");
     }
@@ -36,7 +36,7 @@ fn pack(lua: &Lua, values: MultiValue) -> Result<LuaString, Problem> {
     Ok(lua.create_string(&packed)?)
 }
 
-fn write(value: &Value, into: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
+fn write(value: &Value, into: &mut Vec<u8>, depth: usize) -> Result<(), NativeError> {
     match value {
         Value::Boolean(false) => into.push(0xc2),
         Value::Boolean(true) => into.push(0xc3),
@@ -94,7 +94,7 @@ fn write_string(string: &[u8], into: &mut Vec<u8>) {
     into.extend_from_slice(string);
 }
 
-fn write_table(table: &Table, into: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
+fn write_table(table: &Table, into: &mut Vec<u8>, depth: usize) -> Result<(), NativeError> {
     let shape = Shape::of(table)?;
     let count = shape.count as u64;
     if shape.is_array && shape.largest.unsigned_abs() == count {
@@ -121,23 +121,23 @@ fn write_table(table: &Table, into: &mut Vec<u8>, depth: usize) -> Result<(), Pr
 
 // ---- reading -----------------------------------------------------------------------------------
 
-fn unpack(lua: &Lua, data: LuaString) -> Result<MultiValue, Problem> {
+fn unpack(lua: &Lua, data: LuaString) -> Result<MultiValue, NativeError> {
     let data = data.as_bytes();
     read_several(lua, &data, 0, usize::MAX).map(|(values, _)| values)
 }
 
-fn unpack_one(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, Problem> {
+fn unpack_one(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, NativeError> {
     let offset = offset(lua, &arguments, 2)?;
     unpack_some(lua, &text_at(lua, &arguments, 1)?, 1, offset)
 }
 
-fn unpack_limit(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, Problem> {
+fn unpack_limit(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, NativeError> {
     let limit = native::int(number_at(lua, &arguments, 2)?);
     let offset = offset(lua, &arguments, 3)?;
     unpack_some(lua, &text_at(lua, &arguments, 1)?, limit, offset)
 }
 
-fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i32, Problem> {
+fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i32, NativeError> {
     match arguments.get(number - 1) {
         None | Some(Value::Nil) => Ok(0),
         Some(_) => number_at(lua, arguments, number).map(native::int),
@@ -149,7 +149,7 @@ fn unpack_some(
     data: &LuaString,
     limit: i32,
     offset: i32,
-) -> Result<MultiValue, Problem> {
+) -> Result<MultiValue, NativeError> {
     let data = data.as_bytes();
     let (Ok(limit), Ok(from)) = (usize::try_from(limit), usize::try_from(offset)) else {
         return text(format!(
@@ -178,7 +178,7 @@ fn read_several(
     data: &[u8],
     offset: usize,
     limit: usize,
-) -> Result<(MultiValue, usize), Problem> {
+) -> Result<(MultiValue, usize), NativeError> {
     const VALUES_MAX: usize = 7000;
     let mut reader = Reader {
         lua,
@@ -200,7 +200,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn take(&mut self, count: usize) -> Result<&[u8], Problem> {
+    fn take(&mut self, count: usize) -> Result<&[u8], NativeError> {
         match self.rest.split_at_checked(count) {
             Some((taken, rest)) => {
                 self.rest = rest;
@@ -210,14 +210,14 @@ impl Reader<'_> {
         }
     }
 
-    fn unsigned(&mut self, bytes: usize) -> Result<u64, Problem> {
+    fn unsigned(&mut self, bytes: usize) -> Result<u64, NativeError> {
         let taken = self.take(bytes)?;
         Ok(taken
             .iter()
             .fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
-    fn signed(&mut self, bytes: usize) -> Result<Value, Problem> {
+    fn signed(&mut self, bytes: usize) -> Result<Value, NativeError> {
         let unused = 64 - 8 * bytes as u32;
         let bits = self.unsigned(bytes)?;
         Ok(Value::Number(
@@ -225,12 +225,12 @@ impl Reader<'_> {
         ))
     }
 
-    fn len(&mut self, bytes: usize) -> Result<usize, Problem> {
+    fn len(&mut self, bytes: usize) -> Result<usize, NativeError> {
         let len = self.unsigned(bytes)?;
         usize::try_from(len).or_else(|_| text("Missing bytes in input."))
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, Problem> {
+    fn value(&mut self, depth: usize) -> Result<Value, NativeError> {
         if depth > READ_DEPTH_MAX {
             return text("Too many nested data structures.");
         }
@@ -263,18 +263,18 @@ impl Reader<'_> {
         })
     }
 
-    fn string(&mut self, len: usize) -> Result<Value, Problem> {
+    fn string(&mut self, len: usize) -> Result<Value, NativeError> {
         let lua = self.lua;
         let bytes = self.take(len)?;
         Ok(Value::String(lua.create_string(bytes)?))
     }
 
-    fn string_with_len(&mut self, bytes: usize) -> Result<Value, Problem> {
+    fn string_with_len(&mut self, bytes: usize) -> Result<Value, NativeError> {
         let len = self.len(bytes)?;
         self.string(len)
     }
 
-    fn array(&mut self, count: usize, depth: usize) -> Result<Value, Problem> {
+    fn array(&mut self, count: usize, depth: usize) -> Result<Value, NativeError> {
         // Each element has a byte at least: room is made for what can be there.
         let table = self
             .lua
@@ -285,7 +285,7 @@ impl Reader<'_> {
         Ok(Value::Table(table))
     }
 
-    fn map(&mut self, count: usize, depth: usize) -> Result<Value, Problem> {
+    fn map(&mut self, count: usize, depth: usize) -> Result<Value, NativeError> {
         let table = self.lua.create_table()?;
         for _ in 0..count {
             let key = self.value(depth + 1)?;

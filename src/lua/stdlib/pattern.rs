@@ -1,7 +1,7 @@
 //! Lua's patterns, matched with bounds: Lua's own matcher recurses on the C stack as deep as a
 //! subject is long, and nothing interrupts it.
 
-use super::native::{Problem, Steps, text};
+use crate::native::{NativeError, Steps, text};
 
 const CAPTURES_MAX: usize = 32;
 /// How deep matches may be nested: by captures and by items that try again.
@@ -33,7 +33,7 @@ pub(super) struct Matcher<'s, 'l, 'b> {
     steps: &'b mut Steps<'l>,
 }
 
-type Found = Result<Option<usize>, Problem>;
+type Found = Result<Option<usize>, NativeError>;
 
 impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
     pub(super) fn new(subject: &'s [u8], pattern: &'s [u8], steps: &'b mut Steps<'l>) -> Self {
@@ -51,7 +51,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         &mut self,
         from: usize,
         anchored: bool,
-    ) -> Result<Option<(usize, usize)>, Problem> {
+    ) -> Result<Option<(usize, usize)>, NativeError> {
         for start in from..=self.subject.len() {
             self.captures.clear();
             self.depth = 0;
@@ -66,7 +66,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
     }
 
     /// The captures of the last match; the whole match where the pattern has none.
-    pub(super) fn captured(&self, whole: (usize, usize)) -> Result<Vec<Captured<'s>>, Problem> {
+    pub(super) fn captured(&self, whole: (usize, usize)) -> Result<Vec<Captured<'s>>, NativeError> {
         if self.captures.is_empty() {
             return Ok(vec![Captured::Text(self.part(whole.0, whole.1))]);
         }
@@ -138,7 +138,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
     }
 
     /// One class with what follows it: `*`, `+`, `-`, `?` or nothing.
-    fn single(&mut self, at: usize, item: usize) -> Result<Next, Problem> {
+    fn single(&mut self, at: usize, item: usize) -> Result<Next, NativeError> {
         let end = self.class_end(item)?;
         let fits = self.fits(at, item, end);
         Ok(match self.byte(end) {
@@ -343,7 +343,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
     }
 }
 
-type Found2 = Result<usize, Problem>;
+type Found2 = Result<usize, NativeError>;
 
 enum Next {
     Go(usize, usize),

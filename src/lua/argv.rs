@@ -8,12 +8,12 @@ const KEPT_WORDS_MAX: usize = 1 << 10;
 
 /// Words of a command line, one behind the other.
 #[derive(Debug, Default)]
-pub struct Words {
+pub struct Argv {
     bytes: Vec<u8>,
     ends: Vec<usize>,
 }
 
-impl Words {
+impl Argv {
     /// Forgets them.
     pub fn clear(&mut self) {
         self.bytes.clear();
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn words_come_out_as_they_went_in() {
-        let mut words = Words::default();
+        let mut words = Argv::default();
         assert!(words.is_empty());
         for word in [&b"set"[..], b"", b"value"] {
             words.push(word);

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Table};
 
-use super::native::{self, Problem, Takes, bad_argument, number_at, text};
+use crate::native::{self, ArgType, NativeError, bad_argument, number_at, text};
 
 const MASK: u64 = (1 << 48) - 1;
 const FACTOR: u64 = 0x5_deec_e66d;
@@ -16,7 +16,7 @@ const UNSEEDED: u64 = 0x1234_abcd_330e;
 const LARGEST: f64 = 2_147_483_647.0;
 
 /// Puts the functions into the prelude's table.
-pub(super) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
+pub(crate) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
     let state = Rc::new(Cell::new(UNSEEDED));
     let seeded = Rc::clone(&state);
     let random = move |lua: &Lua, arguments: MultiValue| {
@@ -29,7 +29,10 @@ pub(super) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
         seeded.set((low << 16) + 0x330e);
         Ok(())
     };
-    into.raw_set("randomseed", native::function(lua, &[Takes::Number], seed)?)
+    into.raw_set(
+        "randomseed",
+        native::function(lua, &[ArgType::Number], seed)?,
+    )
 }
 
 fn next(state: &Cell<u64>) -> f64 {
@@ -40,7 +43,7 @@ fn next(state: &Cell<u64>) -> f64 {
 }
 
 /// A share of the numbers up to a bound, or between two of them.
-fn between(lua: &Lua, share: f64, arguments: &MultiValue) -> Result<f64, Problem> {
+fn between(lua: &Lua, share: f64, arguments: &MultiValue) -> Result<f64, NativeError> {
     let bound =
         |number| number_at(lua, arguments, number).map(|bound| f64::from(native::int(bound)));
     match arguments.len() {
