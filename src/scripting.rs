@@ -15,15 +15,17 @@ pub(crate) mod suspended;
 
 use std::collections::{HashMap, VecDeque};
 use std::task::Waker;
+use std::time::Duration;
 
-use holdfast_engine::scripts::ScriptSha;
+use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 #[doc(hidden)]
 pub use holdfast_lua::Kind;
-use holdfast_lua::{FunctionRegistry, Job, Outcome, Vm};
+use holdfast_lua::{FunctionRegistry, Job, Limits, Outcome, Vm};
 
 use run::ScriptFlags;
 use suspended::Suspended;
 
+use crate::config::Config;
 use crate::session::SessionId;
 
 /// Scripts that EVAL keeps for EVALSHA; older ones are forgotten, as in later versions of Redis.
@@ -69,23 +71,20 @@ impl Scripts {
         caller == Some(id)
     }
 
-    /// ArgType the vm of this kind out, new where there is none.
-    pub(crate) fn take(&mut self, kind: Kind, memory_bytes_max: usize) -> Result<Box<Vm>, Outcome> {
+    /// Takes out the VM of this kind, or creates it.
+    pub(crate) fn take(&mut self, kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
         let place = match kind {
             Kind::Eval => &mut self.eval,
             Kind::Function => &mut self.functions,
         };
-        match place.take() {
-            Some(vm) => Ok(vm),
-            None => Vm::new(kind, memory_bytes_max)
-                .map(Box::new)
-                .map_err(|error| Outcome::failed(format!("ERR scripts cannot run: {error}"))),
-        }
+        let vm = place.take().map_or_else(|| new_vm(kind, limits), Ok)?;
+        vm.set_limits(limits);
+        Ok(vm)
     }
 
     /// Puts it back, unless it could not begin: the next one may.
     pub(crate) fn put_back(&mut self, kind: Kind, vm: Box<Vm>) {
-        if vm.is_over() {
+        if vm.has_exited() {
             return vm.quit();
         }
         match kind {
@@ -158,10 +157,11 @@ impl Scripts {
         self.evaluated.retain(|(evaluated, _)| evaluated != sha);
     }
 
-    /// How many scripts only EVAL has brought, and their bytes.
-    pub(crate) fn evaluated(&self) -> (usize, usize) {
-        let bytes = self.evaluated.iter().map(|(_, bytes)| bytes).sum();
-        (self.evaluated.len(), bytes)
+    /// The number and total size of the cached scripts that are not in the store.
+    pub(crate) fn evaluated(&self, store: &ScriptStore) -> (usize, usize) {
+        let evaluated = self.evaluated.iter();
+        let unstored = evaluated.filter(|(sha, _)| store.script(sha).is_none());
+        unstored.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, sum + bytes))
     }
 
     /// Bytes that the vm of this kind uses.
@@ -170,6 +170,21 @@ impl Scripts {
             Kind::Eval => &self.eval,
             Kind::Function => &self.functions,
         };
-        vm.as_ref().map_or(0, |vm| vm.mailbox.used_bytes.get())
+        vm.as_ref().map_or(0, |vm| vm.used_bytes())
+    }
+}
+
+/// Creates a VM that [`Scripts`] does not own yet.
+pub(crate) fn new_vm(kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
+    let vm = Vm::new(kind, limits, crate::REDIS_VERSION).map(Box::new);
+    vm.map_err(|error| Outcome::failed(format!("ERR cannot start the Lua interpreter: {error}")))
+}
+
+/// The settings that the sandbox enforces.
+pub(crate) const fn sandbox_limits(config: &Config) -> Limits {
+    Limits {
+        memory_bytes_max: config.scripts.memory_bytes_max,
+        steps_max: config.scripts.steps_max,
+        load_time_max: Duration::from_millis(config.function_load_timeout_ms),
     }
 }

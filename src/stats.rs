@@ -16,6 +16,8 @@ use crate::session::{OwnedCommand, Session};
 /// How many error codes get a counter of their own. Further codes count only in the total, so that scripts cannot grow
 /// the table without bound.
 const ERROR_CODES_MAX: usize = 128;
+/// Longer error codes are truncated.
+const ERROR_CODE_BYTES_MAX: usize = 256;
 const SLOWLOG_ARGUMENTS_MAX: usize = 32;
 const SLOWLOG_ARGUMENT_BYTES_MAX: usize = 128;
 
@@ -107,6 +109,8 @@ impl Stats {
     pub fn count_error(&mut self, text: &str) {
         self.errors_count += 1;
         let code = text.split(' ').next().unwrap_or("ERR");
+        // A script chooses its own error codes, and they are kept until CONFIG RESETSTAT.
+        let code = &code[..code.floor_char_boundary(ERROR_CODE_BYTES_MAX)];
         if let Some(count) = self.errors.get_mut(code) {
             *count += 1;
         } else if self.errors.len() < ERROR_CODES_MAX {

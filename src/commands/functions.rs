@@ -1,5 +1,6 @@
 //! FCALL, FCALL_RO, FUNCTION.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -8,6 +9,7 @@ use holdfast_engine::pattern::matches;
 use holdfast_engine::scripts::Header;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_formats::rdb::{Compression, RestoreError, dump_functions, restore_functions};
+use holdfast_lua::{FunctionRegistry, Job, Kind, Vm};
 
 use super::scripting::{
     Access, CALLING, FLUSH_MODES, HELP_FLAGS, KILL_FLAGS, READ_KEYS, UPDATED_KEYS, arguments,
@@ -16,10 +18,8 @@ use super::scripting::{
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
 use crate::scripting::run::{self, ScriptFlags, Start};
+use crate::scripting::{new_vm, sandbox_limits};
 use crate::session::Session;
-use holdfast_lua::FunctionRegistry;
-use holdfast_lua::Kind;
-use holdfast_lua::{Job, Vm};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
@@ -225,20 +225,29 @@ fn call(
 }
 
 fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
-    let memory_bytes_max = core.config.scripts.memory_bytes_max;
+    let limits = sandbox_limits(&core.config);
     core.scripts
-        .take(Kind::Function, memory_bytes_max)
+        .take(Kind::Function, limits)
         .map_err(run::error)
+}
+
+/// Brings both VMs up to date with the log, so that INFO is right before any script has run.
+pub(super) fn sync_caches(core: &mut Core) {
+    if !core.scripts.is_busy() {
+        core.scripts.follow(core.keyspace.scripts.scripts_version());
+        // If the VM cannot start, INFO reports no functions and FCALL reports the error.
+        drop(follow(core));
+    }
 }
 
 /// Loads what replay, a roll-back or a snapshot has brought since.
 pub(crate) fn follow(core: &mut Core) -> Result<(), CommandError> {
-    if core.scripts.libraries.is_current(&core.keyspace.scripts) {
+    if core.scripts.libraries.is_synced(&core.keyspace.scripts) {
         return Ok(());
     }
     with_vm(core, |core, vm| {
         let store = &core.keyspace.scripts;
-        core.scripts.libraries.follow(store, vm);
+        core.scripts.libraries.sync(store, vm);
         Ok(())
     })
 }
@@ -276,16 +285,11 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         return Err(CommandError::LibraryExists(text(&name)));
     }
     with_vm(core, |core, vm| {
-        let leaving: &[&[u8]] = if is_there { &[&name] } else { &[] };
         let libraries = &mut core.scripts.libraries;
-        libraries
-            .load(&name, &code, vm, leaving)
-            .map_err(run::error)
+        libraries.load(&name, &code, vm).map_err(run::error)
     })?;
     run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
-    core.scripts
-        .libraries
-        .is_followed_by(&core.keyspace.scripts);
+    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
     session.need = core.keyspace.dirty.need_of_libraries();
     session.out.reply.bulk(&name);
     Ok(())
@@ -303,9 +307,7 @@ fn delete(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Ok(())
     })?;
     run::record(core, &[b"FUNCTION", b"DELETE", name])?;
-    core.scripts
-        .libraries
-        .is_followed_by(&core.keyspace.scripts);
+    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
     session.need = core.keyspace.dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
@@ -320,9 +322,7 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     }
     run::record(core, &[b"FUNCTION", b"FLUSH"])?;
     core.scripts.forget_functions();
-    core.scripts
-        .libraries
-        .is_followed_by(&core.keyspace.scripts);
+    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
     session.need = core.keyspace.dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
@@ -375,15 +375,14 @@ fn restore(
         RestoreError::BadData(_) => CommandError::FunctionPayload,
     })?;
     session.need = core.keyspace.dirty.need_of_libraries();
-    let vm = Vm::new(Kind::Function, core.config.scripts.memory_bytes_max);
-    let mut vm = vm.map_err(|_| CommandError::FunctionPayload)?;
+    let mut vm = new_vm(Kind::Function, sandbox_limits(&core.config)).map_err(run::error)?;
     let mut libraries = FunctionRegistry::default();
     if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut vm) {
         vm.quit();
         return Err(error);
     }
     core.scripts.forget_functions();
-    core.scripts.put_back(Kind::Function, Box::new(vm));
+    core.scripts.put_back(Kind::Function, vm);
     core.scripts.libraries = libraries;
     if policy == Policy::Flush {
         run::record(core, &[b"FUNCTION", b"FLUSH"])?;
@@ -391,9 +390,7 @@ fn restore(
     for code in &arriving {
         run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
     }
-    core.scripts
-        .libraries
-        .is_followed_by(&core.keyspace.scripts);
+    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
     session.need = core.keyspace.dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
@@ -411,21 +408,25 @@ fn load_together(
         let header = Header::read_library(code).map_err(CommandError::Header)?;
         named.push((header.name.unwrap_or_default(), code));
     }
+    let mut names = HashSet::new();
+    for (name, _) in &named {
+        if !names.insert(name.to_ascii_lowercase()) {
+            return Err(CommandError::LibraryExists(text(name)));
+        }
+    }
     for kept in core.keyspace.scripts.libraries() {
-        let arrives = named
-            .iter()
-            .any(|(name, _)| name.eq_ignore_ascii_case(&kept.name));
+        let arrives = names.contains(&kept.name.to_ascii_lowercase());
         if arrives && policy == Policy::Append {
             return Err(CommandError::RestoredLibraryExists(text(&kept.name)));
         }
         if !arrives && policy != Policy::Flush {
-            let loaded = libraries.load(&kept.name, &kept.code, vm, &[]);
+            let loaded = libraries.reload(kept, vm);
             loaded.map_err(run::error)?;
         }
     }
     for (name, code) in named {
         let code: Arc<[u8]> = code.as_slice().into();
-        let loaded = libraries.load(&name, &code, vm, &[]);
+        let loaded = libraries.load(&name, &code, vm);
         loaded.map_err(run::error)?;
     }
     Ok(())

@@ -33,6 +33,7 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     if info::shows_keyspace(names) {
         core.keyspace.observe_all();
     }
+    super::functions::sync_caches(core);
     let text = info::text(core, session, names);
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

@@ -6,14 +6,14 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Arity, Command, Flags, Group, KeySpec};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
+use holdfast_lua::{Job, Kind, Vm};
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::core::Core;
 use crate::registry::Registered;
 use crate::scripting::run::{self, ScriptFlags, Start};
+use crate::scripting::sandbox_limits;
 use crate::session::Session;
-use holdfast_lua::Kind;
-use holdfast_lua::{Job, Vm};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
@@ -343,10 +343,8 @@ fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<V
 }
 
 fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
-    let memory_bytes_max = core.config.scripts.memory_bytes_max;
-    core.scripts
-        .take(Kind::Eval, memory_bytes_max)
-        .map_err(run::error)
+    let limits = sandbox_limits(&core.config);
+    core.scripts.take(Kind::Eval, limits).map_err(run::error)
 }
 
 fn compile(

@@ -316,6 +316,10 @@ pub struct Config {
     pub busy_reply_threshold_ms: u64,
     /// What one script may take.
     pub scripts: ScriptLimits,
+    /// `holdfast-script-growth-max`, in bytes.
+    pub script_growth_bytes_max: usize,
+    /// `holdfast-function-load-timeout`.
+    pub function_load_timeout_ms: u64,
     /// `min-replicas-to-write` and `min-replicas-max-lag`.
     pub min_replicas: MinReplicas,
     /// `maxclients`.
@@ -465,6 +469,8 @@ impl Config {
             timeout_seconds: 0,
             busy_reply_threshold_ms: 5000,
             scripts: ScriptLimits::default(),
+            script_growth_bytes_max: 0,
+            function_load_timeout_ms: 0,
             min_replicas: MinReplicas::default(),
             clients_max: 0,
             protected_mode: true,

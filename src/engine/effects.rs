@@ -51,6 +51,17 @@ impl Effects {
         self.body.len()
     }
 
+    /// An estimate of the bytes that recording `command` would allocate. A full buffer doubles.
+    pub fn growth_for(&self, command: &[&[u8]]) -> usize {
+        const FRAMING_BYTES_MAX: usize = 32;
+        let words = command.iter().map(|word| word.len() + FRAMING_BYTES_MAX);
+        let (bytes, capacity) = (words.sum::<usize>(), self.body.capacity());
+        if bytes <= capacity - self.body.len() {
+            return 0;
+        }
+        bytes.max(capacity)
+    }
+
     /// Whether nothing has been recorded.
     pub const fn is_empty(&self) -> bool {
         self.count == 0

@@ -151,7 +151,7 @@ fn scripts(core: &Core, text: &mut Text) {
         core.scripts.used_bytes(Kind::Eval),
         core.scripts.used_bytes(Kind::Function),
     );
-    let (evaluated, evaluated_bytes) = core.scripts.evaluated();
+    let (evaluated, evaluated_bytes) = core.scripts.evaluated(store);
     let loaded_bytes: usize = store.scripts().map(|(_, body)| body.len()).sum();
     let libraries_bytes: usize = store.libraries().map(|library| library.code.len()).sum();
     let scripts_bytes = evaluated_bytes + loaded_bytes;

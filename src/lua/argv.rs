@@ -28,6 +28,15 @@ impl Argv {
         self.ends.push(self.bytes.len());
     }
 
+    /// Adds an argument, unless all of them together would exceed `bytes_max`.
+    pub(crate) fn try_push(&mut self, word: &[u8], bytes_max: usize) -> bool {
+        let fits = self.bytes.len().saturating_add(word.len()) <= bytes_max;
+        if fits {
+            self.push(word);
+        }
+        fits
+    }
+
     /// How many there are.
     #[must_use]
     pub const fn len(&self) -> usize {

@@ -12,11 +12,15 @@ use holdfast_resp::{Reply, parse_i64};
 use mlua::{Function, LightUserData, Lua, Table, Value, ffi, lua_State};
 
 use crate::argv::{Argv, number_text};
+use crate::native::VALUES_MAX;
+use crate::vm::KEPT_REPLY_BYTES_MAX;
 
 /// How deep a reply may be nested.
 const DEPTH_MAX: usize = 256;
 /// Places of Lua's stack that one level of a reply takes.
 const PLACES_PER_LEVEL: c_int = 8;
+pub(crate) const ARGUMENTS_TOO_LARGE: &str =
+    "ERR the arguments of this command are larger than holdfast-script-memory-max allows";
 const UNREADABLE: &str = "a command's reply cannot be read";
 
 /// Who executes a script's commands.
@@ -27,6 +31,11 @@ pub trait Host {
     /// # Errors
     /// The script is to end; its error.
     fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str>;
+
+    /// The largest total size of one command's arguments.
+    fn arguments_bytes_max(&self) -> usize {
+        usize::MAX
+    }
 }
 
 /// What the two functions share: the host, and room for what they hand it.
@@ -91,6 +100,39 @@ pub fn with_calls<R>(
     // as it is declared later. A port's lifetime is only a name here.
     unsafe { slot.write(ptr::from_ref(&port).cast()) };
     run(&open.call, &open.protected_call)
+}
+
+/// Wraps an mlua callback so that it refuses more than [`VALUES_MAX`] arguments. mlua creates a handle
+/// for each argument before the callback runs, and panics if it has no room for one.
+pub(crate) fn limit_arguments(lua: &Lua, callback: Function) -> mlua::Result<Function> {
+    let info = callback.info();
+    assert_eq!(
+        (info.what, info.num_upvalues),
+        ("C", 1),
+        "an mlua callback is a C closure with one upvalue"
+    );
+    // SAFETY: replaces the callback, the frame's only value, with a closure over its upvalue and itself.
+    unsafe {
+        lua.exec_raw(callback, |state| {
+            ffi::lua_getupvalue(state, 1, 1);
+            ffi::lua_insert(state, 1);
+            ffi::lua_pushcclosure(state, call_limited, 2);
+        })
+    }
+}
+
+/// # Safety
+/// Only Lua calls this, as the closure made by [`limit_arguments`].
+unsafe extern "C-unwind" fn call_limited(state: *mut lua_State) -> c_int {
+    // SAFETY: the callback finds its own upvalue at index 1 of this closure. Running it in this frame
+    // keeps the function name and line in error messages. Nothing here needs a drop.
+    unsafe {
+        let fits = usize::try_from(ffi::lua_gettop(state)).is_ok_and(|count| count <= VALUES_MAX);
+        match ffi::lua_tocfunction(state, ffi::lua_upvalueindex(2)) {
+            Some(callback) if fits => callback(state),
+            _ => ffi::luaL_error(state, c"too many arguments".as_ptr()),
+        }
+    }
 }
 
 /// What the function in C has beside its arguments: what describes errors, the table that scripts find
@@ -247,6 +289,8 @@ unsafe fn answer(state: *mut lua_State) -> Answer {
                 return Answer::End;
             }
         }
+        // The arguments may have used up the stack slots that the reply needs.
+        ffi::lua_settop(state, 0);
         let reply = (*port.reply.as_ptr()).joined();
         if let Some(text) = reply.strip_prefix(b"-") {
             push_error(state, text.trim_ascii_end(), true);
@@ -254,10 +298,17 @@ unsafe fn answer(state: *mut lua_State) -> Answer {
         }
         let mut reader = Reader { state, rest: reply };
         if reader.value(0).is_some() {
+            free_if_large(&mut port.reply.borrow_mut());
             return Answer::Value;
         }
         push_text(state, UNREADABLE.as_bytes());
         Answer::End
+    }
+}
+
+fn free_if_large(reply: &mut Reply) {
+    if reply.capacity() > KEPT_REPLY_BYTES_MAX {
+        reply.discard();
     }
 }
 
@@ -275,6 +326,7 @@ enum Refusal {
 unsafe fn execute(state: *mut lua_State, port: &Port<'_>) -> Result<(), Refusal> {
     let mut words = port.words.borrow_mut();
     words.clear();
+    let bytes_max = port.host.arguments_bytes_max();
     // SAFETY: only looks at values that are on the stack; the texts are Lua's, and stay while they are.
     unsafe {
         let count = ffi::lua_gettop(state);
@@ -288,7 +340,10 @@ unsafe fn execute(state: *mut lua_State, port: &Port<'_>) -> Result<(), Refusal>
                 ffi::LUA_TSTRING => {
                     let mut bytes = 0;
                     let text = ffi::lua_tolstring(state, place, &raw mut bytes);
-                    words.push(std::slice::from_raw_parts(text.cast(), bytes));
+                    if !words.try_push(std::slice::from_raw_parts(text.cast(), bytes), bytes_max) {
+                        words.clear();
+                        return Err(Refusal::Words(ARGUMENTS_TOO_LARGE));
+                    }
                 }
                 ffi::LUA_TNUMBER => {
                     number_text(ffi::lua_tonumber(state, place), |text| words.push(text));
@@ -302,7 +357,9 @@ unsafe fn execute(state: *mut lua_State, port: &Port<'_>) -> Result<(), Refusal>
         }
     }
     let mut reply = port.reply.borrow_mut();
+    free_if_large(&mut reply);
     let executed = port.host.execute(&mut words, &mut reply);
+    words.clear();
     executed.map_err(Refusal::End)
 }
 

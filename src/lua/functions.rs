@@ -1,172 +1,193 @@
-//! Function libraries as the vm for functions holds them: which functions there are, and of
-//! which library. Follows what the engine keeps, so that it is right after replay and roll-back too.
+//! The index of function libraries: which functions exist, and which library defines each.
+//!
+//! The engine stores only each library's code. [`FunctionRegistry::sync`] brings the VM up to date
+//! with it after a restart, a replicated change or a rollback.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
-use holdfast_engine::scripts::ScriptStore;
+use holdfast_engine::scripts::{Library, ScriptStore};
 
-use crate::vm::{FunctionInfo, Job, Outcome, Vm};
+use crate::vm::{Job, Outcome, Vm};
+
+/// The least time allowed for loading a stored library again. It was accepted once, so a slower or
+/// busier node must not lose it to the FUNCTION LOAD timeout.
+const RELOAD_TIME_MIN: Duration = Duration::from_secs(60);
 
 /// A name in lower case.
 type Name = Box<[u8]>;
 
-/// A library that was run.
-#[derive(Clone, Debug)]
-pub struct LoadedLibrary {
-    /// Its name as it was written.
-    pub name: Box<[u8]>,
-    /// Its text.
-    pub code: Arc<[u8]>,
-    /// What it registered.
-    pub functions: Vec<FunctionInfo>,
-}
-
-/// All functions.
+/// All loaded libraries and their functions.
 #[derive(Debug, Default)]
 pub struct FunctionRegistry {
-    /// By name in lower case.
-    loaded: BTreeMap<Box<[u8]>, LoadedLibrary>,
-    /// Functions by name in lower case, with their libraries' names.
-    functions: HashMap<Name, (Name, usize)>,
+    libraries: BTreeMap<Name, LoadedLibrary>,
+    /// Each function's library, and its index in that library.
+    functions: HashMap<Name, (Arc<[u8]>, usize)>,
+    /// The version of the store that this matches.
     version: u64,
 }
 
-fn lower(name: &[u8]) -> Box<[u8]> {
-    name.to_ascii_lowercase().into()
+/// A library whose code has run.
+#[derive(Clone, Debug)]
+pub struct LoadedLibrary {
+    /// The name in its original case.
+    pub name: Box<[u8]>,
+    /// The source code.
+    pub code: Arc<[u8]>,
+    /// The functions that it registered.
+    pub functions: Vec<FunctionInfo>,
+}
+
+/// What FUNCTION LIST shows of a function.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FunctionInfo {
+    /// The name in its original case.
+    pub name: Vec<u8>,
+    /// The description, if one was given.
+    pub description: Option<Vec<u8>>,
+    /// Flags such as `no-writes`.
+    pub flags: Vec<Vec<u8>>,
 }
 
 impl FunctionRegistry {
-    /// Nothing is loaded; what the engine keeps is loaded when it is needed.
+    /// Forgets all libraries. The next [`Self::sync`] loads the stored ones.
     pub fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// A function with its name in lower case.
+    /// Looks a function up, ignoring case. Also returns its lower-case name.
+    #[must_use]
     pub fn function(&self, name: &[u8]) -> Option<(Box<[u8]>, &FunctionInfo)> {
         let name = lower(name);
         let (library, index) = self.functions.get(&name)?;
-        let info = self.loaded.get(library)?.functions.get(*index)?;
+        let info = self.libraries.get(&**library)?.functions.get(*index)?;
         Some((name, info))
     }
 
-    /// Every library, by name.
+    /// The libraries, ordered by name.
+    #[must_use]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &LoadedLibrary> {
-        self.loaded.values()
+        self.libraries.values()
     }
 
-    /// How many functions there are.
+    /// The number of functions in all libraries.
+    #[must_use]
     pub fn functions_count(&self) -> usize {
         self.functions.len()
     }
 
-    /// Whether it holds what the engine keeps.
-    pub const fn is_current(&self, store: &ScriptStore) -> bool {
+    /// Whether the store is unchanged since the last sync.
+    #[must_use]
+    pub const fn is_synced(&self, store: &ScriptStore) -> bool {
         self.version == store.libraries_version()
     }
 
-    /// Loads and drops what has changed in the engine. A library that cannot be loaded any more,
-    /// for want of memory, is missing until the next change.
-    pub fn follow(&mut self, store: &ScriptStore, vm: &mut Vm) {
-        if self.is_current(store) {
+    /// Records that the caller has made the same change here and in the store.
+    pub const fn mark_synced(&mut self, store: &ScriptStore) {
+        self.version = store.libraries_version();
+    }
+
+    /// Loads and removes libraries to match the store. A library that fails to load is logged, and
+    /// stays missing until the store changes again.
+    pub fn sync(&mut self, store: &ScriptStore, vm: &mut Vm) {
+        if self.is_synced(store) {
             return;
         }
-        let gone: Vec<_> = self
-            .loaded
-            .iter()
-            .filter(|(name, loaded)| {
-                store
-                    .library(name)
-                    .is_none_or(|kept| kept.code != loaded.code)
-            })
-            .map(|(name, _)| name.clone())
-            .collect();
-        for name in gone {
+        let is_stale = |loaded: &&LoadedLibrary| {
+            let stored = store.library(&loaded.name);
+            stored.is_none_or(|stored| stored.code != loaded.code)
+        };
+        let stale = self.iter().filter(is_stale);
+        let stale: Vec<_> = stale.map(|loaded| loaded.name.clone()).collect();
+        for name in stale {
             self.remove(&name, vm);
         }
-        for kept in store.libraries() {
-            if !self.loaded.contains_key(&lower(&kept.name))
-                && let Err(failed) = self.load(&kept.name, &kept.code, vm, &[])
+        for stored in store.libraries() {
+            if !self.libraries.contains_key(&lower(&stored.name))
+                && let Err(Outcome::Failed { text, .. }) = self.reload(stored, vm)
             {
-                tracing::warn!(?failed, "a function library cannot be loaded");
+                let library = String::from_utf8_lossy(&stored.name);
+                tracing::warn!(%library, error = ?text, "cannot load a stored function library");
             }
         }
-        self.version = store.libraries_version();
+        self.mark_synced(store);
     }
 
-    /// Says that the engine keeps what was just loaded or removed here.
-    pub const fn is_followed_by(&mut self, store: &ScriptStore) {
-        self.version = store.libraries_version();
-    }
-
-    /// Runs a library, and keeps its functions if no other library has functions of their names.
-    /// `leaving` are libraries that make place in the same step.
+    /// Loads a new library. It replaces any library of the same name.
     ///
     /// # Errors
-    /// It does not compile, fails, registers nothing, or a function that is there: then nothing
-    /// has changed.
-    pub fn load(
+    /// The code fails to compile or run, registers nothing, or registers a function that another
+    /// library defines. Nothing has changed then.
+    pub fn load(&mut self, name: &[u8], code: &Arc<[u8]>, vm: &mut Vm) -> Result<(), Outcome> {
+        let timeout = vm.limits().load_time_max;
+        self.load_within(timeout, name, code, vm)
+    }
+
+    /// Loads a library that was accepted earlier, with a longer timeout.
+    ///
+    /// # Errors
+    /// As for [`Self::load`].
+    pub fn reload(&mut self, stored: &Library, vm: &mut Vm) -> Result<(), Outcome> {
+        let timeout = vm.limits().load_time_max.max(RELOAD_TIME_MIN);
+        self.load_within(timeout, &stored.name, &stored.code, vm)
+    }
+
+    /// Removes a library and its functions.
+    pub fn remove(&mut self, name: &[u8], vm: &mut Vm) {
+        vm.perform(Job::Remove(self.unlist(name)));
+    }
+
+    fn load_within(
         &mut self,
+        timeout: Duration,
         name: &[u8],
         code: &Arc<[u8]>,
         vm: &mut Vm,
-        leaving: &[&[u8]],
     ) -> Result<(), Outcome> {
-        let functions = match vm.perform(Job::Load(Arc::clone(code))) {
+        let functions = match vm.perform(Job::Load(Arc::clone(code), timeout)) {
             Outcome::Loaded(functions) => functions,
             failed => return Err(failed),
         };
-        let is_leaving = |library: &[u8]| {
-            let mut leaving = leaving.iter();
-            leaving.any(|name| name.eq_ignore_ascii_case(library))
-        };
-        for info in &functions {
-            let taken = self.functions.get(&lower(&info.name));
-            if taken.is_some_and(|(library, _)| !is_leaving(library)) {
-                let name = String::from_utf8_lossy(&info.name);
-                return Err(Outcome::failed(format!(
-                    "ERR Function {name} already exists"
-                )));
-            }
+        let key: Arc<[u8]> = lower(name).into();
+        let conflict = functions.iter().find(|info| {
+            let owner = self.functions.get(&lower(&info.name));
+            owner.is_some_and(|(library, _)| *library != key)
+        });
+        if let Some(info) = conflict {
+            vm.perform(Job::Remove(Vec::new()));
+            let name = String::from_utf8_lossy(&info.name);
+            let text = format!("ERR Function {name} already exists");
+            return Err(Outcome::failed(text));
         }
-        let mut removed = Vec::new();
-        for library in leaving {
-            removed.extend(self.forget(library));
-        }
-        vm.perform(Job::Adopt(removed));
+        vm.perform(Job::Install(self.unlist(name)));
         for (index, info) in functions.iter().enumerate() {
-            self.functions
-                .insert(lower(&info.name), (lower(name), index));
+            let place = (Arc::clone(&key), index);
+            self.functions.insert(lower(&info.name), place);
         }
         let loaded = LoadedLibrary {
             name: name.into(),
             code: Arc::clone(code),
             functions,
         };
-        self.loaded.insert(lower(name), loaded);
+        self.libraries.insert(lower(name), loaded);
         Ok(())
     }
 
-    /// Removes a library.
-    pub fn remove(&mut self, name: &[u8], vm: &mut Vm) {
-        let removed = self.forget(name);
-        // Nothing is registered that could be adopted: a load that failed is cleared by this too.
-        vm.perform(Job::Drop(removed));
-    }
-
-    /// Removes a library from the lists; returns its functions' names.
-    fn forget(&mut self, name: &[u8]) -> Vec<Box<[u8]>> {
-        let Some(loaded) = self.loaded.remove(&lower(name)) else {
+    /// Removes a library from the index and returns the names of its functions.
+    fn unlist(&mut self, name: &[u8]) -> Vec<Name> {
+        let Some(loaded) = self.libraries.remove(&lower(name)) else {
             return Vec::new();
         };
-        let names: Vec<_> = loaded
-            .functions
-            .iter()
-            .map(|info| lower(&info.name))
-            .collect();
+        let functions = loaded.functions.iter();
+        let names: Vec<_> = functions.map(|info| lower(&info.name)).collect();
         for name in &names {
             self.functions.remove(name);
         }
         names
     }
+}
+
+fn lower(name: &[u8]) -> Name {
+    name.to_ascii_lowercase().into()
 }

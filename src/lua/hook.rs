@@ -71,7 +71,7 @@ fn every(lua: &Lua, mailbox: &Rc<Mailbox>, steps: u32) -> mlua::Result<()> {
 }
 
 fn look(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
-    mailbox.has_run_on.set(true);
+    mailbox.has_computed.set(true);
     let was_dying = mailbox.abort_reason.get().is_some();
     if !was_dying {
         let now = Instant::now();

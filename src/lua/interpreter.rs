@@ -1,11 +1,11 @@
-//! The inside of a vm: the Lua state, and the loop that does jobs with it. Everything here runs
-//! on the coroutine's stack.
+//! The Lua state and its job loop. Everything here runs on the coroutine's stack.
+
+mod libraries;
 
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::Entry;
 use corosensei::Yielder;
 use holdfast_engine::scripts::{Header, ScriptSha};
 use holdfast_resp::Protocol;
@@ -13,136 +13,116 @@ use mlua::{
     ChunkMode, Function, Lua, LuaOptions, MultiValue, StdLib, String as LuaString, Table, Value,
 };
 
-use crate::native::{ArgType, PRELUDE};
+use crate::native::{self, ArgType, NativeError, PRELUDE};
+use crate::slots::{self, Slot, Slots};
 use crate::stdlib::{bit, cjson, cmsgpack, random, redis, string, structs};
-use crate::vm::{FunctionInfo, Job, Mailbox, Outcome, Request};
-use crate::{Kind, hook, native, result};
-
-/// How long the text of a library may run when it is loaded.
-const LOAD_TIME_MAX: Duration = Duration::from_millis(500);
+use crate::vm::{Job, Mailbox, Outcome, Request};
+use crate::{Entry, Kind, ffi, hook, limits, result};
+use libraries::Libraries;
 
 const PRELUDE_CODE: &str = include_str!("stdlib/prelude.lua");
-const LIBRARY_CODE: &str = include_str!("stdlib/library.lua");
-/// How much memory may grow before the collector begins anew, in per cent.
+/// A collection starts when the heap reaches this percentage of its size after the last one.
 const COLLECTOR_PAUSE: i32 = 135;
-/// What may be left of a script, beside as much as is in use.
-const KEPT_GARBAGE_BYTES_MAX: usize = 1 << 20;
-/// How much faster the collector works than scripts allocate, in per cent.
+/// The collector's speed, as a percentage of the allocation rate.
 const COLLECTOR_SPEED: i32 = 1000;
-const SCRIPT: &str = "@user_script";
-const FUNCTION: &str = "@user_function";
+/// A job may leave this much garbage, plus the size of the live heap.
+const KEPT_GARBAGE_BYTES_MAX: usize = 1 << 20;
+const SCRIPT_CHUNK: &str = "@user_script";
 
-/// Does jobs until it is told to end. Ends at once if there is no memory for a Lua state.
-pub(crate) fn live(
+/// The coroutine's body: runs jobs until [`Job::Quit`], or returns at once if setup fails.
+pub(crate) fn run(
     yielder: &Yielder<(), Request>,
     mailbox: &Rc<Mailbox>,
     kind: Kind,
-    memory_bytes_max: usize,
+    redis_version: &str,
 ) {
-    if let Err(error) = try_to_live(yielder, mailbox, kind, memory_bytes_max) {
-        let text = format!("ERR scripts cannot run: {error}");
+    if let Err(error) = try_run(yielder, mailbox, kind, redis_version) {
+        let text = format!("ERR cannot start the Lua interpreter: {error}");
         mailbox.outcome.replace(Some(Outcome::failed(text)));
     }
 }
 
-fn try_to_live(
+fn try_run(
     yielder: &Yielder<(), Request>,
     mailbox: &Rc<Mailbox>,
     kind: Kind,
-    memory_bytes_max: usize,
+    redis_version: &str,
 ) -> mlua::Result<()> {
     let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
     let lua = Lua::new_with(libraries, LuaOptions::default())?;
     let commands = redis::Commands { yielder, mailbox };
-    // The functions that suspend borrow the yielder: Lua cannot keep them beyond this scope.
-    crate::with_calls(&lua, &commands, |call, protected_call| {
+    // The functions that yield borrow the yielder, so they are valid only inside these scopes.
+    ffi::with_calls(&lua, &commands, |call, protected_call| {
         lua.scope(|scope| {
-            let check = |lua: &Lua, words: MultiValue| redis::check(lua, yielder, mailbox, &words);
+            let check = |lua: &Lua, argv: MultiValue| redis::check(lua, yielder, mailbox, &argv);
+            let check = ffi::limit_arguments(&lua, scope.create_function(check)?)?;
             let tick = |_: &Lua, ()| {
-                mailbox.has_run_on.set(true);
+                mailbox.has_computed.set(true);
                 if Instant::now() >= mailbox.slice_ends.get() {
                     yielder.suspend(Request::Tick);
                 }
-                mailbox
-                    .abort_reason
-                    .get()
-                    .map_or(Ok(()), |why| Err(mlua::Error::runtime(why)))
+                let reason = mailbox.abort_reason.get();
+                reason.map_or(Ok(()), |reason| Err(mlua::Error::runtime(reason)))
             };
-            let natives = natives(&lua, mailbox)?;
+            let natives = natives(&lua, mailbox, redis_version)?;
             natives.raw_set("call", call)?;
             natives.raw_set("pcall", protected_call)?;
-            natives.raw_set("acl_check_cmd", scope.create_function(check)?)?;
+            natives.raw_set("acl_check_cmd", check)?;
             lua.set_named_registry_value("tick", scope.create_function(tick)?)?;
             let mut interpreter = Interpreter::new(&lua, mailbox, &natives, kind)?;
-            lua.gc_set_pause(COLLECTOR_PAUSE);
-            lua.gc_set_step_multiplier(COLLECTOR_SPEED);
-            lua.gc_collect()?;
-            lua.set_memory_limit(memory_bytes_max)?;
-            loop {
-                let Some(job) = mailbox.job.take() else {
-                    return Ok(());
-                };
-                if matches!(job, Job::Quit) {
-                    return Ok(());
-                }
+            while let Some(job) = mailbox.job.take().filter(|job| !matches!(job, Job::Quit)) {
                 let outcome = interpreter.perform(job);
                 mailbox.outcome.replace(Some(outcome));
                 mailbox.used_bytes.set(lua.used_memory());
                 yielder.suspend(Request::Done);
             }
+            Ok(())
         })
     })
 }
 
-/// What the prelude is given.
-fn natives(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<Table> {
+/// The table of Rust functions that the prelude builds on.
+fn natives(lua: &Lua, mailbox: &Rc<Mailbox>, redis_version: &str) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     string::register(lua, &table)?;
     random::register(lua, &table)?;
-    redis::register(lua, &table, mailbox)?;
+    redis::register(lua, &table, mailbox, redis_version)?;
     table.raw_set("bit", bit::table(lua)?)?;
     table.raw_set("struct", structs::table(lua)?)?;
     table.raw_set("cmsgpack", cmsgpack::table(lua)?)?;
     table.raw_set("cjson", lua.create_function(|lua, ()| cjson::table(lua))?)?;
     table.raw_set("expect", native::function(lua, &[], native::expect)?)?;
     table.raw_set("fail", native::function(lua, &[], native::fail)?)?;
-    table.raw_set(
-        "loadstring",
-        native::function(lua, &[ArgType::Text, ArgType::MaybeText], loadstring)?,
-    )?;
+    let int = |_: &Lua, number: f64| Ok(native::int(number));
+    table.raw_set("int", lua.create_function(int)?)?;
+    let takes = &[ArgType::Text, ArgType::MaybeText];
+    table.raw_set("loadstring", native::function(lua, takes, loadstring)?)?;
     Ok(table)
 }
 
 fn loadstring(
     lua: &Lua,
     (code, name): (LuaString, Option<LuaString>),
-) -> Result<(Value, Option<String>), native::NativeError> {
-    let environment: Table = lua.named_registry_value("environment")?;
-    let name = match &name {
-        Some(name) => name.to_string_lossy(),
-        None => code.to_string_lossy(),
-    };
-    match compile(
-        lua,
-        &code.as_bytes(),
-        name.split('\0').next().unwrap_or_default(),
-        environment,
-    ) {
+) -> Result<(Value, Option<String>), NativeError> {
+    let name = limits::message(lua, &name.as_ref().unwrap_or(&code).as_bytes());
+    let name = name.split('\0').next().unwrap_or_default();
+    match compile(lua, &code.as_bytes(), name) {
         Ok(function) => Ok((Value::Function(function), None)),
         Err(mlua::Error::SyntaxError { message, .. }) => Ok((Value::Nil, Some(message))),
-        Err(error) => Err(native::NativeError::Lua(error)),
+        Err(error) => Err(NativeError::Lua(error)),
     }
 }
 
-/// Compiles a text, never a binary chunk. The collector rests meanwhile: Lua 5.1's parser does not
-/// hold on to all that it works with (CVE-2025-49844).
-fn compile(lua: &Lua, code: &[u8], name: &str, environment: Table) -> mlua::Result<Function> {
+/// Compiles source code, never bytecode. The collector is stopped meanwhile, because Lua 5.1's
+/// parser does not anchor all of its objects (CVE-2025-49844).
+fn compile(lua: &Lua, code: &[u8], name: &str) -> mlua::Result<Function> {
     if code.first() == Some(&0x1b) {
         return Err(mlua::Error::SyntaxError {
             message: "attempt to load a binary chunk".to_owned(),
             incomplete_input: false,
         });
     }
+    let environment: Table = lua.named_registry_value("environment")?;
     lua.gc_stop();
     let chunk = lua.load(code).set_name(name).set_mode(ChunkMode::Text);
     let function = chunk.set_environment(environment).into_function();
@@ -153,16 +133,15 @@ fn compile(lua: &Lua, code: &[u8], name: &str, environment: Table) -> mlua::Resu
 struct Interpreter<'l> {
     lua: &'l Lua,
     mailbox: &'l Rc<Mailbox>,
-    environment: Table,
     entry: Entry,
-    /// For functions: what loads a library, and what ends that.
-    library: Option<[Function; 2]>,
-    scripts: HashMap<ScriptSha, Function>,
-    /// By name in lower case.
-    functions: HashMap<Box<[u8]>, Function>,
-    /// What the last library registered.
-    registered: Vec<(Box<[u8]>, Function)>,
-    /// What was in use after the last full collection.
+    slots: Slots,
+    scripts: HashMap<ScriptSha, Slot>,
+    libraries: Libraries<'l>,
+    /// The memory limit that is in force.
+    memory_bytes_max: usize,
+    /// The size of mlua's auxiliary stack, which does not count against the limit.
+    reserved_bytes: usize,
+    /// The heap size after the last full collection.
     live_bytes: usize,
 }
 
@@ -173,224 +152,163 @@ impl<'l> Interpreter<'l> {
         natives: &Table,
         kind: Kind,
     ) -> mlua::Result<Self> {
-        let describing = Rc::clone(mailbox);
-        let describe = move |lua: &Lua, error: Value| redis::describe(lua, &describing, error);
+        let shared = Rc::clone(mailbox);
+        let describe = move |lua: &Lua, error: Value| redis::describe(lua, &shared, error);
         let describe = lua.create_function(describe)?;
         natives.raw_set("describe", &describe)?;
-        let host: Table = lua.load(PRELUDE_CODE).set_name(PRELUDE).call(natives)?;
-        let environment: Table = host.raw_get("environment")?;
-        lua.set_named_registry_value("environment", &environment)?;
+        let prelude: Table = lua.load(PRELUDE_CODE).set_name(PRELUDE).call(natives)?;
+        for name in ["environment", "gmatch_iterator"] {
+            lua.set_named_registry_value(name, prelude.raw_get::<Value>(name)?)?;
+        }
         hook::install(lua, mailbox)?;
-        let (globals, library) = match kind {
-            Kind::Eval => (Some(host.raw_get("globals")?), None),
-            Kind::Function => {
-                let chunk = lua.load(LIBRARY_CODE).set_name(PRELUDE);
-                let library: Table = chunk.call((natives, &host))?;
-                let loading = [
-                    library.raw_get("load_library")?,
-                    library.raw_get("end_load")?,
-                ];
-                (None, Some(loading))
-            }
+        // Scripts get KEYS and ARGV as globals, functions as arguments.
+        let globals: Option<Table> = match kind {
+            Kind::Eval => Some(prelude.raw_get("globals")?),
+            Kind::Function => None,
         };
+        let entry = Entry::new(lua, &describe, globals.as_ref())?;
+        let libraries = Libraries::new(lua, mailbox, natives, &prelude)?;
+        lua.gc_set_pause(COLLECTOR_PAUSE);
+        lua.gc_set_step_multiplier(COLLECTOR_SPEED);
+        lua.gc_collect()?;
+        let bytes_before = lua.used_memory();
+        slots::reserve_handles(lua)?;
         Ok(Self {
             lua,
             mailbox,
-            environment,
-            entry: Entry::new(lua, &describe, globals.as_ref())?,
-            library,
+            entry,
+            slots: Slots::new(lua)?,
             scripts: HashMap::new(),
-            functions: HashMap::new(),
-            registered: Vec::new(),
+            libraries,
+            memory_bytes_max: 0,
+            reserved_bytes: lua.used_memory().saturating_sub(bytes_before),
             live_bytes: lua.used_memory(),
         })
     }
 
     fn perform(&mut self, job: Job) -> Outcome {
-        let outcome = match job {
-            Job::Compile(sha, body) => self.compile(sha, &body),
-            Job::Forget(sha) => {
-                self.scripts.remove(&sha);
-                Ok(Outcome::Done)
-            }
-            Job::Run(sha, keys) => self.run(&sha, keys),
-            Job::Load(code) => self.load(&code),
-            Job::Adopt(removed) => {
-                for name in removed {
-                    self.functions.remove(&name);
-                }
-                self.functions.extend(self.registered.drain(..));
-                Ok(Outcome::Done)
-            }
-            Job::Drop(removed) => {
-                self.registered.clear();
-                for name in removed {
-                    self.functions.remove(&name);
-                }
-                Ok(Outcome::Done)
-            }
-            Job::CallFunction(name, keys) => self.call_function(&name, keys),
-            Job::Quit => Ok(Outcome::Done),
-        };
-        let outcome = outcome.unwrap_or_else(|error| Outcome::failed(self.without_frame(&error)));
+        let outcome = self.try_perform(job);
+        let outcome = outcome.unwrap_or_else(|error| Outcome::failed(self.uncaught(&error)));
         self.mailbox.abort_reason.set(None);
+        self.mailbox.argv.borrow_mut().clear();
         hook::reset(self.lua, self.mailbox);
         self.collect_if_due();
         outcome
     }
 
-    /// Lua 5.1 does not collect before it says that there is no memory: what a script has left is not
-    /// for the next one to stumble over.
+    fn try_perform(&mut self, job: Job) -> mlua::Result<Outcome> {
+        let memory_bytes_max = self.mailbox.limits.get().memory_bytes_max;
+        if memory_bytes_max != self.memory_bytes_max {
+            limits::set_memory(self.lua, memory_bytes_max, self.reserved_bytes)?;
+            self.memory_bytes_max = memory_bytes_max;
+        }
+        match job {
+            Job::Compile(sha, body) => return self.compile(sha, &body),
+            Job::Run(sha, keys) => {
+                let missing = "NOSCRIPT No matching script. Please use EVAL.";
+                return self.call(self.scripts.get(&sha), keys, missing);
+            }
+            Job::CallFunction(name, keys) => {
+                return self.call(self.libraries.get(&name), keys, "ERR Function not found");
+            }
+            Job::Load(code, timeout) => {
+                return self.libraries.load(&code, timeout, &mut self.slots);
+            }
+            Job::Forget(sha) => {
+                if let Some(slot) = self.scripts.remove(&sha) {
+                    self.slots.remove(slot);
+                }
+            }
+            Job::Install(removed) => {
+                self.libraries.remove(&removed, &mut self.slots);
+                self.libraries.install_staged(&mut self.slots);
+            }
+            Job::Remove(removed) => {
+                self.libraries.remove(&removed, &mut self.slots);
+                self.libraries.discard_staged(&mut self.slots);
+            }
+            Job::Quit => {}
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Lua 5.1 has no emergency collection, so one script's garbage could make the next one fail.
     fn collect_if_due(&mut self) {
-        let used = self.lua.used_memory();
-        if used > 2 * self.live_bytes + KEPT_GARBAGE_BYTES_MAX {
+        let heap_bytes_max = self.memory_bytes_max.saturating_add(self.reserved_bytes);
+        let halfway = self.live_bytes.midpoint(heap_bytes_max);
+        let due = halfway.min(2 * self.live_bytes + KEPT_GARBAGE_BYTES_MAX);
+        if self.lua.used_memory() > due {
             drop(self.lua.gc_collect());
             self.live_bytes = self.lua.used_memory();
         }
     }
 
-    /// The text of an error that the prelude did not catch: no memory, or the end of the script.
-    fn without_frame(&self, error: &mlua::Error) -> String {
+    /// The reply for an error that bypassed the message handler: out of memory, or an abort.
+    fn uncaught(&self, error: &mlua::Error) -> String {
         match self.mailbox.abort_reason.get() {
-            Some(why) => self.located(why),
-            None => self.located(&format!("ERR {}", redis::message(error))),
+            Some(reason) => self.located(reason),
+            None => self.located(&format!("ERR {}", redis::message(self.lua, error))),
         }
     }
 
     fn compile(&mut self, sha: ScriptSha, body: &[u8]) -> mlua::Result<Outcome> {
         let header = Header::read_script(body).ok().flatten();
         let code = body.get(header.map_or(0, |header| header.bytes)..);
-        let environment = self.environment.clone();
-        match compile(self.lua, code.unwrap_or_default(), SCRIPT, environment) {
-            Ok(function) => {
-                self.scripts.insert(sha, function);
+        let compiled = compile(self.lua, code.unwrap_or_default(), SCRIPT_CHUNK);
+        match compiled.and_then(|function| self.slots.insert(function)) {
+            Ok(slot) => {
+                if let Some(replaced) = self.scripts.insert(sha, slot) {
+                    self.slots.remove(replaced);
+                }
                 Ok(Outcome::Done)
             }
             Err(error) => Ok(Outcome::failed(format!(
                 "ERR Error compiling script (new function): {}",
-                redis::message(&error)
+                redis::message(self.lua, &error)
             ))),
         }
     }
 
-    /// Calls a script or a function with the words, of which so many are keys.
-    fn call(&self, script: &Function, keys: usize) -> mlua::Result<Outcome> {
+    /// Calls a script or function with the invocation's arguments, of which the first `keys` are keys.
+    fn call(&self, slot: Option<&Slot>, keys: usize, missing: &str) -> mlua::Result<Outcome> {
+        let Some(slot) = slot else {
+            return Ok(Outcome::failed(missing));
+        };
+        let function = self.slots.get(slot)?;
         self.mailbox.protocol.set(Protocol::Resp2);
-        // Commands that it calls have their words in their place.
-        let words = self.mailbox.words.take();
-        let called = self.entry.call(script, &words, keys);
-        self.mailbox.words.replace(words);
-        let (ok, result) = called?;
-        self.end(ok, &result)
-    }
-
-    fn run(&self, sha: &ScriptSha, keys: usize) -> mlua::Result<Outcome> {
-        let Some(script) = self.scripts.get(sha) else {
-            return Ok(Outcome::failed(
-                "NOSCRIPT No matching script. Please use EVAL.",
-            ));
-        };
-        self.call(script, keys)
-    }
-
-    fn call_function(&self, name: &[u8], keys: usize) -> mlua::Result<Outcome> {
-        let Some(function) = self.functions.get(name) else {
-            return Ok(Outcome::failed("ERR Function not found"));
-        };
-        self.call(function, keys)
-    }
-
-    fn end(&self, ok: bool, result: &Value) -> mlua::Result<Outcome> {
-        if let Some(why) = self.mailbox.abort_reason.get() {
-            return Ok(Outcome::failed(self.located(why)));
+        // The script's commands reuse the mailbox's `argv`.
+        let argv = self.mailbox.argv.take();
+        let called = self.entry.call(&function, &argv, keys);
+        self.mailbox.argv.replace(argv);
+        let (returned, value) = called?;
+        if let Some(reason) = self.mailbox.abort_reason.get() {
+            return Ok(Outcome::failed(self.located(reason)));
         }
-        let failed = result::error_of(result);
-        if let Some((text, counted)) = failed {
-            let text = if ok { text } else { self.located(&text) };
+        if let Some((text, counted)) = result::error_of(self.lua, &value) {
+            let text = if returned { text } else { self.located(&text) };
             return Ok(Outcome::Failed { text, counted });
         }
-        if !ok {
-            // For want of memory, or after an error while an error was handled, Lua asks nobody.
-            let text = self.lua.coerce_string(result.clone())?;
-            let text = text.map_or_else(String::new, |text| text.to_string_lossy());
-            return Ok(Outcome::failed(self.located(&format!("ERR {text}"))));
+        if !returned {
+            // Lua skips the message handler when memory runs out or the handler itself fails.
+            let text = self.lua.coerce_string(value)?;
+            let text = text.map(|text| limits::message(self.lua, &text.as_bytes()));
+            let text = format!("ERR {}", text.unwrap_or_default());
+            return Ok(Outcome::failed(self.located(&text)));
         }
         let mut reply = self.mailbox.result.borrow_mut();
-        let written = result::write(result, &mut reply, self.mailbox.protocol.get());
+        let written = result::write(self.lua, &value, &mut reply, self.mailbox.protocol.get());
         Ok(match written {
             Ok(()) => Outcome::Done,
-            Err(error) => Outcome::failed(format!("ERR {}", redis::message(&error))),
+            Err(error) => Outcome::failed(format!("ERR {}", redis::message(self.lua, &error))),
         })
     }
 
-    /// An error with what Redis says of where it came from.
+    /// Appends the script's name and the error's position, in Redis's format.
     fn located(&self, text: &str) -> String {
         let name = self.mailbox.name.borrow();
         match &*self.mailbox.position.borrow() {
             Some((source, line)) => format!("{text} script: {name}, on {source}:{line}."),
             None => format!("{text} script: {name}."),
         }
-    }
-
-    fn load(&mut self, code: &[u8]) -> mlua::Result<Outcome> {
-        self.registered.clear();
-        let code_bytes = code.iter().position(|&byte| byte == b'\n').unwrap_or(0);
-        let body = code.get(code_bytes..).unwrap_or_default();
-        let environment = self.environment.clone();
-        let chunk = match compile(self.lua, body, FUNCTION, environment) {
-            Ok(chunk) => chunk,
-            Err(error) => {
-                return Ok(Outcome::failed(format!(
-                    "ERR Error compiling function: {}",
-                    redis::message(&error)
-                )));
-            }
-        };
-        let Some([load_library, end_load]) = &self.library else {
-            return Ok(Outcome::failed("ERR this is not the place of functions"));
-        };
-        self.mailbox
-            .deadline
-            .set(Some(Instant::now() + LOAD_TIME_MAX));
-        let called: mlua::Result<(bool, Value, Option<Table>)> = load_library.call(chunk);
-        self.mailbox.deadline.set(None);
-        if let Some(why) = self.mailbox.abort_reason.get() {
-            // The prelude did not come to the end of its work.
-            self.lua.remove_global_hook();
-            end_load.call::<()>(())?;
-            return Ok(Outcome::failed(format!(
-                "ERR Error registering functions: {why}"
-            )));
-        }
-        let (ok, error, registered) = called?;
-        if !ok {
-            let text = result::error_of(&error).map_or_else(String::new, |(text, _)| text);
-            return Ok(Outcome::failed(format!(
-                "ERR Error registering functions: {text}"
-            )));
-        }
-        self.take_registered(registered)
-    }
-
-    fn take_registered(&mut self, registered: Option<Table>) -> mlua::Result<Outcome> {
-        let mut all = Vec::new();
-        for info in registered.iter().flat_map(Table::sequence_values::<Table>) {
-            let info = info?;
-            let name: LuaString = info.raw_get("function_name")?;
-            let description: Option<LuaString> = info.raw_get("description")?;
-            let flags: Vec<LuaString> = info.raw_get("flags")?;
-            let key = name.as_bytes().to_ascii_lowercase().into();
-            self.registered.push((key, info.raw_get("callback")?));
-            all.push(FunctionInfo {
-                name: name.as_bytes().to_vec(),
-                description: description.map(|text| text.as_bytes().to_vec()),
-                flags: flags.iter().map(|flag| flag.as_bytes().to_vec()).collect(),
-            });
-        }
-        Ok(if all.is_empty() {
-            Outcome::failed("ERR No functions registered")
-        } else {
-            Outcome::Loaded(all)
-        })
     }
 }

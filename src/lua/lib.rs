@@ -1,15 +1,31 @@
-//! The way between a script and the commands that it calls, on Lua's interface for C: arguments become
-//! words, replies become values, and nothing is made for the host in between. A binding that makes a
-//! value of its own of each argument and each result costs as much as the command itself
-//! (`docs/internals/performance.md`). All that is not passed through by every call is on mlua, in the server.
+//! The Lua 5.1 sandbox for scripts (EVAL) and functions (FCALL).
+//!
+//! The sandbox knows nothing of the server. The server gives a [`Vm`] a [`Job`] and resumes it. The
+//! VM yields a [`Request`] when the script calls a command or has used up its time slice.
+//!
+//! | module | job |
+//! |---|---|
+//! | `vm` | the server's handle: a Lua state on its own stack |
+//! | `interpreter` | the job loop that runs on that stack |
+//! | `functions` | which library defines which function |
+//! | `stdlib/` | the globals and libraries that scripts see |
+//! | `native` | argument checks and errors for library functions written in Rust |
+//! | `ffi`, `argv` | `redis.call` on Lua's C API, and its arguments |
+//! | `result` | converts a script's return value to a reply |
+//! | `limits`, `output`, `hook` | bounds on memory, buffers and time |
+//! | `slots` | storage for compiled scripts and registered functions |
+//! | `build.rs` | compiles Lua with a few patches |
 
 mod argv;
 mod ffi;
 mod functions;
 mod hook;
 mod interpreter;
+mod limits;
 mod native;
+mod output;
 mod result;
+mod slots;
 mod stdlib;
 mod vm;
 
@@ -17,5 +33,6 @@ mod vm;
 pub use argv::Argv as Words;
 pub use argv::{Argv, number_text};
 pub use ffi::{Entry, Host, with_calls};
-pub use functions::{FunctionRegistry, LoadedLibrary};
-pub use vm::{FunctionInfo, Job, Kind, Mailbox, Outcome, Request, Vm};
+pub use functions::{FunctionInfo, FunctionRegistry, LoadedLibrary};
+pub use limits::Limits;
+pub use vm::{Invocation, Job, Kind, Outcome, Request, Vm};

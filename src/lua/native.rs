@@ -4,10 +4,19 @@ use mlua::{
     FromLuaMulti, Function, IntoLuaMulti, Lua, MultiValue, String as LuaString, Table, Value,
 };
 
+use crate::{ffi, limits};
+
 /// The name of our own Lua code in tracebacks.
 pub(crate) const PRELUDE: &str = "=holdfast";
 /// Frames that are looked at to find the script's line.
 const LEVELS_MAX: usize = 64;
+/// The most arguments or results of one native call. `unpack` returns fewer than 8,000 values.
+pub(crate) const VALUES_MAX: usize = 8_100;
+/// The longest error message of a native function. It lives outside the Lua heap until the error
+/// value is collected, so the memory limit does not see it.
+const MESSAGE_BYTES_MAX: usize = 1 << 10;
+/// The same holds for mlua's traceback. A longer one triggers a collection.
+const TRACEBACK_BYTES_MAX: usize = 16 << 10;
 
 /// What goes wrong in a native function.
 #[derive(Debug)]
@@ -50,6 +59,7 @@ pub(crate) enum ArgType {
     MaybeNumber,
     Table,
     MaybeTable,
+    Function,
     MaybeFunction,
     Coroutine,
 }
@@ -62,6 +72,7 @@ impl ArgType {
             b'N' => Self::MaybeNumber,
             b't' => Self::Table,
             b'T' => Self::MaybeTable,
+            b'f' => Self::Function,
             b'F' => Self::MaybeFunction,
             b'c' => Self::Coroutine,
             _ => Self::Anything,
@@ -87,7 +98,7 @@ impl ArgType {
             Self::Text | Self::MaybeText => "string",
             Self::Number | Self::MaybeNumber => "number",
             Self::Table => "table",
-            Self::MaybeFunction => "function",
+            Self::Function | Self::MaybeFunction => "function",
         };
         let fits = match value {
             Some(Value::Table(_)) => wanted == "table",
@@ -140,15 +151,20 @@ pub(crate) fn text_at(
     }
 }
 
-/// A number as C makes an `int` of it on the machines that Redis runs on.
-pub(crate) fn int(number: f64) -> i32 {
+/// Converts a number to a 64-bit integer as C does on x86-64, where NaN and values out of range give
+/// the minimum. Lua's own libraries convert their arguments this way.
+pub(crate) fn long(number: f64) -> i64 {
     const BEYOND: f64 = 9_223_372_036_854_775_808.0;
     if (-BEYOND..BEYOND).contains(&number) {
-        // Its low half, as C takes it.
-        number as i64 as i32
+        number as i64
     } else {
-        0
+        i64::MIN
     }
+}
+
+/// Converts a number to an `int` as `luaL_checkint` does: the low 32 bits of [`long`].
+pub(crate) fn int(number: f64) -> i32 {
+    long(number) as i32
 }
 
 /// A function of the prelude's `native` table, and what it takes.
@@ -161,7 +177,7 @@ where
     A: FromLuaMulti,
     R: IntoLuaMulti,
 {
-    lua.create_function(move |lua, arguments: MultiValue| {
+    let callback = lua.create_function(move |lua, arguments: MultiValue| {
         let checked = takes
             .iter()
             .zip(1..)
@@ -170,7 +186,8 @@ where
             .and_then(|()| A::from_lua_multi(arguments, lua).map_err(NativeError::from))
             .and_then(|arguments| run(lua, arguments));
         raise(lua, result)
-    })
+    })?;
+    ffi::limit_arguments(lua, callback)
 }
 
 /// `expect`: fails as Lua's own functions do where what follows the letters is not what they stand for.
@@ -187,7 +204,7 @@ pub(crate) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeE
 
 /// `fail`: an error of the prelude, at the script's line.
 pub(crate) fn fail(_: &Lua, message: LuaString) -> Result<(), NativeError> {
-    text(message.to_string_lossy())
+    text(limits::truncated(&message.as_bytes(), MESSAGE_BYTES_MAX))
 }
 
 /// What a native function raises: the prelude's functions that catch errors give scripts what it
@@ -211,7 +228,7 @@ pub(crate) enum Form {
 impl Raised {
     fn new(text: &[u8], form: Form) -> Self {
         Self {
-            text: text.into(),
+            text: text.get(..MESSAGE_BYTES_MAX).unwrap_or(text).into(),
             form,
         }
     }
@@ -231,12 +248,17 @@ impl Raised {
 /// What a caught error stands for.
 pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
     match error {
-        mlua::Error::CallbackError { cause, .. } => unwrap(lua, cause),
+        mlua::Error::CallbackError { cause, traceback } => {
+            if traceback.len() > TRACEBACK_BYTES_MAX {
+                lua.gc_collect()?;
+            }
+            unwrap(lua, cause)
+        }
         mlua::Error::ExternalError(error) if error.is::<Raised>() => error
             .downcast_ref::<Raised>()
             .map_or(Ok(Value::Nil), |raised| raised.value(lua)),
         other => {
-            let message = crate::stdlib::redis::message(other);
+            let message = crate::stdlib::redis::message(lua, other);
             lua.create_string(message).map(Value::String)
         }
     }

@@ -1,110 +1,162 @@
-//! A script's result as a reply. (Replies of commands become values of Lua in `holdfast_lua`.)
+//! Converts a script's return value to a reply, by the rules of Redis's Lua API.
 
-use crate::number_text;
 use holdfast_resp::{Protocol, Reply};
-use mlua::{Table, Value};
+use mlua::{Lua, String as LuaString, Table, Value};
 
-/// How deep a result may be nested: one that is deeper, or contains itself, would be more than most
-/// clients can read.
+use crate::output::Output;
+use crate::{limits, native, number_text};
+
+/// The deepest nesting. It also stops tables that contain themselves.
 const DEPTH_MAX: usize = 256;
+const TOO_LARGE: &str = "the reply of this script is larger than holdfast-script-memory-max allows";
 
-/// The error that a result is, and whether a command answered it before.
-pub(crate) fn error_of(value: &Value) -> Option<(String, bool)> {
+/// If the value is an error table: its message, and whether the error statistics already include it.
+pub(crate) fn error_of(lua: &Lua, value: &Value) -> Option<(String, bool)> {
     let table = value.as_table()?;
-    let text: mlua::String = match table.raw_get("err") {
-        Ok(Value::String(text)) => text,
-        _ => return None,
+    let Ok(Value::String(text)) = table.raw_get("err") else {
+        return None;
     };
     let counted = table.raw_get::<bool>("ignore_error_stats_update");
-    Some((text.to_string_lossy(), counted.unwrap_or(false)))
+    let text = limits::message(lua, &text.as_bytes());
+    Some((text, counted.unwrap_or(false)))
 }
 
-/// Writes a script's result. `script` is the protocol that the script asked for.
-pub(crate) fn write(value: &Value, reply: &mut Reply, script: Protocol) -> mlua::Result<()> {
-    Writer { script }.value(value, reply, 0)
-}
-
-struct Writer {
+/// Writes the value to `reply`, which is empty. `script` is the protocol chosen by `redis.setresp`.
+pub(crate) fn write(
+    lua: &Lua,
+    value: &Value,
+    reply: &mut Reply,
     script: Protocol,
+) -> mlua::Result<()> {
+    let Value::Table(table) = value else {
+        scalar(value, reply, script);
+        return Ok(());
+    };
+    let mut writer = Writer {
+        lua,
+        script,
+        scratch: reply,
+        out: Output::new(lua),
+    };
+    writer.table(table, 0)?;
+    let bytes = writer.out.bytes().map_err(|_| too_large())?;
+    writer.scratch.raw(bytes);
+    Ok(())
 }
 
-impl Writer {
-    fn value(&self, value: &Value, reply: &mut Reply, depth: usize) -> mlua::Result<()> {
+fn scalar(value: &Value, reply: &mut Reply, script: Protocol) {
+    match value {
+        Value::String(text) => reply.bulk(&text.as_bytes()),
+        Value::Boolean(value) if script == Protocol::Resp3 => reply.boolean(*value),
+        Value::Boolean(true) => reply.integer(1),
+        Value::Integer(number) => reply.integer(*number),
+        Value::Number(number) => reply.integer(native::long(*number)),
+        _ => reply.null(),
+    }
+}
+
+fn too_large() -> mlua::Error {
+    mlua::Error::runtime(TOO_LARGE)
+}
+
+struct Writer<'a> {
+    lua: &'a Lua,
+    script: Protocol,
+    /// Encodes one element at a time, in the caller's protocol.
+    scratch: &'a mut Reply,
+    out: Output,
+}
+
+impl Writer<'_> {
+    fn value(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
+        let script = self.script;
         match value {
-            Value::String(text) => reply.bulk(&text.as_bytes()),
-            Value::Boolean(value) if self.script == Protocol::Resp3 => reply.boolean(*value),
-            Value::Boolean(true) => reply.integer(1),
-            Value::Integer(number) => reply.integer(*number),
-            Value::Number(number) => reply.integer(long(*number)),
-            Value::Table(table) if depth < DEPTH_MAX => self.table(table, reply, depth)?,
-            Value::Table(_) => return Err(mlua::Error::runtime("reached lua stack limit")),
-            _ => reply.null(),
+            Value::Table(table) => self.table(table, depth)?,
+            other => self.emit(|reply| scalar(other, reply, script)),
         }
-        Ok(())
+        self.out.check().map_err(|_| too_large())
     }
 
-    fn table(&self, table: &Table, reply: &mut Reply, depth: usize) -> mlua::Result<()> {
+    fn emit(&mut self, encode: impl FnOnce(&mut Reply)) {
+        encode(self.scratch);
+        self.out.put(self.scratch.joined());
+        self.scratch.truncate(0);
+    }
+
+    fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
+        if depth >= DEPTH_MAX {
+            return Err(mlua::Error::runtime("reached lua stack limit"));
+        }
+        let Some(start) = self.out.begin_table(table, depth) else {
+            return Ok(());
+        };
         if let Value::String(text) = table.raw_get("err")? {
-            reply.error(&*text.as_bytes());
+            self.emit(|reply| reply.error(&*text.as_bytes()));
         } else if let Value::String(text) = table.raw_get("ok")? {
-            reply.simple(&*text.as_bytes());
+            self.emit(|reply| reply.simple(&*text.as_bytes()));
         } else if let Some(number) = number(&table.raw_get("double")?) {
-            reply.double(number);
+            self.emit(|reply| reply.double(number));
         } else if let Value::Table(map) = table.raw_get("map")? {
-            self.map(&map, reply, depth)?;
+            self.map(&map, depth)?;
         } else if let Value::Table(set) = table.raw_get("set")? {
-            self.set(&set, reply, depth)?;
+            self.set(&set, depth)?;
         } else if let Value::String(digits) = table.raw_get("big_number")? {
-            let digits = digits.to_string_lossy().replace(['\r', '\n'], " ");
-            reply.big_number(&digits);
+            self.big_number(&digits)?;
         } else if let Value::Table(verbatim) = table.raw_get("verbatim_string")? {
-            Self::verbatim(&verbatim, reply)?;
+            self.verbatim(&verbatim)?;
         } else {
-            self.array(table, reply, depth)?;
+            self.array(table, depth)?;
         }
+        self.out.end_table(table, depth, start);
         Ok(())
     }
 
-    fn map(&self, map: &Table, reply: &mut Reply, depth: usize) -> mlua::Result<()> {
-        // Counted first: Lua has room for some thousand values in our hands at once.
-        reply.map(count(map)?);
+    fn map(&mut self, map: &Table, depth: usize) -> mlua::Result<()> {
+        let count = count(map)?;
+        self.emit(|reply| reply.map(count));
         map.for_each(|key: Value, value: Value| {
-            self.value(&key, reply, depth + 1)?;
-            self.value(&value, reply, depth + 1)
+            self.value(&key, depth + 1)?;
+            self.value(&value, depth + 1)
         })
     }
 
-    fn set(&self, set: &Table, reply: &mut Reply, depth: usize) -> mlua::Result<()> {
-        reply.set(count(set)?);
-        set.for_each(|key: Value, _: Value| self.value(&key, reply, depth + 1))
+    fn set(&mut self, set: &Table, depth: usize) -> mlua::Result<()> {
+        let count = count(set)?;
+        self.emit(|reply| reply.set(count));
+        set.for_each(|key: Value, _: Value| self.value(&key, depth + 1))
     }
 
-    fn verbatim(table: &Table, reply: &mut Reply) -> mlua::Result<()> {
+    fn big_number(&mut self, digits: &LuaString) -> mlua::Result<()> {
+        if digits.as_bytes().len() > limits::message_bytes_max(self.lua) {
+            return Err(too_large());
+        }
+        let digits = digits.to_string_lossy().replace(['\r', '\n'], " ");
+        self.emit(|reply| reply.big_number(&digits));
+        Ok(())
+    }
+
+    fn verbatim(&mut self, table: &Table) -> mlua::Result<()> {
         let (Value::String(text), Value::String(format)) =
             (table.raw_get("string")?, table.raw_get("format")?)
         else {
-            reply.null();
+            self.emit(Reply::null);
             return Ok(());
         };
-        let mut three = *b"txt";
-        for (to, from) in three.iter_mut().zip(format.as_bytes().iter()) {
+        let mut tag = *b"txt";
+        for (to, from) in tag.iter_mut().zip(format.as_bytes().iter()) {
             *to = *from;
         }
-        reply.verbatim(three, &text.as_bytes());
+        self.emit(|reply| reply.verbatim(tag, &text.as_bytes()));
         Ok(())
     }
 
-    fn array(&self, table: &Table, reply: &mut Reply, depth: usize) -> mlua::Result<()> {
-        let mut count = 0;
+    fn array(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
+        let mut count = 0_usize;
         while !table.raw_get::<Value>(count + 1)?.is_nil() {
             count += 1;
         }
-        reply.array(usize::try_from(count).unwrap_or(0));
-        for index in 1..=count {
-            let element: Value = table.raw_get(index)?;
-            self.value(&element, reply, depth + 1)?;
-        }
-        Ok(())
+        self.emit(|reply| reply.array(count));
+        (1..=count).try_for_each(|index| self.value(&table.raw_get(index)?, depth + 1))
     }
 }
 
@@ -117,16 +169,6 @@ fn count(table: &Table) -> mlua::Result<usize> {
     Ok(count)
 }
 
-/// A number as C makes a `long long` of it on the machines that Redis runs on.
-fn long(number: f64) -> i64 {
-    const BEYOND: f64 = 9_223_372_036_854_775_808.0;
-    if (-BEYOND..BEYOND).contains(&number) {
-        number as i64
-    } else {
-        i64::MIN
-    }
-}
-
 fn number(value: &Value) -> Option<f64> {
     match value {
         Value::Integer(number) => Some(*number as f64),
@@ -135,7 +177,7 @@ fn number(value: &Value) -> Option<f64> {
     }
 }
 
-/// Calls `push` with the text of an argument of a command; false for what is no text.
+/// Calls `push` with the value as a command argument. Returns false unless it is a string or number.
 pub(crate) fn argument(value: &Value, push: impl FnOnce(&[u8])) -> bool {
     match value {
         Value::String(text) => push(&text.as_bytes()),

@@ -1,41 +1,52 @@
-//! A Lua state on a stack of its own: a stackful coroutine that the core thread resumes.
+//! The server's handle to one Lua state, which runs in a stackful coroutine on the server's thread.
 //!
-//! A script that calls a command suspends the whole stack, Lua's frames in C included; the core
-//! executes the command with everything that it owns, and resumes. A script that runs for long
-//! suspends in the same way, from a hook of the interpreter, and the core serves its sockets before
-//! it resumes. So nothing of the core is ever lent to Lua, and a short script costs no thread.
+//! When a script calls a command, the whole stack is suspended, including Lua's C frames. The server
+//! executes the command and resumes it. A long script yields the same way from the instruction hook.
+//! So Lua never borrows server state, and a script needs no thread.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::fmt;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::Argv;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 
 use crate::hook::Interval;
-use crate::interpreter;
+use crate::{Argv, FunctionInfo, Limits, interpreter};
 
-/// Room for Lua's nested calls in C, which Lua itself bounds, and for our own recursions, which have
-/// bounds of their own. Pages that are never touched cost nothing.
+/// Room for Lua's nested C calls and the libraries' recursion, both of which are bounded. Untouched
+/// pages cost nothing.
 const STACK_BYTES: usize = 16 << 20;
+/// Reply buffers larger than this are freed instead of reused.
+pub(crate) const KEPT_REPLY_BYTES_MAX: usize = 1 << 20;
+const REPLY_TOO_LARGE: &str =
+    "ERR the reply of this command is larger than holdfast-script-memory-max allows";
 
-/// Which vm runs it.
+/// One Lua state.
+pub struct Vm {
+    // Dropping a coroutine that is suspended inside a script would unwind through C frames. `quit`
+    // lets it return first. A process that exits during a script leaks it.
+    coroutine: ManuallyDrop<Coroutine<(), Request, ()>>,
+    mailbox: Rc<Mailbox>,
+}
+
+/// Scripts and functions run in separate VMs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Scripts.
+    /// EVAL and EVALSHA.
     Eval,
-    /// Functions.
+    /// FCALL.
     Function,
 }
 
 impl Kind {
-    /// Its command.
+    /// The command that manages this kind, as BUSY errors name it.
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Eval => "SCRIPT",
@@ -44,69 +55,71 @@ impl Kind {
     }
 }
 
-/// Why the coroutine gives way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Request {
-    /// The words in the mailbox are a command to be executed.
-    Call,
-    /// The words in the mailbox are a command: may the user run it?
-    Check,
-    /// The slice of time is used up.
-    Tick,
-    /// The job is done.
-    Done,
-}
-
-/// What the interpreter inside is to do next.
+/// Work for a VM. Function names are in lower case.
 #[derive(Debug)]
 pub enum Job {
     /// Compile a script.
     Compile(ScriptSha, Arc<[u8]>),
-    /// Forget a script.
+    /// Remove a compiled script.
     Forget(ScriptSha),
-    /// Run a script; the words are its keys, so many of them, and its arguments.
+    /// Run a script. The number says how many of the invocation's arguments are keys.
     Run(ScriptSha, usize),
-    /// Run the text of a library and see which functions it registers.
-    Load(Arc<[u8]>),
-    /// Keep the functions that the last Load registered, after these are removed.
-    Adopt(Vec<Box<[u8]>>),
-    /// Remove these functions.
-    Drop(Vec<Box<[u8]>>),
-    /// Call a function by its name in lower case; the words are as for Run.
+    /// Run a library's code, with a timeout, and stage the functions that it registers.
+    Load(Arc<[u8]>, Duration),
+    /// Remove these functions, then install the staged ones.
+    Install(Vec<Box<[u8]>>),
+    /// Remove these functions, and discard the staged ones.
+    Remove(Vec<Box<[u8]>>),
+    /// Call a function. The number is as for `Run`.
     CallFunction(Box<[u8]>, usize),
-    /// End.
+    /// Close the Lua state.
     Quit,
 }
 
-/// A function that a library registered.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FunctionInfo {
-    /// Its name as it was written.
-    pub name: Vec<u8>,
-    /// What it does.
-    pub description: Option<Vec<u8>>,
-    /// Its flags.
-    pub flags: Vec<Vec<u8>>,
+/// The inputs of one script or function call.
+#[derive(Clone, Copy, Debug)]
+pub struct Invocation<'a> {
+    /// The SHA-1 or function name, for error messages.
+    pub name: &'a str,
+    /// The keys, followed by the other arguments.
+    pub arguments: &'a [&'a [u8]],
+    /// The caller's protocol.
+    pub protocol: Protocol,
+    /// When the script first yields with [`Request::Tick`].
+    pub slice_ends: Instant,
+}
+
+/// Why [`Vm::resume`] returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Execute [`Vm::command`] and write its reply to [`Vm::command_reply`].
+    Call,
+    /// Check whether the user may run [`Vm::command`], and call [`Vm::set_permission`].
+    Check,
+    /// The time slice is used up.
+    Tick,
+    /// The job has finished; see [`Vm::outcome`].
+    Done,
 }
 
 /// How a job ended.
 #[derive(Debug)]
 pub enum Outcome {
-    /// Well; a reply, if there is one, is in the mailbox.
+    /// It succeeded. [`Vm::take_result`] has the reply of a script.
     Done,
-    /// A library was run, and registered these.
+    /// A library registered these functions.
     Loaded(Vec<FunctionInfo>),
-    /// With an error; whether it was counted when a command answered it.
+    /// It failed.
     Failed {
-        /// The text on the wire.
+        /// The error reply.
         text: String,
-        /// It came from a command.
+        /// A command returned this error, so the error statistics already include it.
         counted: bool,
     },
 }
 
 impl Outcome {
-    /// An error that nobody has counted yet.
+    /// An error that is not in the error statistics yet.
     pub fn failed(text: impl Into<String>) -> Self {
         Self::Failed {
             text: text.into(),
@@ -115,46 +128,198 @@ impl Outcome {
     }
 }
 
-/// What the core and the interpreter inside hand each other.
+impl Vm {
+    /// Creates a VM. Scripts see `redis_version` as `redis.REDIS_VERSION`.
+    ///
+    /// # Errors
+    /// The stack cannot be allocated.
+    pub fn new(kind: Kind, limits: Limits, redis_version: &'static str) -> std::io::Result<Self> {
+        let mailbox = Rc::new(Mailbox::new(limits));
+        let inner = Rc::clone(&mailbox);
+        let stack = DefaultStack::new(STACK_BYTES)?;
+        let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
+            interpreter::run(yielder, &inner, kind, redis_version);
+        });
+        Ok(Self {
+            coroutine: ManuallyDrop::new(coroutine),
+            mailbox,
+        })
+    }
+
+    /// The current limits.
+    #[must_use]
+    pub fn limits(&self) -> Limits {
+        self.mailbox.limits.get()
+    }
+
+    /// Changes the limits from the next job on.
+    pub fn set_limits(&self, limits: Limits) {
+        self.mailbox.limits.set(limits);
+    }
+
+    /// Runs a job that calls no commands to its end.
+    pub fn perform(&mut self, job: Job) -> Outcome {
+        self.submit(job);
+        while self.resume() != Request::Done {}
+        self.outcome()
+    }
+
+    /// Prepares a script or function call, which [`Self::resume`] then runs.
+    pub fn start(&self, job: Job, invocation: Invocation<'_>) {
+        self.submit(job);
+        let mailbox = &self.mailbox;
+        let mut argv = mailbox.argv.borrow_mut();
+        argv.clear();
+        for argument in invocation.arguments {
+            argv.push(argument);
+        }
+        invocation.name.clone_into(&mut mailbox.name.borrow_mut());
+        mailbox.position.replace(None);
+        let mut result = mailbox.result.borrow_mut();
+        result.truncate(0);
+        result.set_protocol(invocation.protocol);
+        mailbox.slice_ends.set(invocation.slice_ends);
+        let steps_max = self.limits().steps_max;
+        mailbox.steps_left.set((steps_max > 0).then_some(steps_max));
+    }
+
+    /// Runs the job until it needs the server.
+    pub fn resume(&mut self) -> Request {
+        if self.coroutine.done() {
+            return Request::Done;
+        }
+        match self.coroutine.resume(()) {
+            CoroutineResult::Yield(request) => request,
+            CoroutineResult::Return(()) => Request::Done,
+        }
+    }
+
+    /// The command that the script has asked about.
+    #[must_use]
+    pub fn command(&self) -> Ref<'_, Argv> {
+        self.mailbox.argv.borrow()
+    }
+
+    /// An empty buffer for the command's reply, bounded by the memory limit.
+    #[must_use]
+    pub fn command_reply(&self) -> RefMut<'_, Reply> {
+        let mut reply = self.mailbox.reply.borrow_mut();
+        reply.truncate(0);
+        reply.set_protocol(self.mailbox.protocol.get());
+        reply.set_bytes_max(self.limits().memory_bytes_max);
+        reply
+    }
+
+    /// Answers [`Request::Check`]; `None` means that the command does not exist.
+    pub fn set_permission(&self, permission: Option<bool>) {
+        self.mailbox.permission.set(permission);
+    }
+
+    /// Whether the script has computed for a measurable time since the last call of this method.
+    #[must_use]
+    pub fn take_has_computed(&self) -> bool {
+        self.mailbox.has_computed.replace(false)
+    }
+
+    /// Sets when the script next yields with [`Request::Tick`].
+    pub fn set_slice_end(&self, slice_ends: Instant) {
+        self.mailbox.slice_ends.set(slice_ends);
+    }
+
+    /// Makes the script fail with this error. `pcall` cannot stop that.
+    pub fn abort(&self, error: &'static str) {
+        self.mailbox.abort_reason.set(Some(error));
+    }
+
+    /// How the job ended, after [`Request::Done`].
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        let outcome = self.mailbox.outcome.take();
+        outcome.unwrap_or_else(|| Outcome::failed("ERR not enough memory to run scripts"))
+    }
+
+    /// Moves the script's return value to the end of `reply`.
+    pub fn take_result(&self, reply: &mut Reply) {
+        let mut result = self.mailbox.result.borrow_mut();
+        reply.append(&mut result);
+        result.shrink(KEPT_REPLY_BYTES_MAX);
+    }
+
+    /// The size of the Lua heap after the last job.
+    #[must_use]
+    pub fn used_bytes(&self) -> usize {
+        self.mailbox.used_bytes.get()
+    }
+
+    /// Whether the Lua state is gone. Without [`Job::Quit`] that means it could not be created.
+    #[must_use]
+    pub fn has_exited(&self) -> bool {
+        self.coroutine.done()
+    }
+
+    /// Closes the Lua state and frees its memory.
+    pub fn quit(mut self) {
+        self.perform(Job::Quit);
+        if self.coroutine.done() {
+            drop(ManuallyDrop::into_inner(self.coroutine));
+        }
+    }
+
+    fn submit(&self, job: Job) {
+        self.mailbox.abort_reason.set(None);
+        self.mailbox.deadline.set(None);
+        self.mailbox.steps_left.set(None);
+        self.mailbox.outcome.replace(None);
+        self.mailbox.job.replace(Some(job));
+    }
+}
+
+impl fmt::Debug for Vm {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Vm").finish_non_exhaustive()
+    }
+}
+
+/// State shared between a [`Vm`] and the interpreter on its stack. Only one of them runs at a time.
 #[derive(Debug)]
-pub struct Mailbox {
+pub(crate) struct Mailbox {
+    pub limits: Cell<Limits>,
     pub job: RefCell<Option<Job>>,
     pub outcome: RefCell<Option<Outcome>>,
-    pub words: RefCell<Argv>,
-    /// What the last command answered, in the script's protocol.
-    pub reply: RefCell<Reply>,
-    /// What `Check` answered; nothing if there is no such command.
+    /// The invocation's arguments, then each command that the script calls.
+    pub argv: RefCell<Argv>,
+    /// The last command's reply, in the script's protocol.
+    reply: RefCell<Reply>,
+    /// The answer to [`Request::Check`].
     pub permission: Cell<Option<bool>>,
     /// The script's protocol (`redis.setresp`).
     pub protocol: Cell<Protocol>,
-    /// What the script answers, in its caller's protocol.
+    /// The script's return value, in the caller's protocol.
     pub result: RefCell<Reply>,
-    /// What stands behind `script:` in errors.
+    /// The script's name in error messages.
     pub name: RefCell<String>,
-    /// When the script is to give way.
     pub slice_ends: Cell<Instant>,
-    /// When it is to fail; for the loading of libraries.
+    /// When loading a library times out.
     pub deadline: Cell<Option<Instant>>,
-    /// Interpreter steps that are left; nothing for no limit.
+    /// Remaining instructions, if they are limited.
     pub steps_left: Cell<Option<u64>>,
-    /// How often the hook looks.
-    pub(crate) interval: Interval,
-    /// Why it must end: every step fails from then on.
+    pub interval: Interval,
+    /// Once set, every instruction fails with this error.
     pub abort_reason: Cell<Option<&'static str>>,
-    /// Where the last error came from.
+    /// The chunk name and line of the last error.
     pub position: RefCell<Option<(String, i32)>>,
-    /// The script has run for a while since this was last reset.
-    pub has_run_on: Cell<bool>,
-    /// Bytes that Lua uses.
+    /// Set whenever the instruction hook runs.
+    pub has_computed: Cell<bool>,
     pub used_bytes: Cell<usize>,
 }
 
 impl Mailbox {
-    fn new() -> Self {
+    fn new(limits: Limits) -> Self {
         Self {
+            limits: Cell::new(limits),
             job: RefCell::default(),
             outcome: RefCell::default(),
-            words: RefCell::default(),
+            argv: RefCell::default(),
             reply: RefCell::default(),
             permission: Cell::new(None),
             protocol: Cell::default(),
@@ -166,87 +331,17 @@ impl Mailbox {
             interval: Interval::default(),
             abort_reason: Cell::new(None),
             position: RefCell::default(),
-            has_run_on: Cell::new(false),
+            has_computed: Cell::new(false),
             used_bytes: Cell::new(0),
         }
     }
-}
 
-/// One Lua state.
-pub struct Vm {
-    // Never dropped while it is suspended inside a script: that would unwind through frames in C.
-    // `quit` lets it return first; a process that ends in the middle of a script leaves it.
-    coroutine: ManuallyDrop<Coroutine<(), Request, ()>>,
-    pub mailbox: Rc<Mailbox>,
-}
-
-impl fmt::Debug for Vm {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Vm").finish_non_exhaustive()
-    }
-}
-
-impl Vm {
-    /// A new state that may use so many bytes.
-    ///
-    /// # Errors
-    /// There is no memory for its stack.
-    pub fn new(kind: Kind, memory_bytes_max: usize) -> std::io::Result<Self> {
-        let mailbox = Rc::new(Mailbox::new());
-        let inner = Rc::clone(&mailbox);
-        let stack = DefaultStack::new(STACK_BYTES)?;
-        let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
-            interpreter::live(yielder, &inner, kind, memory_bytes_max);
-        });
-        Ok(Self {
-            coroutine: ManuallyDrop::new(coroutine),
-            mailbox,
-        })
-    }
-
-    /// Lets it go on until it asks for something.
-    pub fn resume(&mut self) -> Request {
-        if self.coroutine.done() {
-            return Request::Done;
-        }
-        match self.coroutine.resume(()) {
-            CoroutineResult::Yield(ask) => ask,
-            CoroutineResult::Return(()) => Request::Done,
-        }
-    }
-
-    /// Whether it has ended: of itself only where there was no memory for a Lua state.
-    pub fn is_over(&self) -> bool {
-        self.coroutine.done()
-    }
-
-    /// Gives it its next job; `resume` does it.
-    pub fn give(&self, job: Job) {
-        self.mailbox.abort_reason.set(None);
-        self.mailbox.deadline.set(None);
-        self.mailbox.outcome.replace(None);
-        self.mailbox.job.replace(Some(job));
-    }
-
-    /// How the job ended, once `resume` has said that it did.
-    pub fn outcome(&self) -> Outcome {
-        let outcome = self.mailbox.outcome.take();
-        outcome.unwrap_or_else(|| Outcome::failed("ERR there is no memory to run scripts"))
-    }
-
-    /// Does a job that calls no commands.
-    pub fn perform(&mut self, job: Job) -> Outcome {
-        self.give(job);
-        while self.resume() != Request::Done {}
-        self.outcome()
-    }
-
-    /// Ends it, and gives its memory back.
-    pub fn quit(mut self) {
-        self.give(Job::Quit);
-        while self.resume() != Request::Done {}
-        if self.coroutine.done() {
-            drop(ManuallyDrop::into_inner(self.coroutine));
+    /// Swaps the last command's reply into `reply`. An error replaces a reply that overflowed.
+    pub(crate) fn take_reply(&self, reply: &mut Reply) {
+        std::mem::swap(&mut *self.reply.borrow_mut(), reply);
+        if reply.has_overflowed() {
+            *reply = Reply::default();
+            reply.error(REPLY_TOO_LARGE);
         }
     }
 }

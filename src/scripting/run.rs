@@ -8,7 +8,7 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError, Engine};
-use holdfast_lua::{Job, Kind, Mailbox, Outcome, Request, Vm};
+use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
 use holdfast_resp::Reply;
 use smallvec::SmallVec;
 
@@ -20,13 +20,13 @@ use crate::memory;
 use crate::registry::{Found, Registered, Registry};
 use crate::replication::Phase;
 use crate::session::{Session, SessionId};
-use crate::{blocked, dispatch};
+use crate::{allocator, blocked, dispatch};
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
-/// Buffers of replies larger than this are not kept for the next command.
-const KEPT_REPLY_BYTES_MAX: usize = 1 << 20;
+const GROWN_TOO_MUCH: &str =
+    "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
 
@@ -109,6 +109,8 @@ pub(crate) struct Running {
     is_out_of_memory: bool,
     /// How many bytes of effects the open batch had before it.
     effects_bytes_before: usize,
+    /// Net bytes allocated by its commands: keys, effects and queued messages.
+    grown_bytes: isize,
 }
 
 /// Why a running script came back.
@@ -147,10 +149,16 @@ pub(crate) fn start(
         allows_oom: start.flags.allow_oom,
         is_out_of_memory,
         effects_bytes_before: core.replication.effects.bytes(),
+        grown_bytes: 0,
     };
     let mut vm = start.vm;
-    prepare(core, session, &vm, start.name, start.words);
-    vm.give(start.job);
+    let invocation = Invocation {
+        name: start.name,
+        arguments: start.words,
+        protocol: session.out.reply.protocol(),
+        slice_ends: core.command_began + busy_threshold(core),
+    };
+    vm.start(start.job, invocation);
     let step = advance(core, &mut vm, &mut running);
     match step {
         Step::Done => {
@@ -189,37 +197,20 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
     Ok(())
 }
 
-fn prepare(core: &Core, session: &Session, vm: &Vm, name: &str, words: &[&[u8]]) {
-    let mailbox = &vm.mailbox;
-    let mut given = mailbox.words.borrow_mut();
-    given.clear();
-    for word in words {
-        given.push(word);
+/// How long a script runs before other clients get BUSY. The setting 0 means never.
+fn busy_threshold(core: &Core) -> Duration {
+    const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
+    match core.config.busy_reply_threshold_ms {
+        0 => NEVER,
+        ms => Duration::from_millis(ms).min(NEVER),
     }
-    let mut shown = mailbox.name.borrow_mut();
-    shown.clear();
-    shown.push_str(name);
-    mailbox.position.replace(None);
-    let mut result = mailbox.result.borrow_mut();
-    result.truncate(0);
-    result.set_protocol(session.out.reply.protocol());
-    let threshold = Duration::from_millis(core.config.busy_reply_threshold_ms);
-    let far = Duration::from_secs(365 * 24 * 3600);
-    let threshold = if threshold.is_zero() { far } else { threshold };
-    mailbox
-        .slice_ends
-        .set(core.command_began + threshold.min(far));
-    let steps_max = core.config.scripts.steps_max;
-    mailbox.steps_left.set((steps_max > 0).then_some(steps_max));
 }
 
 /// Writes what a script answers, or returns its error.
 pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result<(), CommandError> {
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
-            let mut result = vm.mailbox.result.borrow_mut();
-            session.out.reply.append(&mut result);
-            trim(&mut result);
+            vm.take_result(&mut session.out.reply);
             Ok(())
         }
         failed @ Outcome::Failed { .. } => Err(error(failed)),
@@ -242,19 +233,12 @@ fn as_meant<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
     core.config.acl.renames.translate(named).unwrap_or_default()
 }
 
-fn trim(reply: &mut Reply) {
-    reply.truncate(0);
-    if reply.capacity() > KEPT_REPLY_BYTES_MAX {
-        reply.discard();
-    }
-}
-
 /// Lets a script go on until it ends or its slice of time does.
 pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> Step {
     loop {
         match vm.resume() {
-            Request::Call => running.execute(core, &vm.mailbox),
-            Request::Check => running.check(core, &vm.mailbox),
+            Request::Call => running.execute(core, vm),
+            Request::Check => running.check(core, vm),
             Request::Tick => return Step::Suspended,
             Request::Done => return Step::Done,
         }
@@ -263,13 +247,11 @@ pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> St
 
 impl Running {
     /// Executes the command in the mailbox.
-    fn execute(&mut self, core: &mut Core, mailbox: &Mailbox) {
-        let words = mailbox.words.borrow();
+    fn execute(&mut self, core: &mut Core, vm: &Vm) {
+        let words = vm.command();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
-        let mut reply = mailbox.reply.borrow_mut();
-        trim(&mut reply);
-        reply.set_protocol(mailbox.protocol.get());
+        let mut reply = vm.command_reply();
         let registry = Rc::clone(&core.registry);
         match self.admit(core, &registry, arguments) {
             Ok(command) => {
@@ -280,13 +262,15 @@ impl Running {
                     ..Caller::default()
                 };
                 // Without it the command began where the last one ended, or nearly so.
-                if mailbox.has_run_on.replace(false) {
+                if vm.take_has_computed() {
                     core.command_began = Instant::now();
                 }
+                let bytes_before = allocated_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 let need = dispatch::call(core, &mut self.session, command, arguments, caller);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.need = self.need.max(need);
+                self.grown_bytes += allocated_besides(&reply).wrapping_sub(bytes_before);
             }
             Err(text) => {
                 core.stats.count_error_for(&self.session, text);
@@ -351,35 +335,55 @@ impl Running {
         if needs_memory && self.is_out_of_memory && !self.wrote {
             return Err(OUT_OF_MEMORY);
         }
-        if writes && self.would_be_too_large(core, arguments) {
-            return Err(TOO_LARGE);
-        }
+        self.check_size(core, command, arguments)?;
         if core.replication.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
             return Err("CLUSTERDOWN this node does not lead any more");
         }
         Ok(())
     }
 
-    /// Whether the script's effects have reached their limit, or would with a command that is logged as
-    /// it is given. What it has written stays written, as after any other error of a script.
-    fn would_be_too_large(&self, core: &Core, arguments: &[&[u8]]) -> bool {
-        let so_far = core.replication.effects.bytes();
-        let given: usize = arguments.iter().map(|argument| argument.len()).sum();
-        let bytes = so_far.saturating_sub(self.effects_bytes_before) + given;
-        bytes > core.config.scripts.effects_bytes_max
+    /// Checks the limits on effects and on memory growth. A command cannot be undone, so the last one
+    /// admitted may overshoot. Earlier writes stay, as after any other script error.
+    fn check_size(
+        &self,
+        core: &Core,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), &'static str> {
+        let (limits, effects) = (&core.config.scripts, &core.replication.effects);
+        let mut grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
+        if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
+            let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
+            let written_bytes = effects.bytes().saturating_sub(self.effects_bytes_before);
+            if written_bytes + bytes > limits.effects_bytes_max {
+                return Err(TOO_LARGE);
+            }
+            grown_bytes += effects
+                .growth_for(arguments)
+                .min(2 * (written_bytes + bytes));
+        }
+        if grown_bytes > core.config.script_growth_bytes_max {
+            return Err(GROWN_TOO_MUCH);
+        }
+        Ok(())
     }
 
     /// Whether the caller's user may run the command in the mailbox.
-    fn check(&self, core: &Core, mailbox: &Mailbox) {
-        let words = mailbox.words.borrow();
+    fn check(&self, core: &Core, vm: &Vm) {
+        let words = vm.command();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
         let permission = match core.registry.find(arguments) {
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
-        mailbox.permission.set(permission);
+        vm.set_permission(permission);
     }
+}
+
+/// The bytes that this thread has allocated, without the reply, which has its own limit.
+fn allocated_besides(reply: &Reply) -> isize {
+    allocator::thread_bytes().wrapping_sub_unsigned(reply.capacity())
 }
 
 /// Executes an effect on what is loaded, and logs it; returns the batch that it is in.

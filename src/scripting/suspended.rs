@@ -59,7 +59,7 @@ impl Suspended {
 
     /// Makes it fail at its next step.
     pub(crate) fn kill(&self) {
-        self.vm.mailbox.abort_reason.set(Some(KILLED));
+        self.vm.abort(KILLED);
     }
 }
 
@@ -78,7 +78,7 @@ impl Core {
         let Some(mut suspended) = self.scripts.suspended.take() else {
             return false;
         };
-        suspended.vm.mailbox.slice_ends.set(Instant::now() + SLICE);
+        suspended.vm.set_slice_end(Instant::now() + SLICE);
         match advance(self, &mut suspended.vm, &mut suspended.running) {
             Step::Suspended => self.scripts.suspended = Some(suspended),
             Step::Done => self.end_suspended(suspended),

@@ -7,6 +7,7 @@ mod ends;
 mod host;
 mod node;
 mod removal;
+mod scripts;
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -165,23 +165,37 @@ pub(super) const OPTIONS: &[Definition] = &[
             },
         ),
     memory("holdfast-script-memory-max", 1 << 20, LONG_MAX, "256mb").sets(
-        "bytes that Lua may use, for scripts and for functions, from the next FLUSH on",
+        "maximum size of each Lua heap, and of each argument list, reply or encoded value of a script",
         |config, value| {
             config.scripts.memory_bytes_max = value.size();
             Ok(())
         },
     ),
     integer("holdfast-script-steps-max", 0, LONG_MAX, "0").sets(
-        "steps of the interpreter that a script may take; 0 for any number",
+        "maximum number of Lua instructions per script; 0 for no limit",
         |config, value| {
             config.scripts.steps_max = value.number.unsigned_abs();
             Ok(())
         },
     ),
     memory("holdfast-script-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "bytes that the writes of one script may take in the log",
+        "maximum size of one script's writes in the Raft log",
         |config, value| {
             config.scripts.effects_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    memory("holdfast-script-growth-max", 1 << 20, LONG_MAX, "1gb").sets(
+        "maximum memory that one script's commands may allocate for keys, log entries and messages",
+        |config, value| {
+            config.script_growth_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-function-load-timeout", 1, 3_600_000, "500").sets(
+        "milliseconds that a library's code may run during FUNCTION LOAD",
+        |config, value| {
+            config.function_load_timeout_ms = value.number.unsigned_abs();
             Ok(())
         },
     ),

@@ -37,6 +37,10 @@ impl OutputBudget {
             let before = reply.len();
             write(reply);
             self.spend(reply.len() - before)?;
+            if reply.has_overflowed() {
+                // The reply is discarded, and dropped strings would never use up the budget.
+                break;
+            }
         }
         Ok(())
     }

@@ -66,13 +66,12 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let encode = move |lua: &Lua, arguments: MultiValue| {
         let value = only(arguments)?;
         let settings = *settings.borrow();
-        let json = encode::write(lua, &value, &settings)?;
-        Ok::<_, NativeError>(lua.create_string(&json)?)
+        encode::write(lua, &value, &settings)?.finish(lua)
     };
     library.raw_set("encode", native::function(lua, &[], encode)?)?;
     let settings = Rc::clone(&shared);
     let decode = move |lua: &Lua, arguments: MultiValue| {
-        only(arguments.clone())?;
+        let arguments = MultiValue::from_iter([only(arguments)?]);
         let json = native::text_at(lua, &arguments, 1)?;
         let settings = *settings.borrow();
         decode::read(lua, &json.as_bytes(), &settings)
@@ -130,7 +129,7 @@ fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<us
     match words.iter().position(|known| known.as_bytes() == &*word) {
         Some(place) => Ok(Some(place)),
         None => {
-            let word = String::from_utf8_lossy(&word);
+            let word = crate::limits::message(lua, &word);
             bad_argument(1, format!("invalid option '{word}'"))
         }
     }

@@ -4,6 +4,7 @@ use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
 use crate::native::ArgType::Text;
 use crate::native::{self, NativeError, Shape, bad_argument, number_at, text, text_at};
+use crate::output::Output;
 
 /// What is nested deeper is written as nil.
 const WRITTEN_DEPTH_MAX: usize = 16;
@@ -29,33 +30,38 @@ fn pack(lua: &Lua, values: MultiValue) -> Result<LuaString, NativeError> {
     if values.is_empty() {
         return bad_argument(0, "MessagePack pack needs input.");
     }
-    let mut packed = Vec::new();
+    let mut packed = Output::new(lua);
     for value in &values {
         write(value, &mut packed, 0)?;
     }
-    Ok(lua.create_string(&packed)?)
+    packed.finish(lua)
 }
 
-fn write(value: &Value, into: &mut Vec<u8>, depth: usize) -> Result<(), NativeError> {
+fn write(value: &Value, into: &mut Output, depth: usize) -> Result<(), NativeError> {
     match value {
         Value::Boolean(false) => into.push(0xc2),
         Value::Boolean(true) => into.push(0xc3),
         Value::Integer(number) => write_integer(*number, into),
         Value::Number(number) => write_number(*number, into),
         Value::String(string) => write_string(&string.as_bytes(), into),
-        Value::Table(table) if depth < WRITTEN_DEPTH_MAX => write_table(table, into, depth)?,
+        Value::Table(table) if depth < WRITTEN_DEPTH_MAX => {
+            if let Some(start) = into.begin_table(table, depth) {
+                write_table(table, into, depth)?;
+                into.end_table(table, depth, start);
+            }
+        }
         _ => into.push(0xc0),
     }
-    Ok(())
+    into.check()
 }
 
 /// A marker and a number, big-endian, in so many bytes.
-fn marked(marker: u8, number: u64, bytes: usize, into: &mut Vec<u8>) {
+fn marked(marker: u8, number: u64, bytes: usize, into: &mut Output) {
     into.push(marker);
-    into.extend_from_slice(number.to_be_bytes().get(8 - bytes..).unwrap_or_default());
+    into.put(number.to_be_bytes().get(8 - bytes..).unwrap_or_default());
 }
 
-fn write_integer(number: i64, into: &mut Vec<u8>) {
+fn write_integer(number: i64, into: &mut Output) {
     let bits = number.cast_unsigned();
     match number {
         -32..=0x7f => into.push(bits as u8),
@@ -70,7 +76,7 @@ fn write_integer(number: i64, into: &mut Vec<u8>) {
     }
 }
 
-fn write_number(number: f64, into: &mut Vec<u8>) {
+fn write_number(number: f64, into: &mut Output) {
     const EXACT_MAX: f64 = 9.2e18;
     if number.trunc() == number && number.abs() < EXACT_MAX {
         return write_integer(number as i64, into);
@@ -83,7 +89,7 @@ fn write_number(number: f64, into: &mut Vec<u8>) {
     }
 }
 
-fn write_string(string: &[u8], into: &mut Vec<u8>) {
+fn write_string(string: &[u8], into: &mut Output) {
     let len = string.len() as u64;
     match len {
         0..=31 => into.push(0xa0 | len as u8),
@@ -91,10 +97,10 @@ fn write_string(string: &[u8], into: &mut Vec<u8>) {
         0x100..=0xffff => marked(0xda, len, 2, into),
         _ => marked(0xdb, len, 4, into),
     }
-    into.extend_from_slice(string);
+    into.put(string);
 }
 
-fn write_table(table: &Table, into: &mut Vec<u8>, depth: usize) -> Result<(), NativeError> {
+fn write_table(table: &Table, into: &mut Output, depth: usize) -> Result<(), NativeError> {
     let shape = Shape::of(table)?;
     let count = shape.count as u64;
     if shape.is_array && shape.largest.unsigned_abs() == count {
@@ -126,29 +132,32 @@ fn unpack(lua: &Lua, data: LuaString) -> Result<MultiValue, NativeError> {
     read_several(lua, &data, 0, usize::MAX).map(|(values, _)| values)
 }
 
-fn unpack_one(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, NativeError> {
+fn unpack_one(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, NativeError> {
+    // Surplus arguments would hold the handles that the results need.
+    arguments.truncate(2);
     let offset = offset(lua, &arguments, 2)?;
     unpack_some(lua, &text_at(lua, &arguments, 1)?, 1, offset)
 }
 
-fn unpack_limit(lua: &Lua, arguments: MultiValue) -> Result<MultiValue, NativeError> {
-    let limit = native::int(number_at(lua, &arguments, 2)?);
+fn unpack_limit(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, NativeError> {
+    arguments.truncate(3);
+    let limit = native::long(number_at(lua, &arguments, 2)?);
     let offset = offset(lua, &arguments, 3)?;
     unpack_some(lua, &text_at(lua, &arguments, 1)?, limit, offset)
 }
 
-fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i32, NativeError> {
+fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i64, NativeError> {
     match arguments.get(number - 1) {
         None | Some(Value::Nil) => Ok(0),
-        Some(_) => number_at(lua, arguments, number).map(native::int),
+        Some(_) => number_at(lua, arguments, number).map(native::long),
     }
 }
 
 fn unpack_some(
     lua: &Lua,
     data: &LuaString,
-    limit: i32,
-    offset: i32,
+    limit: i64,
+    offset: i64,
 ) -> Result<MultiValue, NativeError> {
     let data = data.as_bytes();
     let (Ok(limit), Ok(from)) = (usize::try_from(limit), usize::try_from(offset)) else {

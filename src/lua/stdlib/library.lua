@@ -7,8 +7,16 @@ local copy, constants, protect, unknown = prelude.copy, prelude.constants, prelu
 local environment, environment_metatable, globals = prelude.environment, prelude.environment_metatable, prelude.globals
 local error, ipairs, next, select, setmetatable, type, xpcall = error, ipairs, next, select, setmetatable, type, xpcall
 local tostring = tostring
+-- Lua's own versions. The pattern used here cannot recurse or backtrack.
+local find, lower = string.find, string.lower
 
+local FUNCTIONS_PER_EXTENSION = 1000
+
+-- During a load: name, callback, description and flags of each function, in one flat list. A missing
+-- description or flags table is false.
 local registered
+-- During a load: the set of lower-case names, and their number.
+local names, names_count
 
 local FLAGS = {
     ["no-writes"] = true,
@@ -55,7 +63,7 @@ local function named(arguments)
             return "unknown flag given"
         end
     end
-    return nil, arguments
+    return nil, arguments.function_name, arguments.callback, arguments.description, arguments.flags
 end
 
 local function positional(name, callback)
@@ -64,41 +72,50 @@ local function positional(name, callback)
     elseif type(callback) ~= "function" then
         return "second argument to redis.register_function must be a function"
     end
-    return nil, { function_name = name, callback = callback }
+    return nil, name, callback
+end
+
+local function parse(...)
+    local count = select("#", ...)
+    if not registered then
+        return "redis.register_function can only be called on FUNCTION LOAD command"
+    elseif count == 1 then
+        return named(...)
+    elseif count == 2 then
+        return positional(...)
+    end
+    return "wrong number of arguments to redis.register_function"
+end
+
+local function claim(name)
+    if name == "" or find(name, "[^%w_]") then
+        return "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
+    end
+    local key = lower(name)
+    if names[key] then
+        return "Function already exists in the library"
+    end
+    names[key] = true
 end
 
 local function register(...)
-    local count, problem, facts = select("#", ...), nil, nil
-    if not registered then
-        problem = "redis.register_function can only be called on FUNCTION LOAD command"
-    elseif count == 1 then
-        problem, facts = named(...)
-    elseif count == 2 then
-        problem, facts = positional(...)
-    else
-        problem = "wrong number of arguments to redis.register_function"
-    end
+    local problem, name, callback, description, flags = parse(...)
     if not problem then
-        facts.function_name = tostring(facts.function_name)
-    end
-    if not problem and not native.is_name(facts.function_name) then
-        problem = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
-    elseif not problem then
-        for _, other in ipairs(registered) do
-            if native.same_name(other.function_name, facts.function_name) then
-                problem = "Function already exists in the library"
-            end
-        end
+        name = tostring(name)
+        problem = claim(name)
     end
     if problem then
         error({ err = "ERR " .. problem }, 0)
     end
-    registered[#registered + 1] = {
-        function_name = facts.function_name,
-        callback = facts.callback,
-        description = facts.description and tostring(facts.description),
-        flags = copy(facts.flags or {}),
-    }
+    local at = names_count * 4
+    registered[at + 1] = name
+    registered[at + 2] = callback
+    registered[at + 3] = description and tostring(description) or false
+    registered[at + 4] = flags and copy(flags) or false
+    names_count = names_count + 1
+    if names_count % FUNCTIONS_PER_EXTENSION == 0 then
+        native.extend_timeout(FUNCTIONS_PER_EXTENSION)
+    end
 end
 
 local library_redis = copy(constants)
@@ -110,17 +127,16 @@ library_globals._G = environment
 
 local function end_load()
     environment_metatable.__index = globals
-    registered = nil
+    registered, names = nil, nil
 end
 
-return {
-    load_library = function(chunk)
-        registered = {}
-        environment_metatable.__index = library_globals
-        local ok, problem = xpcall(chunk, native.describe)
-        local functions = registered
-        end_load()
-        return ok, problem, functions
-    end,
-    end_load = end_load,
-}
+local function load_library(chunk)
+    registered, names, names_count = {}, {}, 0
+    environment_metatable.__index = library_globals
+    local ok, problem = xpcall(chunk, native.describe)
+    local functions = registered
+    end_load()
+    return ok, problem, functions
+end
+
+return load_library, end_load

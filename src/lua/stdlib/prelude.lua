@@ -11,7 +11,11 @@ local UNKNOWN = "Script attempted to access nonexistent global variable '"
 local assert, error, getmetatable, ipairs, next, pairs, pcall = assert, error, getmetatable, ipairs, next, pairs, pcall
 local rawequal, rawget, rawset, select, setmetatable, tonumber = rawequal, rawget, rawset, select, setmetatable, tonumber
 local tostring, type, unpack, xpcall, collectgarbage, gcinfo = tostring, type, unpack, xpcall, collectgarbage, gcinfo
-local concat, insert, remove, sort = table.concat, table.insert, table.remove, table.sort
+local concat, foreachi, insert, remove, sort = table.concat, table.foreachi, table.insert, table.remove, table.sort
+
+-- Lua creates these messages where it cannot handle an allocation failure, and would exit the process.
+-- Keeping them interned means that it allocates nothing there.
+native.pinned_strings = { "C stack overflow", "cannot resume non-suspended coroutine", "error in error handling" }
 
 -- Proxies and the tables that they stand for.
 local real = {}
@@ -39,11 +43,12 @@ end
 -- What a native function raises is a value of the host's: whoever catches it is given what it stands
 -- for, a text or a table. Native functions are called directly, as a function in Lua between them
 -- and a script would hide the script's line after `return redis.call(…)`.
-local function caught(ok, problem, ...)
+local function caught(ok, ...)
+    local problem = ...
     if not ok and type(problem) == "userdata" then
         return false, native.unwrap(problem)
     end
-    return ok, problem, ...
+    return ok, ...
 end
 
 -- ---- the language's own functions that must not reach around proxies ---------------------------
@@ -53,8 +58,9 @@ local globals = {}
 globals.assert, globals.error, globals.ipairs = assert, error, ipairs
 
 -- As in Redis, who catches an error that is a table with a text is given the text.
-local function caught_text(ok, problem, ...)
+local function caught_text(ok, ...)
     if not ok then
+        local problem = ...
         if type(problem) == "userdata" then
             problem = native.unwrap(problem)
         end
@@ -66,7 +72,7 @@ local function caught_text(ok, problem, ...)
         end
         return false, problem
     end
-    return ok, problem, ...
+    return ok, ...
 end
 
 globals.pcall = function(...)
@@ -153,19 +159,7 @@ globals.pairs = function(...)
     return pairs(real[value] or value)
 end
 
-local RESULTS_MAX = 7999
-
-globals.unpack = function(...)
-    local list, from, to = ...
-    if type(list) ~= "table" or from ~= nil or to ~= nil then
-        native.expect("tNN", ...)
-    end
-    from, to = tonumber(from or 1), tonumber(to or #list)
-    if from and to and (to - from >= RESULTS_MAX or to >= 2147483647 and from <= to) then
-        error("too many results to unpack", 2)
-    end
-    return unpack(...)
-end
+globals.unpack = unpack
 
 -- Those that do nothing here: the collector's pace is the host's.
 local COLLECTOR_OPTIONS = { stop = true, restart = true, setpause = true, setstepmul = true }
@@ -219,25 +213,62 @@ end
 
 local tables = copy(table)
 
+-- Lua's table functions loop over a range of indexes in C, where nothing can interrupt them. A position
+-- such as -2^31, or a sparse table whose length is 2^29, would block the server for minutes. So a range
+-- may exceed the number of elements that fit in the heap only by this much.
+local SPAN_SLACK = 2 ^ 20
+local ELEMENTS_PER_KB = 64
+
+local function check_span(span, message)
+    if span > SPAN_SLACK and span > SPAN_SLACK + gcinfo() * ELEMENTS_PER_KB then
+        native.fail(message)
+    end
+end
+
+-- The integer that C code gets for an argument. Guards must check this value, not the original.
+local function to_int(number)
+    if type(number) == "number" and number % 1 == 0 and number > -2 ^ 31 and number < 2 ^ 31 then
+        return number
+    end
+    return native.int(tonumber(number))
+end
+
 tables.insert = function(...)
-    local count, list = select("#", ...), ...
+    local count, list, position, value = select("#", ...), ...
     if type(list) ~= "table" or count ~= 2 or real[list] then
         guard(count == 3 and "tn" or "t", ...)
-        if count ~= 2 and count ~= 3 then
+        if count ~= 3 then
             native.fail("wrong number of arguments to 'insert'")
         end
+        position = to_int(position)
+        check_span(#list - position, "bad argument #2 to 'insert' (position out of bounds)")
+        return insert(list, position, value)
     end
     return insert(...)
 end
 
 tables.remove = function(...)
     guard("tN", ...)
-    return remove(...)
+    local list, position = ...
+    if position ~= nil then
+        position = to_int(position)
+        if position >= 1 then
+            check_span(#list - position, "bad argument #1 to 'remove' (array too sparse)")
+        end
+    end
+    return remove(list, position)
 end
 
 tables.sort = function(...)
     guard("tF", ...)
+    check_span(#(...), "bad argument #1 to 'sort' (array too sparse)")
     return sort(...)
+end
+
+tables.foreachi = function(...)
+    native.expect("tf", ...)
+    check_span(#(...), "bad argument #1 to 'foreachi' (array too sparse)")
+    return foreachi(...)
 end
 
 local strings = copy(string)
@@ -274,10 +305,10 @@ strings.gsub = function(...)
         local result, count = native.gsub(subject, pattern, replacement, limit)
         return result, count
     end
-    subject, pattern, limit = tostring(subject), tostring(pattern), tonumber(limit)
+    subject, pattern, limit = tostring(subject), tostring(pattern), limit and to_int(limit)
     local pieces, count, at = {}, 0, 1
     while (not limit or count < limit) and at <= #subject + 1 do
-        local first, last, value = replaced(replacement, subject, native.find_next(subject, pattern, at))
+        local first, last, value = replaced(replacement, subject, native.gsub_next(subject, pattern, at))
         if not first then
             break
         end
@@ -301,6 +332,22 @@ end
 strings.dump = function()
     return "\27"
 end
+
+local function gmatch_iterator(subject, pattern)
+    local at = 1
+    local function advance(first, last, ...)
+        if not first then
+            at = #subject + 2
+            return nil
+        end
+        at = last < first and last + 2 or last + 1
+        return ...
+    end
+    return function()
+        return advance(native.gmatch_next(subject, pattern, at))
+    end
+end
+
 strings.gmatch = native.gmatch
 strings.gfind = strings.gmatch
 
@@ -392,6 +439,7 @@ return {
     environment = environment,
     environment_metatable = environment_metatable,
     globals = globals,
+    gmatch_iterator = gmatch_iterator,
     constants = constants,
     copy = copy,
     log = redis.log,

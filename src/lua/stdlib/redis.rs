@@ -4,14 +4,15 @@ use std::rc::Rc;
 
 use crate::{Argv, Host};
 use corosensei::Yielder;
-use holdfast_engine::scripts::{ScriptSha, is_library_name};
+use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 use tracing::{debug, info, warn};
 
+use crate::ffi::ARGUMENTS_TOO_LARGE;
 use crate::native::{self, NativeError, position, reply};
-use crate::result;
 use crate::vm::{Mailbox, Request};
+use crate::{limits, result};
 
 const LOG_LEVELS: [&str; 4] = ["LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
 const REPLICATION: [(&str, i64); 5] = [
@@ -21,11 +22,14 @@ const REPLICATION: [(&str, i64); 5] = [
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
 ];
-const VERSION: &str = "7.0.15";
-const VERSION_NUMBER: i64 = 0x0007_000f;
 
 /// Puts the functions and constants into the prelude's table.
-pub(crate) fn register(lua: &Lua, into: &Table, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
+pub(crate) fn register(
+    lua: &Lua,
+    into: &Table,
+    mailbox: &Rc<Mailbox>,
+    version: &str,
+) -> mlua::Result<()> {
     let constants = lua.create_table()?;
     for (level, name) in LOG_LEVELS.into_iter().enumerate() {
         constants.raw_set(name, level)?;
@@ -33,8 +37,12 @@ pub(crate) fn register(lua: &Lua, into: &Table, mailbox: &Rc<Mailbox>) -> mlua::
     for (name, flags) in REPLICATION {
         constants.raw_set(name, flags)?;
     }
-    constants.raw_set("REDIS_VERSION", VERSION)?;
-    constants.raw_set("REDIS_VERSION_NUM", VERSION_NUMBER)?;
+    constants.raw_set("REDIS_VERSION", version)?;
+    let parts = version
+        .split('.')
+        .filter_map(|part| part.parse::<u8>().ok());
+    let number = parts.fold(0, |number, part| number << 8 | i64::from(part));
+    constants.raw_set("REDIS_VERSION_NUM", number)?;
     into.raw_set("constants", constants)?;
     into.raw_set("log", native::function(lua, &[], log)?)?;
     into.raw_set("sha1hex", native::function(lua, &[], sha1hex)?)?;
@@ -48,13 +56,7 @@ pub(crate) fn register(lua: &Lua, into: &Table, mailbox: &Rc<Mailbox>) -> mlua::
     };
     into.raw_set("unwrap", lua.create_function(unwrap)?)?;
     let error_text = |lua: &Lua, text: LuaString| lua.create_string(error_text(&text.as_bytes()));
-    into.raw_set("error_text", lua.create_function(error_text)?)?;
-    let is_name = |_: &Lua, name: LuaString| Ok(is_library_name(&name.as_bytes()));
-    into.raw_set("is_name", lua.create_function(is_name)?)?;
-    let same_name = |_: &Lua, (one, other): (LuaString, LuaString)| {
-        Ok(one.as_bytes().eq_ignore_ascii_case(&other.as_bytes()))
-    };
-    into.raw_set("same_name", lua.create_function(same_name)?)
+    into.raw_set("error_text", lua.create_function(error_text)?)
 }
 
 /// Executes the commands of scripts: the core does, as soon as the stack gives way.
@@ -66,11 +68,15 @@ pub(crate) struct Commands<'a> {
 impl Host for Commands<'_> {
     fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str> {
         let mailbox = self.mailbox;
-        std::mem::swap(&mut *mailbox.words.borrow_mut(), words);
+        std::mem::swap(&mut *mailbox.argv.borrow_mut(), words);
         self.yielder.suspend(Request::Call);
-        std::mem::swap(&mut *mailbox.words.borrow_mut(), words);
-        std::mem::swap(&mut *mailbox.reply.borrow_mut(), reply);
+        std::mem::swap(&mut *mailbox.argv.borrow_mut(), words);
+        mailbox.take_reply(reply);
         mailbox.abort_reason.get().map_or(Ok(()), Err)
+    }
+
+    fn arguments_bytes_max(&self) -> usize {
+        self.mailbox.limits.get().memory_bytes_max
     }
 }
 
@@ -95,11 +101,16 @@ fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str>
     if words.is_empty() {
         return Err("Please specify at least one argument for this redis lib call");
     }
-    let mut given = mailbox.words.borrow_mut();
+    let mut given = mailbox.argv.borrow_mut();
     given.clear();
+    let bytes_max = mailbox.limits.get().memory_bytes_max;
     for word in words {
-        if !result::argument(word, |word| given.push(word)) {
+        let mut fits = true;
+        if !result::argument(word, |word| fits = given.try_push(word, bytes_max)) {
             return Err("Lua redis lib command arguments must be strings or integers");
+        }
+        if !fits {
+            return Err(ARGUMENTS_TOO_LARGE.trim_start_matches("ERR "));
         }
     }
     Ok(())
@@ -128,22 +139,30 @@ fn error_text(text: &[u8]) -> Vec<u8> {
     line
 }
 
-fn log(_: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
+fn log(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
     let mut arguments = arguments.iter();
     let (Some(level), Some(first)) = (arguments.next(), arguments.next()) else {
         return reply("redis.log() requires two arguments or more.");
     };
     let level = match level {
-        Value::Integer(level) => *level,
-        Value::Number(level) => *level as i64,
+        Value::Integer(level) => native::int(*level as f64),
+        Value::Number(level) => native::int(*level),
         _ => return reply("First argument must be a number (log level)."),
     };
-    let mut message = Vec::new();
+    let (mut message, mut bytes) = (Vec::new(), 0);
+    let kept_bytes_max = limits::message_bytes_max(lua);
     for part in std::iter::once(first).chain(arguments) {
-        if !message.is_empty() {
+        if (1..kept_bytes_max).contains(&message.len()) {
             message.push(b' ');
         }
-        result::argument(part, |part| message.extend_from_slice(part));
+        result::argument(part, |part| {
+            bytes += part.len();
+            let kept = part.get(..kept_bytes_max - message.len());
+            message.extend_from_slice(kept.unwrap_or(part));
+        });
+    }
+    if bytes > limits::buffer_bytes_max(lua) {
+        return reply("this log message is larger than holdfast-script-memory-max allows");
     }
     let message = String::from_utf8_lossy(&message);
     match level {
@@ -233,7 +252,11 @@ fn shown(lua: &Lua, error: &Value) -> Vec<u8> {
         Value::Nil => text.extend_from_slice(b"nil"),
         Value::Boolean(value) => text.extend_from_slice(value.to_string().as_bytes()),
         other => match lua.coerce_string(other.clone()) {
-            Ok(Some(string)) => text.extend_from_slice(&string.as_bytes()),
+            Ok(Some(string)) => {
+                let bytes = string.as_bytes();
+                let kept = bytes.get(..limits::message_bytes_max(lua));
+                text.extend_from_slice(kept.unwrap_or(&bytes));
+            }
             _ => text.extend_from_slice(other.type_name().as_bytes()),
         },
     }
@@ -241,17 +264,20 @@ fn shown(lua: &Lua, error: &Value) -> Vec<u8> {
 }
 
 /// What an error of Lua says, without what mlua puts around it.
-pub(crate) fn message(error: &mlua::Error) -> String {
+pub(crate) fn message(lua: &Lua, error: &mlua::Error) -> String {
     match error {
         mlua::Error::SyntaxError { message, .. } | mlua::Error::RuntimeError(message) => {
             let message = message
                 .split("\nstack traceback:")
                 .next()
                 .unwrap_or_default();
-            message.strip_prefix("ERR ").unwrap_or(message).to_owned()
+            limits::message(
+                lua,
+                message.strip_prefix("ERR ").unwrap_or(message).as_bytes(),
+            )
         }
         mlua::Error::MemoryError(_) => "not enough memory".to_owned(),
-        mlua::Error::CallbackError { cause, .. } => message(cause),
+        mlua::Error::CallbackError { cause, .. } => message(lua, cause),
         other => other.to_string(),
     }
 }

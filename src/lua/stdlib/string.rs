@@ -1,15 +1,12 @@
 //! `string.find`, `match`, `gmatch`, `gsub` and `rep`, with bounds on their steps and results.
 
-use std::cell::Cell;
-
 use mlua::{Function, IntoLua, Lua, MultiValue, String as LuaString, Value};
 
 use super::pattern::{Captured, Matcher};
+use crate::limits;
 use crate::native::ArgType::{self, MaybeNumber, Number, Text};
 use crate::native::{self, NativeError, Steps, bad_argument, text};
-
-/// The longest string that `rep` and `gsub` make, beside the limit of memory.
-const STRING_BYTES_MAX: usize = 256 << 20;
+use crate::output::{Output, TOO_LARGE};
 
 /// Bytes that mean something else than themselves in a pattern.
 const SPECIALS: &[u8] = b"^$*+?.([%-";
@@ -20,7 +17,8 @@ pub(crate) fn register(lua: &Lua, into: &mlua::Table) -> mlua::Result<()> {
     into.raw_set("find", native::function(lua, SEARCHED, find)?)?;
     into.raw_set("match", native::function(lua, SEARCHED, first_match)?)?;
     into.raw_set("gmatch", native::function(lua, &[Text, Text], every_match)?)?;
-    into.raw_set("find_next", native::function(lua, &[], find_next)?)?;
+    into.raw_set("gmatch_next", native::function(lua, &[], gmatch_next)?)?;
+    into.raw_set("gsub_next", native::function(lua, &[], gsub_next)?)?;
     let gsub = native::function(lua, &[], substitute)?;
     into.raw_set("gsub", gsub)?;
     into.raw_set(
@@ -35,7 +33,7 @@ type Searched = (LuaString, LuaString, Option<f64>, Option<Value>);
 /// Where a search begins, counted from 0: Lua counts from 1, and from the end backwards.
 /// What lies behind the end counts as the end.
 fn start(init: Option<f64>, len: usize) -> usize {
-    let init = init.unwrap_or(1.0) as i64;
+    let init = init.map_or(1, native::long);
     let from = if init < 0 {
         (len as i64).saturating_add(init)
     } else {
@@ -140,57 +138,46 @@ fn first_match(
     }
 }
 
-fn every_match(
-    lua: &Lua,
-    (subject, pattern): (LuaString, LuaString),
-) -> Result<Function, NativeError> {
-    let next = Cell::new(0);
-    let step = native::function(lua, &[], move |lua, ()| {
-        let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
-        let mut steps = Steps::new(lua);
-        let mut matcher = Matcher::new(&subject, &pattern, &mut steps);
-        if next.get() > subject.len() {
-            return Ok(MultiValue::from_iter([Value::Nil]));
-        }
-        match matcher.find(next.get(), false)? {
-            Some(whole) => {
-                next.set(if whole.1 == whole.0 {
-                    whole.1 + 1
-                } else {
-                    whole.1
-                });
-                values(lua, matcher.captured(whole)?)
-            }
-            None => {
-                next.set(subject.len() + 1);
-                Ok(MultiValue::from_iter([Value::Nil]))
-            }
-        }
-    })?;
-    Ok(step)
+/// `gmatch`. The iterator is a Lua closure, because a Rust closure would hold two mlua handles for as
+/// long as it lives, and a script can keep any number of iterators.
+fn every_match(lua: &Lua, arguments: (LuaString, LuaString)) -> Result<Function, NativeError> {
+    let iterator: Function = lua.named_registry_value("gmatch_iterator")?;
+    Ok(iterator.call(arguments)?)
 }
 
-/// The next match at or after a place, for `gsub` with a function or a table, which Lua calls.
-fn find_next(
+/// Subject, pattern, and the 1-based position to search from.
+type Continued = (LuaString, LuaString, usize);
+
+/// The next match for `gmatch`, where `^` is not an anchor.
+fn gmatch_next(lua: &Lua, (subject, pattern, from): Continued) -> Result<MultiValue, NativeError> {
+    next_match(lua, &subject.as_bytes(), (false, &pattern.as_bytes()), from)
+}
+
+/// The next match for `gsub` with a function or table, which the prelude implements.
+fn gsub_next(lua: &Lua, (subject, pattern, from): Continued) -> Result<MultiValue, NativeError> {
+    next_match(
+        lua,
+        &subject.as_bytes(),
+        anchored(&pattern.as_bytes()),
+        from,
+    )
+}
+
+/// Returns the first and last position of the match and its captures, or nil.
+fn next_match(
     lua: &Lua,
-    (subject, pattern, from): (LuaString, LuaString, usize),
+    subject: &[u8],
+    (is_anchored, pattern): (bool, &[u8]),
+    from: usize,
 ) -> Result<MultiValue, NativeError> {
-    let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
-    let (is_anchored, pattern) = anchored(&pattern);
     let mut steps = Steps::new(lua);
-    let mut matcher = Matcher::new(&subject, pattern, &mut steps);
-    let from = from.saturating_sub(1);
-    if from > subject.len() {
+    let mut matcher = Matcher::new(subject, pattern, &mut steps);
+    let Some(whole) = matcher.find(from.saturating_sub(1), is_anchored)? else {
         return Ok(MultiValue::from_iter([Value::Nil]));
-    }
-    match matcher.find(from, is_anchored)? {
-        Some(whole) => {
-            let mut found = places(whole.0, whole.1);
-            found.extend(values(lua, matcher.captured(whole)?)?);
-            Ok(found)
-        }
-        None => Ok(MultiValue::from_iter([Value::Nil])),
-    }
+    };
+    let mut found = places(whole.0, whole.1);
+    found.extend(values(lua, matcher.captured(whole)?)?);
+    Ok(found)
 }
 
 /// What Lua's `gsub` says of its arguments.
@@ -225,13 +212,13 @@ fn substitute(
         replacement.as_bytes(),
     );
     let (is_anchored, pattern) = anchored(&pattern);
-    let limit = limit.map_or(f64::INFINITY, f64::trunc);
+    let limit = limit.map_or(f64::INFINITY, |limit| native::int(limit).into());
     let mut steps = Steps::new(lua);
     // A capture that is never closed matters only to who asks for it.
     let uses_captures = replacement
         .windows(2)
         .any(|pair| matches!(pair, [b'%', b'1'..=b'9']));
-    let (mut result, mut at, mut count) = (Vec::new(), 0, 0.0);
+    let (mut result, mut at, mut count) = (Output::new(lua), 0, 0.0);
     while count < limit && at <= subject.len() {
         let mut matcher = Matcher::new(&subject, pattern, &mut steps);
         let Some(whole) = matcher.find(at, is_anchored)? else {
@@ -243,25 +230,23 @@ fn substitute(
             Vec::new()
         };
         let before = result.len();
-        result.extend_from_slice(subject.get(at..whole.0).unwrap_or_default());
+        result.put(subject.get(at..whole.0).unwrap_or_default());
         let matched = subject.get(whole.0..whole.1).unwrap_or_default();
         fill(&replacement, matched, &captured, &mut result)?;
         steps.copied(result.len() - before)?;
         count += 1.0;
         at = whole.1;
         if whole.0 == whole.1 {
-            result.extend(subject.get(at));
+            result.put(subject.get(at..=at).unwrap_or_default());
             at += 1;
         }
-        if result.len() > STRING_BYTES_MAX {
-            return text("resulting string too large");
-        }
+        result.check()?;
         if is_anchored {
             break;
         }
     }
-    result.extend_from_slice(subject.get(at..).unwrap_or_default());
-    Ok((lua.create_string(&result)?, count))
+    result.put(subject.get(at..).unwrap_or_default());
+    Ok((result.finish(lua)?, count))
 }
 
 /// Appends the replacement with its `%0` to `%9` filled in.
@@ -269,10 +254,10 @@ fn fill(
     replacement: &[u8],
     matched: &[u8],
     captured: &[Captured<'_>],
-    result: &mut Vec<u8>,
+    result: &mut Output,
 ) -> Result<(), NativeError> {
     let mut parts = replacement.split(|&byte| byte == b'%');
-    result.extend_from_slice(parts.next().unwrap_or_default());
+    result.put(parts.next().unwrap_or_default());
     while let Some(part) = parts.next() {
         // A part begins with what the sign before it asks for; an empty one stands between two signs.
         let Some((&code, text)) = part.split_first() else {
@@ -282,19 +267,19 @@ fn fill(
                 break;
             };
             result.push(b'%');
-            result.extend_from_slice(text);
+            result.put(text);
             continue;
         };
         match code {
-            b'0' => result.extend_from_slice(matched),
+            b'0' => result.put(matched),
             b'1'..=b'9' => match captured.get(usize::from(code - b'1')) {
-                Some(Captured::Text(captured)) => result.extend_from_slice(captured),
-                Some(Captured::Position(at)) => result.extend_from_slice(at.to_string().as_bytes()),
+                Some(Captured::Text(captured)) => result.put(captured),
+                Some(Captured::Position(at)) => result.put(at.to_string().as_bytes()),
                 None => return self::text("invalid capture index"),
             },
             other => result.push(other),
         }
-        result.extend_from_slice(text);
+        result.put(text);
     }
     Ok(())
 }
@@ -303,9 +288,9 @@ fn repeated(lua: &Lua, (part, count): (LuaString, f64)) -> Result<Value, NativeE
     let part = part.as_bytes();
     let count = usize::try_from(native::int(count)).unwrap_or(0);
     let bytes = part.len().checked_mul(count);
-    match bytes.filter(|&bytes| bytes <= STRING_BYTES_MAX) {
+    match bytes.filter(|&bytes| bytes <= limits::buffer_bytes_max(lua)) {
         Some(0) => Ok("".into_lua(lua)?),
         Some(_) => Ok(Value::String(lua.create_string(part.repeat(count))?)),
-        None => text("resulting string too large"),
+        None => text(TOO_LARGE),
     }
 }

@@ -4,11 +4,11 @@ use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
 use crate::native::ArgType::{MaybeNumber, Text};
 use crate::native::{self, NativeError, bad_argument, number_at, text, text_at};
+use crate::output::Output;
 
 const INTEGER_BYTES_MAX: usize = 32;
 /// Bytes of an integer that count: the others are zeros.
 const INTEGER_BYTES_USED: usize = 8;
-const PACKED_BYTES_MAX: usize = 512 << 20;
 
 /// Makes the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
@@ -176,10 +176,10 @@ fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, NativeError> 
     arguments.push_back(Value::Nil);
     let format = format.as_bytes();
     let mut layout = Layout::new(&format);
-    let mut packed: Vec<u8> = Vec::new();
+    let mut packed = Output::new(lua);
     let mut number = 2;
     while let Some((item, padding)) = layout.next(packed.len())? {
-        packed.resize(packed.len() + padding, 0);
+        (0..padding).for_each(|_| packed.push(0));
         match item {
             Item::Padding => packed.push(0),
             Item::Unknown(option) => return unknown(option),
@@ -189,26 +189,24 @@ fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, NativeError> 
                 for (to, from) in little.iter_mut().zip(value) {
                     *to = from;
                 }
-                packed.extend(layout.ordered(little.get(..bytes).unwrap_or_default()));
+                packed.put(&layout.ordered(little.get(..bytes).unwrap_or_default()));
             }
             Item::Float => {
                 let value = number_at(lua, &arguments, number)? as f32;
-                packed.extend(layout.ordered(&value.to_le_bytes()));
+                packed.put(&layout.ordered(&value.to_le_bytes()));
             }
             Item::Double => {
                 let value = number_at(lua, &arguments, number)?;
-                packed.extend(layout.ordered(&value.to_le_bytes()));
+                packed.put(&layout.ordered(&value.to_le_bytes()));
             }
             Item::Terminated | Item::Bytes(_) => {
                 pack_string(lua, &arguments, number, item, &mut packed)?;
             }
         }
         number += usize::from(item != Item::Padding);
-        if packed.len() > PACKED_BYTES_MAX {
-            return text("resulting string too large");
-        }
+        packed.check()?;
     }
-    Ok(lua.create_string(&packed)?)
+    packed.finish(lua)
 }
 
 fn pack_string(
@@ -216,7 +214,7 @@ fn pack_string(
     arguments: &MultiValue,
     number: usize,
     item: Item,
-    packed: &mut Vec<u8>,
+    packed: &mut Output,
 ) -> Result<(), NativeError> {
     let string = text_at(lua, arguments, number)?;
     let string = string.as_bytes();
@@ -228,7 +226,7 @@ fn pack_string(
         // struct.c has gone on to the next one when it looks.
         return bad_argument(number + 1, "string too short");
     };
-    packed.extend_from_slice(part);
+    packed.put(part);
     if item == Item::Terminated {
         packed.push(0);
     }
@@ -240,7 +238,7 @@ fn unpack(
     (format, data, from): (LuaString, LuaString, Option<f64>),
 ) -> Result<MultiValue, NativeError> {
     let (format, data) = (format.as_bytes(), data.as_bytes());
-    let mut at = match from.map_or(1, |from| from as i64) {
+    let mut at = match from.map_or(1, native::long) {
         0 => return bad_argument(3, "offset must be 1 or greater"),
         // What is below it lies far behind the end.
         from => usize::try_from(from).unwrap_or(usize::MAX) - 1,
@@ -248,6 +246,9 @@ fn unpack(
     let mut layout = Layout::new(&format);
     let mut found = MultiValue::new();
     while let Some((item, padding)) = layout.next(at)? {
+        if found.len() >= native::VALUES_MAX {
+            return text("stack overflow (too many results)");
+        }
         at = at.saturating_add(padding);
         let too_short = || bad_argument(2, "data string too short");
         let Some(rest) = data.get(at..) else {
@@ -282,7 +283,7 @@ fn unpack(
 fn count_before(lua: &Lua, found: &mut MultiValue) -> Result<usize, NativeError> {
     let before = found.pop_back().unwrap_or(Value::Nil);
     match lua.coerce_number(before)? {
-        Some(count) => Ok(usize::try_from(count as i64).unwrap_or(usize::MAX)),
+        Some(count) => Ok(usize::try_from(native::long(count)).unwrap_or(usize::MAX)),
         None => text("format 'c0' needs a previous size"),
     }
 }

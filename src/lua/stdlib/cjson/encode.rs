@@ -4,13 +4,11 @@ use mlua::{Lua, Table, Value};
 
 use super::{DEPTH_LIMIT, Invalid, Settings};
 use crate::native::{self, NativeError, Shape, Steps, text};
+use crate::output::Output;
 
-/// The longest text.
-const JSON_BYTES_MAX: usize = 512 << 20;
-
-pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Vec<u8>, NativeError> {
+pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Output, NativeError> {
     let mut writer = Writer {
-        out: Vec::new(),
+        out: Output::new(lua),
         settings,
         steps: Steps::new(lua),
     };
@@ -19,7 +17,7 @@ pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Vec
 }
 
 struct Writer<'l, 's> {
-    out: Vec<u8>,
+    out: Output,
     settings: &'s Settings,
     steps: Steps<'l>,
 }
@@ -27,19 +25,22 @@ struct Writer<'l, 's> {
 impl Writer<'_, '_> {
     fn value(&mut self, value: &Value, depth: usize) -> Result<(), NativeError> {
         self.steps.take()?;
-        if self.out.len() > JSON_BYTES_MAX {
-            return text("resulting string too large");
-        }
+        self.out.check()?;
         match value {
             Value::String(string) => self.string(&string.as_bytes()),
             Value::Integer(number) => self.number(*number as f64)?,
             Value::Number(number) => self.number(*number)?,
-            Value::Boolean(true) => self.out.extend_from_slice(b"true"),
-            Value::Boolean(false) => self.out.extend_from_slice(b"false"),
-            Value::Table(table) => self.table(table, depth + 1)?,
-            Value::Nil => self.out.extend_from_slice(b"null"),
+            Value::Boolean(true) => self.out.put(b"true"),
+            Value::Boolean(false) => self.out.put(b"false"),
+            Value::Table(table) => {
+                if let Some(start) = self.out.begin_table(table, depth) {
+                    self.table(table, depth + 1)?;
+                    self.out.end_table(table, depth, start);
+                }
+            }
+            Value::Nil => self.out.put(b"null"),
             Value::LightUserData(pointer) if pointer.0.is_null() => {
-                self.out.extend_from_slice(b"null");
+                self.out.put(b"null");
             }
             other => {
                 return text(format!(
@@ -57,8 +58,8 @@ impl Writer<'_, '_> {
                 Invalid::Refused => {
                     return text("Cannot serialise number: must not be NaN or Inf");
                 }
-                Invalid::Null => self.out.extend_from_slice(b"null"),
-                Invalid::Written => self.out.extend_from_slice(if number.is_nan() {
+                Invalid::Null => self.out.put(b"null"),
+                Invalid::Written => self.out.put(if number.is_nan() {
                     b"nan"
                 } else if number > 0.0 {
                     b"inf"
@@ -69,34 +70,31 @@ impl Writer<'_, '_> {
             return Ok(());
         }
         let written = general(number, self.settings.precision);
-        self.out.extend_from_slice(written.as_bytes());
+        self.out.put(written.as_bytes());
         Ok(())
     }
 
-    fn string(&mut self, string: &[u8]) {
+    fn string(&mut self, mut string: &[u8]) {
+        const HEX: &[u8; 16] = b"0123456789abcdef";
+        let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | b'/' | 0..0x20 | 0x7f);
         self.out.push(b'"');
-        for &byte in string {
-            let escaped: &[u8] = match byte {
-                b'"' => b"\\\"",
-                b'\\' => b"\\\\",
-                b'/' => b"\\/",
-                0x08 => b"\\b",
-                b'\t' => b"\\t",
-                b'\n' => b"\\n",
-                0x0c => b"\\f",
-                b'\r' => b"\\r",
-                0..0x20 | 0x7f => {
-                    self.out
-                        .extend_from_slice(format!("\\u{byte:04x}").as_bytes());
-                    continue;
+        while let Some(at) = string.iter().position(is_special) {
+            self.out.put(&string[..at]);
+            match string[at] {
+                byte @ (b'"' | b'\\' | b'/') => self.out.put(&[b'\\', byte]),
+                0x08 => self.out.put(b"\\b"),
+                b'\t' => self.out.put(b"\\t"),
+                b'\n' => self.out.put(b"\\n"),
+                0x0c => self.out.put(b"\\f"),
+                b'\r' => self.out.put(b"\\r"),
+                byte => {
+                    let [high, low] = [byte >> 4, byte & 15].map(|digit| HEX[usize::from(digit)]);
+                    self.out.put(&[b'\\', b'u', b'0', b'0', high, low]);
                 }
-                other => {
-                    self.out.push(other);
-                    continue;
-                }
-            };
-            self.out.extend_from_slice(escaped);
+            }
+            string = &string[at + 1..];
         }
+        self.out.put(string);
         self.out.push(b'"');
     }
 

@@ -11,6 +11,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_formats::parse_i64;
+// Links the patched Lua interpreter that the server uses.
+use holdfast_lua as _;
 use mlua::{HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState};
 
 use super::replay::Ran;

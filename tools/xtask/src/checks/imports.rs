@@ -43,6 +43,7 @@ const BELOW_THE_CONFIG: &[&str] = &[
 
 const BELOW_THE_SERVER: &[&str] = &[
     "holdfast-resp",
+    "holdfast-lua",
     "holdfast-formats",
     "holdfast-engine",
     "holdfast-wal",

@@ -1,0 +1,127 @@
+//! Builds Lua 5.1 from the sources in the `lua-src` crate, with the changes in [`PATCHES`].
+//!
+//! Cargo ignores `[patch]` in a packaged crate, so the sources are copied and edited here. mlua's
+//! `vendored` feature may stay on, as any other crate in the program could enable it anyway. This
+//! library comes earlier in the link and is linked whole, so it supplies every Lua symbol.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
+
+/// File, original text, replacement. The original must occur exactly once.
+const PATCHES: &[(&str, &str, &str)] = &[
+    // Hash every byte of a string, as Redis does. Stock Lua samples 32 bytes, so long strings that
+    // differ in a few places share one bucket and interning them takes quadratic time.
+    ("lstring.c", "step = (l>>5)+1;", "step = 1;"),
+    // mlua keeps its references on the stack of a thread that never runs a function. Exempt such a
+    // thread from the limit of 8,000 slots, which is meant for C functions.
+    (
+        "lapi.c",
+        "if (size > LUAI_MAXCSTACK || (L->top - L->base + size) > LUAI_MAXCSTACK)",
+        "if (size > LUAI_MAXCSTACK ||
+            (L->ci != L->base_ci && (L->top - L->base + size) > LUAI_MAXCSTACK))",
+    ),
+    // Make `lua_checkstack` return 0 when memory runs out. Stock Lua raises an error instead, which
+    // exits the process if the stack belongs to a suspended coroutine.
+    (
+        "lapi.c",
+        "LUA_API int lua_checkstack (",
+        "static void grow_stack (lua_State *L, void *size) { luaD_growstack(L, *(int *)size); }
+        LUA_API int lua_checkstack (",
+    ),
+    (
+        "lapi.c",
+        "luaD_checkstack(L, size);",
+        "if (L->stack_last - L->top <= size && luaD_rawrunprotected(L, grow_stack, &size) != 0)
+            res = 0;
+        else",
+    ),
+];
+
+/// Set when this program runs as its own child, to the directory for the dependency lists.
+const LIST_INTO: &str = "HOLDFAST_LUA_LIST_INTO";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    if let Some(directory) = env::var_os(LIST_INTO) {
+        // Only the compiler's output matters: archiving text files may well fail.
+        let listed = lua_src::Build::new()
+            .out_dir(directory)
+            .try_build(lua_src::Lua51);
+        return listed.map(drop);
+    }
+    println!("cargo:rerun-if-changed=build.rs");
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let patched = out.join("lua");
+    let files = copy_sources(&find_sources(&out.join("listed"))?, &patched)?;
+    apply_patches(&patched)?;
+    cc::Build::new()
+        .files(files)
+        .define("LUA_USE_LINUX", None)
+        // Lua's range checks, such as the one in `unpack`, assume that signed overflow wraps.
+        // Without this flag the optimizer deletes them.
+        .flag("-fwrapv")
+        .warnings(false)
+        .link_lib_modifier("+whole-archive")
+        .try_compile("holdfast_lua51")?;
+    Ok(())
+}
+
+/// Finds the directory of Lua's sources, which `lua-src` does not export. Runs its build with
+/// `-MM`, so that the compiler writes each file's dependency list instead of an object file.
+fn find_sources(listed: &Path) -> Result<PathBuf, Box<dyn Error>> {
+    let flags = env::var("CFLAGS").unwrap_or_default();
+    let child = Command::new(env::current_exe()?)
+        .env(LIST_INTO, listed)
+        .env("CFLAGS", format!("{flags} -MM"))
+        .output()?;
+    for entry in fs::read_dir(listed.join("lib")).into_iter().flatten() {
+        let path = entry?.path();
+        if path.to_string_lossy().ends_with("lapi.o")
+            && let Some(directory) = directory_of(&fs::read_to_string(path)?, "/lapi.c")
+        {
+            return Ok(directory);
+        }
+    }
+    let output = [child.stdout, child.stderr].concat();
+    let output = String::from_utf8_lossy(&output);
+    Err(format!("the C compiler did not list Lua's sources: {output}").into())
+}
+
+/// The directory of a make rule's first prerequisite, if that ends in `file`.
+fn directory_of(rule: &str, file: &str) -> Option<PathBuf> {
+    let (_, prerequisites) = rule.split_once(".o:")?;
+    let (directory, _) = prerequisites.split_once(file)?;
+    let directory = directory.trim_start_matches([' ', '\\', '\n']);
+    let unescaped = directory.replace("\\ ", " ").replace("\\#", "#");
+    Some(unescaped.replace("$$", "$").into())
+}
+
+/// Returns the paths of the copied C files.
+fn copy_sources(from: &Path, to: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    fs::create_dir_all(to)?;
+    let mut files = Vec::new();
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        // Not `fs::copy`, which would keep the permissions of read-only sources.
+        fs::write(&copy, fs::read(entry.path())?)?;
+        if copy.extension().is_some_and(|extension| extension == "c") {
+            files.push(copy);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+fn apply_patches(directory: &Path) -> Result<(), Box<dyn Error>> {
+    for (file, original, replacement) in PATCHES {
+        let path = directory.join(file);
+        let text = fs::read_to_string(&path)?;
+        if text.matches(original).count() != 1 {
+            return Err(format!("{file} does not contain `{original}` exactly once").into());
+        }
+        fs::write(&path, text.replace(original, replacement))?;
+    }
+    Ok(())
+}

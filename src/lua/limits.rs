@@ -1,0 +1,56 @@
+//! The limits of a VM, and how Rust code inside it looks them up.
+//!
+//! Lua's allocator enforces `memory_bytes_max` on the Lua heap. A table can refer to one string many
+//! times, so data copied out of the heap can be far larger than the heap. Each such copy is
+//! therefore checked against the same limit.
+
+use std::time::Duration;
+
+use mlua::Lua;
+
+/// Error messages, log lines and chunk names are truncated to this fraction of the memory limit.
+/// The server copies them several times, and UTF-8 replacement can triple their size.
+const MESSAGE_DIVISOR: usize = 16;
+
+/// What a script may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The size of the Lua heap, and of each buffer that is built from it or for it.
+    pub memory_bytes_max: usize,
+    /// Interpreter instructions per script; 0 for no limit.
+    pub steps_max: u64,
+    /// How long a library's top-level code may run during FUNCTION LOAD.
+    pub load_time_max: Duration,
+}
+
+/// The memory limit, as stored in the Lua state's application data.
+struct MemoryLimit(usize);
+
+/// Applies the memory limit. The heap may also use `reserved_bytes`, which scripts cannot free.
+pub(crate) fn set_memory(lua: &Lua, bytes_max: usize, reserved_bytes: usize) -> mlua::Result<()> {
+    lua.set_app_data(MemoryLimit(bytes_max));
+    let heap_bytes_max = bytes_max.saturating_add(reserved_bytes);
+    lua.set_memory_limit(heap_bytes_max.min(isize::MAX.unsigned_abs()))?;
+    Ok(())
+}
+
+/// The largest buffer that Rust code may build for a script.
+pub(crate) fn buffer_bytes_max(lua: &Lua) -> usize {
+    let limit = lua.app_data_ref::<MemoryLimit>();
+    limit.map_or(usize::MAX, |limit| limit.0)
+}
+
+/// The longest error message, log line or chunk name.
+pub(crate) fn message_bytes_max(lua: &Lua) -> usize {
+    buffer_bytes_max(lua) / MESSAGE_DIVISOR
+}
+
+/// A script's bytes as a message, truncated to [`message_bytes_max`].
+pub(crate) fn message(lua: &Lua, bytes: &[u8]) -> String {
+    truncated(bytes, message_bytes_max(lua))
+}
+
+/// The first `bytes_max` bytes as text.
+pub(crate) fn truncated(bytes: &[u8], bytes_max: usize) -> String {
+    String::from_utf8_lossy(bytes.get(..bytes_max).unwrap_or(bytes)).into_owned()
+}

@@ -1,0 +1,119 @@
+//! A bounded buffer for everything that Rust code serializes for a script.
+//!
+//! Writes never fail. One that would exceed the memory limit is dropped and marks the buffer as
+//! overflowed, so callers check once per value.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use mlua::{Lua, String as LuaString, Table};
+
+use crate::limits;
+use crate::native::{NativeError, text};
+
+/// The error for a string that would exceed the memory limit.
+pub(crate) const TOO_LARGE: &str = "resulting string too large for holdfast-script-memory-max";
+
+/// Tables are cached only once the output is this large, so small values pay nothing.
+const CACHE_FROM_BYTES: usize = 64 << 10;
+/// A table with a shorter encoding is not worth a cache entry.
+const CACHED_BYTES_MIN: usize = 256;
+const CACHED_TABLES_MAX: usize = 1 << 18;
+
+/// Serialized bytes, up to the memory limit.
+pub(crate) struct Output {
+    bytes: Vec<u8>,
+    bytes_max: usize,
+    has_overflowed: bool,
+    /// Where each table was encoded, by address and nesting depth. A few shared tables can expand
+    /// exponentially. Copying their encoding reaches the limit quickly; walking them takes minutes.
+    tables: HashMap<(usize, usize), Range<usize>>,
+}
+
+impl Output {
+    pub(crate) fn new(lua: &Lua) -> Self {
+        Self {
+            bytes: Vec::new(),
+            bytes_max: limits::buffer_bytes_max(lua),
+            has_overflowed: false,
+            tables: HashMap::new(),
+        }
+    }
+
+    pub(crate) fn push(&mut self, byte: u8) {
+        if self.reserve(1) {
+            self.bytes.push(byte);
+        }
+    }
+
+    pub(crate) fn put(&mut self, bytes: &[u8]) {
+        if self.reserve(bytes.len()) {
+            self.bytes.extend_from_slice(bytes);
+        }
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// The contents, unless a write was dropped.
+    pub(crate) fn bytes(&self) -> Result<&[u8], NativeError> {
+        self.check().map(|()| self.bytes.as_slice())
+    }
+
+    /// Fails if a write was dropped.
+    pub(crate) fn check(&self) -> Result<(), NativeError> {
+        if self.has_overflowed {
+            return text(TOO_LARGE);
+        }
+        Ok(())
+    }
+
+    /// The contents as a Lua string.
+    pub(crate) fn finish(self, lua: &Lua) -> Result<LuaString, NativeError> {
+        Ok(lua.create_string(self.bytes()?)?)
+    }
+
+    /// Appends the cached encoding of `table` and returns `None`. If there is none, returns the
+    /// current offset: the caller encodes the table and passes the offset to [`Self::end_table`].
+    pub(crate) fn begin_table(&mut self, table: &Table, depth: usize) -> Option<usize> {
+        if !self.tables.is_empty()
+            && let Some(range) = self.tables.get(&(table.to_pointer().addr(), depth))
+        {
+            let range = range.clone();
+            if self.reserve(range.len()) {
+                self.bytes.extend_from_within(range);
+            }
+            return None;
+        }
+        Some(self.len())
+    }
+
+    /// Records that the bytes from `start` on encode `table`.
+    pub(crate) fn end_table(&mut self, table: &Table, depth: usize, start: usize) {
+        let end = self.len();
+        if end >= CACHE_FROM_BYTES
+            && end - start >= CACHED_BYTES_MIN
+            && self.tables.len() < CACHED_TABLES_MAX
+        {
+            let key = (table.to_pointer().addr(), depth);
+            self.tables.insert(key, start..end);
+        }
+    }
+
+    /// Makes room for `count` more bytes, if the limit allows it.
+    fn reserve(&mut self, count: usize) -> bool {
+        self.has_overflowed |= count > self.bytes_max - self.len();
+        if self.has_overflowed {
+            return false;
+        }
+        let needed = self.len() + count;
+        if needed > self.bytes.capacity() {
+            // `Vec` would double its capacity past the limit.
+            let doubled = self.bytes.capacity().saturating_mul(2).max(64);
+            let capacity = doubled.clamp(needed, self.bytes_max);
+            self.bytes.reserve_exact(capacity - self.len());
+        }
+        true
+    }
+}
