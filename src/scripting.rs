@@ -1,14 +1,11 @@
-//! Scripts and functions on Lua 5.1. The commands are in `commands/scripting` and
-//! `commands/functions`; what was loaded is state of the engine (`holdfast_engine::scripts`).
+//! The server's side of scripting: the two Lua VMs and the cache of compiled scripts. The sandbox
+//! is the `holdfast-lua` crate. The engine stores the source code of loaded scripts and libraries.
 //!
-//! - `vm` a Lua state on a stack of its own · `interpreter` what runs on that stack · `hook` looks at the clock
-//! - `prelude.lua` what scripts see of Lua, `library.lua` what libraries of functions do · `native`, `api`, `values` the `redis` table
-//! - `text`, `pattern`, `random`, `bits`, `json/`, `msgpack`, `packing` the libraries
-//! - `run` runs a script and executes its commands · `suspended` one that takes long
-//! - `libraries` functions by name, as the vm for functions holds them
+//! `run` starts a script and executes its commands. `suspended` continues a long one in time
+//! slices.
 //!
-//! What always holds: all effects of one script go into one batch; while a script is suspended no
-//! other command reaches the keyspace, and no batch is closed.
+//! All effects of one script go into one batch. While a script is suspended, no other command
+//! reaches the keyspace and no batch is sealed.
 
 pub(crate) mod run;
 pub(crate) mod suspended;
@@ -28,26 +25,27 @@ use suspended::Suspended;
 use crate::config::Config;
 use crate::session::SessionId;
 
-/// Scripts that EVAL keeps for EVALSHA; older ones are forgotten, as in later versions of Redis.
+/// How many scripts EVAL caches for EVALSHA. The oldest is evicted, as in Redis 7.4.
 const EVALUATED_MAX: usize = 500;
 
-/// Everything about scripts that is not replicated.
+/// The scripting state that is local to this node.
 #[derive(Debug, Default)]
 pub struct Scripts {
     eval: Option<Box<Vm>>,
     functions: Option<Box<Vm>>,
-    /// Scripts that were compiled.
+    /// The flags of each compiled script.
     compiled: HashMap<ScriptSha, ScriptFlags>,
-    /// Those among them that only EVAL has brought, oldest first.
+    /// The compiled scripts that came from EVAL and not from SCRIPT LOAD, oldest first, with their
+    /// sizes.
     evaluated: VecDeque<(ScriptSha, usize)>,
     scripts_version: u64,
     /// Functions by name.
     pub(crate) libraries: FunctionRegistry,
-    /// A script that takes long.
+    /// The script that has exceeded `busy-reply-threshold`, if any.
     pub(crate) suspended: Option<Suspended>,
-    /// Wakes the task that goes on with it.
+    /// Wakes the task that resumes it.
     pub(crate) waker: Option<Waker>,
-    /// Commands that scripts may not run are let through, for tests (DEBUG).
+    /// Lets scripts call `noscript` commands. Set by DEBUG, for tests.
     pub(crate) denies_nothing: bool,
 }
 
@@ -57,7 +55,7 @@ impl Scripts {
         self.suspended.is_some()
     }
 
-    /// What runs, if a script is suspended.
+    /// The kind of the suspended script, if any.
     pub(crate) fn busy_kind(&self) -> Option<Kind> {
         self.suspended.as_ref().map(Suspended::kind)
     }
@@ -82,7 +80,7 @@ impl Scripts {
         Ok(vm)
     }
 
-    /// Puts it back, unless it could not begin: the next one may.
+    /// Returns a VM. One that failed to start is dropped, so that the next call tries again.
     pub(crate) fn put_back(&mut self, kind: Kind, vm: Box<Vm>) {
         if vm.has_exited() {
             return vm.quit();
@@ -93,7 +91,7 @@ impl Scripts {
         }
     }
 
-    /// Ends the vm of scripts: with it goes all that was compiled.
+    /// Closes the EVAL VM and drops all compiled scripts.
     pub(crate) fn forget_compiled(&mut self) {
         self.compiled.clear();
         self.evaluated.clear();
@@ -102,7 +100,7 @@ impl Scripts {
         }
     }
 
-    /// Ends the vm of functions.
+    /// Closes the function VM and drops all loaded libraries.
     pub(crate) fn forget_functions(&mut self) {
         self.libraries.clear();
         if let Some(vm) = self.functions.take() {
@@ -110,7 +108,7 @@ impl Scripts {
         }
     }
 
-    /// Follows a SCRIPT FLUSH that came by the log, or data that were replaced.
+    /// Drops the compiled scripts after a replicated SCRIPT FLUSH or a snapshot install.
     pub(crate) fn follow(&mut self, scripts_version: u64) {
         if self.scripts_version != scripts_version {
             self.scripts_version = scripts_version;
@@ -141,7 +139,7 @@ impl Scripts {
         }
     }
 
-    /// Notes that only EVAL has brought a script; one that was too many is forgotten.
+    /// Adds a script to EVAL's cache, and evicts the oldest if the cache is full.
     pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, bytes: usize) {
         self.evaluated.push_back((sha, bytes));
         if self.evaluated.len() > EVALUATED_MAX
@@ -152,7 +150,7 @@ impl Scripts {
         }
     }
 
-    /// A script that EVAL has brought was loaded for good.
+    /// Exempts a script from eviction, after SCRIPT LOAD.
     pub(crate) fn note_loaded(&mut self, sha: &ScriptSha) {
         self.evaluated.retain(|(evaluated, _)| evaluated != sha);
     }
@@ -164,7 +162,7 @@ impl Scripts {
         unstored.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, sum + bytes))
     }
 
-    /// Bytes that the vm of this kind uses.
+    /// The heap size of this kind's VM.
     pub(crate) fn used_bytes(&self, kind: Kind) -> usize {
         let vm = match kind {
             Kind::Eval => &self.eval,

@@ -21,7 +21,7 @@ use crate::scripting::run::{self, ScriptFlags, Start};
 use crate::scripting::{new_vm, sandbox_limits};
 use crate::session::Session;
 
-/// The family.
+/// The function commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
 
 const COST: &str = "Depends on the function that is executed.";
@@ -41,7 +41,7 @@ const FCALL_RO: Command<ServerHandler> =
         .doc(
             "7.0.0",
             COST,
-            "Calls a function that only reads.",
+            "Calls a read-only function.",
             arguments!("function"),
         );
 
@@ -51,7 +51,7 @@ const FUNCTION: Command<ServerHandler> =
         .doc(
             "7.0.0",
             "Depends on subcommand.",
-            "Libraries of functions.",
+            "Manages function libraries.",
             &[],
         )
         .subcommands(&[DELETE, DUMP, FLUSH, HELP, KILL, LIST, LOAD, RESTORE, STATS]);
@@ -81,7 +81,7 @@ const DELETE: Command<ServerHandler> = of_function("delete", delete, Exactly(3),
 const DUMP: Command<ServerHandler> = of_function("dump", dump, Exactly(2), Flags::NO_SCRIPT).doc(
     "7.0.0",
     "O(N) in the libraries",
-    "Answers all libraries as a payload for RESTORE.",
+    "Returns all libraries as a payload for RESTORE.",
     &[],
 );
 
@@ -106,7 +106,7 @@ const KILL: Command<ServerHandler> = of_function("kill", kill, Exactly(2), KILL_
     .doc(
         "7.0.0",
         "O(1)",
-        "Ends the function that runs, unless it has written.",
+        "Kills the running function, unless it has written.",
         &[],
     );
 
@@ -115,7 +115,7 @@ const LIST: Command<ServerHandler> = of_function("list", list, AtLeast(2), Flags
     .doc(
         "7.0.0",
         "O(N) in the functions",
-        "Answers the libraries and their functions.",
+        "Returns the libraries and their functions.",
         &[
             Argument::string("library-name-pattern")
                 .token("LIBRARYNAME")
@@ -171,7 +171,7 @@ const STATS: Command<ServerHandler> = of_function("stats", stats, Exactly(2), KI
     .doc(
         "7.0.0",
         "O(1)",
-        "Answers what runs, and how many functions there are.",
+        "Returns the running function and the number of functions.",
         &[],
     );
 
@@ -240,7 +240,7 @@ pub(super) fn sync_caches(core: &mut Core) {
     }
 }
 
-/// Loads what replay, a roll-back or a snapshot has brought since.
+/// Loads the libraries that log replay, a rollback or a snapshot has changed.
 pub(crate) fn follow(core: &mut Core) -> Result<(), CommandError> {
     if core.scripts.libraries.is_synced(&core.keyspace.scripts) {
         return Ok(());
@@ -336,7 +336,7 @@ fn dump(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), 
     Ok(())
 }
 
-/// What RESTORE does with libraries that are there.
+/// What RESTORE does with existing libraries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Policy {
     Flush,
@@ -361,8 +361,8 @@ impl Policy {
     }
 }
 
-/// All that is there and all that comes is loaded into a new vm first: if any of it does not go
-/// together, nothing has changed.
+/// Loads the existing and the new libraries into a fresh VM first, so that a conflict changes
+/// nothing.
 fn restore(
     core: &mut Core,
     session: &mut Session,
@@ -537,20 +537,20 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
             "DELETE <library name>",
             "    Removes a library.",
             "DUMP",
-            "    Answers all libraries as a payload for RESTORE.",
+            "    Returns all libraries as a payload for RESTORE.",
             "FLUSH [ASYNC|SYNC]",
             "    Removes all libraries. Both modes do the same.",
             "KILL",
-            "    Ends the function that runs, unless it has written.",
+            "    Kills the running function, unless it has written.",
             "LIST [LIBRARYNAME <pattern>] [WITHCODE]",
-            "    Answers the libraries and their functions.",
+            "    Returns the libraries and their functions.",
             "LOAD [REPLACE] <code>",
             "    Adds a library; it is durable and replicated.",
             "RESTORE <payload> [FLUSH|APPEND|REPLACE]",
-            "    Adds the libraries of a payload: instead of all, beside them, or in place of those of",
-            "    the same name. If any of them cannot be added, none is.",
+            "    Restores libraries from a DUMP payload. FLUSH removes all existing ones first, REPLACE",
+            "    overwrites those of the same name. If one library fails, none is added.",
             "STATS",
-            "    Answers what runs, and how many functions there are.",
+            "    Returns the running function and the number of functions.",
         ],
     );
     Ok(())

@@ -15,7 +15,7 @@ use crate::scripting::run::{self, ScriptFlags, Start};
 use crate::scripting::sandbox_limits;
 use crate::session::Session;
 
-/// The family.
+/// The scripting commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
 
 pub(super) const CALLING: Flags = Flags::NO_SCRIPT
@@ -62,7 +62,7 @@ const EVAL: Command<ServerHandler> = calling("eval", eval, UPDATED_KEYS).doc(
 const EVALSHA: Command<ServerHandler> = calling("evalsha", evalsha, UPDATED_KEYS).doc(
     "2.6.0",
     COST,
-    "Runs a Lua script that is known by its SHA-1.",
+    "Runs a cached Lua script by its SHA-1.",
     arguments!("sha1"),
 );
 
@@ -71,7 +71,7 @@ const EVAL_RO: Command<ServerHandler> = calling("eval_ro", eval_ro, READ_KEYS)
     .doc(
         "7.0.0",
         COST,
-        "Runs a Lua script that only reads.",
+        "Runs a read-only Lua script.",
         arguments!("script"),
     );
 
@@ -80,7 +80,7 @@ const EVALSHA_RO: Command<ServerHandler> = calling("evalsha_ro", evalsha_ro, REA
     .doc(
         "7.0.0",
         COST,
-        "Runs a Lua script that only reads and is known by its SHA-1.",
+        "Runs a cached read-only Lua script by its SHA-1.",
         arguments!("sha1"),
     );
 
@@ -90,7 +90,7 @@ const SCRIPT: Command<ServerHandler> =
         .doc(
             "2.6.0",
             "Depends on subcommand.",
-            "Scripts that are kept for later calls.",
+            "Manages the script cache.",
             &[],
         )
         .subcommands(&[DEBUG, EXISTS, FLUSH, HELP, KILL, LOAD]);
@@ -109,7 +109,7 @@ const fn of_script(
 const DEBUG: Command<ServerHandler> = of_script("debug", debug, Exactly(3), Flags::NO_SCRIPT).doc(
     "3.2.0",
     "O(1)",
-    "Switches the debugger of scripts, which is not offered.",
+    "Sets the script debugging mode. Only NO is supported.",
     &[Argument::one_of(
         "mode",
         &[
@@ -128,11 +128,11 @@ const EXISTS: Command<ServerHandler> = of_script("exists", exists, AtLeast(3), F
     .doc(
         "2.6.0",
         "O(N) in the scripts that are asked for",
-        "Says which scripts are known.",
+        "Checks which scripts are in the cache.",
         &[Argument::string("sha1").multiple()],
     );
 
-/// How FLUSH may be asked for: both do the same here.
+/// The modes of FLUSH. Both behave the same.
 pub(super) const FLUSH_MODES: &[Argument] = &[Argument::one_of(
     "async",
     &[
@@ -147,7 +147,7 @@ const FLUSH: Command<ServerHandler> = of_script("flush", flush, AtLeast(2), Flag
     .doc(
         "2.6.0",
         "O(N) in the scripts",
-        "Forgets all scripts.",
+        "Removes all scripts from the cache.",
         FLUSH_MODES,
     );
 
@@ -167,7 +167,7 @@ const KILL: Command<ServerHandler> = of_script("kill", kill, Exactly(2), KILL_FL
     .doc(
         "2.6.0",
         "O(1)",
-        "Ends the script that runs, unless it has written.",
+        "Kills the running script, unless it has written.",
         &[],
     );
 
@@ -181,11 +181,11 @@ const LOAD: Command<ServerHandler> = of_script(
 .doc(
     "2.6.0",
     "O(N) in the length of the script",
-    "Keeps a script for later calls.",
+    "Adds a script to the cache.",
     &[Argument::string("script")],
 );
 
-/// The flags of a script that is compiled here, or was loaded by way of the log.
+/// The flags of a script that is compiled or stored.
 fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
     let of_loaded = |body: &Arc<[u8]>| ScriptFlags::of_script(body).ok();
     let loaded = || core.keyspace.scripts.script(sha).and_then(of_loaded);
@@ -236,14 +236,14 @@ fn evalsha_ro(
     evaluate_known(core, session, args, Access::ReadOnly)
 }
 
-/// What the command lets its script do.
+/// Whether the command lets its script write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Any,
     ReadOnly,
 }
 
-/// Reads the number of keys; what follows are keys and arguments.
+/// Parses `numkeys`.
 fn read_keys_count(args: &mut Args<'_>) -> Result<usize, CommandError> {
     let count = number::parse_i64(args.next()?).ok_or(CommandError::NotAnInteger)?;
     check_keys_count(count, args)
@@ -328,7 +328,7 @@ fn evaluate_known(
     )
 }
 
-/// Compiles a script that was loaded, by this process or before it.
+/// Compiles a stored script.
 fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<Vm>), CommandError> {
     let loaded = core.keyspace.scripts.script(&sha);
     let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
@@ -438,7 +438,7 @@ fn kill(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     end_running(core, session, Kind::Eval)
 }
 
-/// Ends the script that runs, if it is of this kind and has not written.
+/// Kills the running script, if it is of this kind and has not written.
 pub(super) fn end_running(
     core: &mut Core,
     session: &mut Session,
@@ -477,15 +477,15 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "SCRIPT",
         &[
             "DEBUG (YES|SYNC|NO)",
-            "    The debugger of scripts is not offered: NO does nothing, the others are refused.",
+            "    There is no script debugger: NO does nothing, YES and SYNC return an error.",
             "EXISTS <sha1> [<sha1> ...]",
-            "    Says which scripts are known.",
+            "    Checks which scripts are in the cache.",
             "FLUSH [ASYNC|SYNC]",
-            "    Forgets all scripts. Both modes do the same.",
+            "    Removes all scripts from the cache. Both modes do the same.",
             "KILL",
-            "    Ends the script that runs, unless it has written.",
+            "    Kills the running script, unless it has written.",
             "LOAD <script>",
-            "    Keeps a script for later calls; it is durable and replicated.",
+            "    Adds a script to the cache; it is durable and replicated.",
         ],
     );
     Ok(())

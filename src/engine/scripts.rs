@@ -1,8 +1,7 @@
-//! Scripts and function libraries that clients loaded: replicated state beside the keys. The server
-//! compiles and runs them; here they are text, as effects and snapshots hold it.
+//! The source code of loaded scripts and function libraries. It is replicated and snapshotted with
+//! the keys. The server compiles and runs it.
 //!
-//! What always holds: a script is found by the SHA-1 of its text, a library by the name that its
-//! first line gives, in any case.
+//! Scripts are keyed by SHA-1. Libraries are keyed by the name in their shebang, ignoring case.
 
 mod header;
 
@@ -19,7 +18,7 @@ pub use header::{Header, HeaderError, is_name as is_library_name};
 pub struct ScriptSha([u8; 40]);
 
 impl Hash for ScriptSha {
-    /// A digest's beginning is as good as the whole: two scripts of the same one are not found by chance.
+    /// A prefix of a digest is as good a hash as the whole.
     fn hash<H: Hasher>(&self, state: &mut H) {
         let mut start = [0; 16];
         for (to, from) in start.iter_mut().zip(self.0) {
@@ -30,7 +29,7 @@ impl Hash for ScriptSha {
 }
 
 impl ScriptSha {
-    /// The name of this text.
+    /// Hashes a script.
     pub fn of(body: &[u8]) -> Self {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; 40];
@@ -44,14 +43,14 @@ impl ScriptSha {
         Self(text)
     }
 
-    /// A name as a client writes it, in any case; nothing if it is none.
+    /// Parses a SHA-1 in either case. Returns `None` unless it has 40 bytes.
     pub fn read(text: &[u8]) -> Option<Self> {
         let mut name: [u8; 40] = text.try_into().ok()?;
         name.make_ascii_lowercase();
         Some(Self(name))
     }
 
-    /// Its digits.
+    /// The hexadecimal digits.
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
@@ -60,13 +59,13 @@ impl ScriptSha {
 /// A function library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Library {
-    /// Its name as it was written.
+    /// The name in its original case.
     pub name: Box<[u8]>,
-    /// Its text, the first line included.
+    /// The source code, including the shebang.
     pub code: Arc<[u8]>,
 }
 
-/// What was loaded. A copy shares the texts.
+/// All stored scripts and libraries. A clone shares their source code.
 #[derive(Clone, Debug, Default)]
 pub struct ScriptStore {
     scripts: BTreeMap<ScriptSha, Arc<[u8]>>,
@@ -97,17 +96,17 @@ impl ScriptStore {
         self.libraries.values()
     }
 
-    /// Changes whenever scripts are taken away: what was compiled of them may be out of date.
+    /// Changes whenever scripts are removed, which invalidates compiled copies.
     pub const fn scripts_version(&self) -> u64 {
         self.scripts_version
     }
 
-    /// Changes whenever a library comes, goes or is replaced.
+    /// Changes whenever a library is added, removed or replaced.
     pub const fn libraries_version(&self) -> u64 {
         self.libraries_version
     }
 
-    /// Keeps a script; says whether it is new.
+    /// Stores a script. Returns whether it is new.
     pub fn put_script(&mut self, body: &[u8]) -> bool {
         let sha = ScriptSha::of(body);
         let is_new = !self.scripts.contains_key(&sha);
@@ -117,13 +116,13 @@ impl ScriptStore {
         is_new
     }
 
-    /// Forgets all scripts; says whether there were any.
+    /// Removes all scripts. Returns whether there were any.
     pub(crate) fn clear_scripts(&mut self) -> bool {
         self.scripts_version += 1;
         !std::mem::take(&mut self.scripts).is_empty()
     }
 
-    /// Keeps a library in place of one of the same name. Nothing if its first line is not right.
+    /// Stores a library, replacing one of the same name. Returns `None` if its shebang is invalid.
     pub fn put_library(&mut self, code: &[u8]) -> Option<()> {
         let header = Header::read_library(code).ok()?;
         let library = Library {
@@ -150,12 +149,12 @@ impl ScriptStore {
         !std::mem::take(&mut self.libraries).is_empty()
     }
 
-    /// Whether another one holds the same.
+    /// Whether both stores have the same contents.
     pub fn holds_the_same(&self, other: &Self) -> bool {
         self.scripts == other.scripts && self.libraries == other.libraries
     }
 
-    /// Takes over what another one holds.
+    /// Replaces the contents with those of `other`.
     pub(crate) fn replace_by(&mut self, other: Self) {
         self.scripts = other.scripts;
         self.libraries = other.libraries;

@@ -1,12 +1,12 @@
-//! Words of a command line, and what numbers are as words.
+//! A command's arguments in one reusable buffer, and the formatting of numbers as arguments.
 
 use holdfast_resp::{DecimalText, DoubleText};
 
-/// What is kept of the room that one script needed.
+/// The capacity that `clear` keeps.
 const KEPT_BYTES_MAX: usize = 1 << 16;
 const KEPT_WORDS_MAX: usize = 1 << 10;
 
-/// Words of a command line, one behind the other.
+/// A command's arguments, stored back to back.
 #[derive(Debug, Default)]
 pub struct Argv {
     bytes: Vec<u8>,
@@ -14,7 +14,7 @@ pub struct Argv {
 }
 
 impl Argv {
-    /// Forgets them.
+    /// Removes all arguments.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.ends.clear();
@@ -22,7 +22,7 @@ impl Argv {
         self.ends.shrink_to(KEPT_WORDS_MAX);
     }
 
-    /// Adds one.
+    /// Adds an argument.
     pub fn push(&mut self, word: &[u8]) {
         self.bytes.extend_from_slice(word);
         self.ends.push(self.bytes.len());
@@ -37,19 +37,19 @@ impl Argv {
         fits
     }
 
-    /// How many there are.
+    /// The number of arguments.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no arguments.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// All of them, in order.
+    /// The arguments, in order.
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut from = 0;
         self.ends.iter().map(move |&end| {
@@ -60,15 +60,15 @@ impl Argv {
     }
 }
 
-/// Calls `push` with the text of a number as an argument of a command: whole numbers as such as long as
-/// a double holds each of them, all others with 17 digits, as Redis 7 does.
+/// Calls `push` with a number formatted as Redis 7 formats it for a command: as an integer up to
+/// 2^53, otherwise with 17 significant digits.
 pub fn number_text(number: f64, push: impl FnOnce(&[u8])) {
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     let is_negative_zero = number == 0.0 && number.is_sign_negative();
     if number.abs() <= EXACT_MAX && number.trunc() == number && !is_negative_zero {
         push(DecimalText::new().format(number as i64));
     } else if number.is_nan() && number.is_sign_negative() {
-        // C writes the sign of what is no number, which 0/0 has.
+        // C prints the sign of a NaN, and 0/0 is negative.
         push(b"-nan");
     } else {
         push(DoubleText::new().format(number));

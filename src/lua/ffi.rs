@@ -1,8 +1,10 @@
-//! `redis.call` and `redis.pcall` as Lua's own functions, and the function that calls a script.
+//! `redis.call`, `redis.pcall` and the call into a script, written against Lua's C API. Going
+//! through mlua would create a handle for every argument and result, which costs as much as the
+//! command.
 //!
-//! Lua raises an error by a jump over the frames between it and who catches it. So what always holds
-//! here: where Lua may raise, no frame of ours holds anything that would have to be dropped.
-#![allow(unsafe_code, reason = "Lua's interface for C")]
+//! Lua raises errors with `longjmp`. So wherever Lua can raise, no Rust frame may hold a value that
+//! needs a drop.
+#![allow(unsafe_code, reason = "Lua's C API")]
 
 use std::cell::RefCell;
 use std::ffi::{c_char, c_int};
@@ -15,21 +17,20 @@ use crate::argv::{Argv, number_text};
 use crate::native::VALUES_MAX;
 use crate::vm::KEPT_REPLY_BYTES_MAX;
 
-/// How deep a reply may be nested.
+/// The deepest nesting of a command's reply.
 const DEPTH_MAX: usize = 256;
-/// Places of Lua's stack that one level of a reply takes.
-const PLACES_PER_LEVEL: c_int = 8;
+/// Lua stack slots needed per nesting level.
+const SLOTS_PER_LEVEL: c_int = 8;
 pub(crate) const ARGUMENTS_TOO_LARGE: &str =
     "ERR the arguments of this command are larger than holdfast-script-memory-max allows";
 const UNREADABLE: &str = "a command's reply cannot be read";
 
-/// Who executes a script's commands.
+/// Executes a script's commands.
 pub trait Host {
-    /// Executes the command of these words; its answer is left in `reply`. The stack that the script
-    /// is on may be put aside meanwhile.
+    /// Executes a command and leaves its reply in `reply`. It may suspend the script's stack.
     ///
     /// # Errors
-    /// The script is to end; its error.
+    /// The script must abort with this error.
     fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str>;
 
     /// The largest total size of one command's arguments.
@@ -38,17 +39,17 @@ pub trait Host {
     }
 }
 
-/// What the two functions share: the host, and room for what they hand it.
-struct Port<'h> {
+/// The host and the reusable buffers, shared by `redis.call` and `redis.pcall`.
+struct Bridge<'h> {
     host: &'h dyn Host,
     words: RefCell<Argv>,
     reply: RefCell<Reply>,
 }
 
-/// Where the functions find their port: a value of Lua's that both hold, empty once the port is gone.
-type Slot = *const Port<'static>;
+/// A userdata that both closures hold. It points to the bridge, or is null once that is gone.
+type Slot = *const Bridge<'static>;
 
-/// Empties the slot before the port goes. Holds the functions, and so the slot.
+/// Nulls the slot before the bridge is dropped. Holding the closures keeps the slot alive.
 struct Open {
     slot: *mut Slot,
     call: Function,
@@ -62,23 +63,24 @@ impl Drop for Open {
     }
 }
 
-/// Gives `run` the functions behind `redis.call` and `redis.pcall`. They fail once `run` has returned.
+/// Passes `redis.call` and `redis.pcall` to `run`. Calling them after `run` has returned is an
+/// error.
 ///
 /// # Errors
-/// There is no memory for them, or `run` fails.
+/// Lua is out of memory, or `run` fails.
 pub fn with_calls<R>(
     lua: &Lua,
     host: &dyn Host,
     run: impl FnOnce(&Function, &Function) -> mlua::Result<R>,
 ) -> mlua::Result<R> {
-    let port = Port {
+    let bridge = Bridge {
         host,
         words: RefCell::default(),
         reply: RefCell::default(),
     };
     let mut slot: *mut Slot = ptr::null_mut();
-    // SAFETY: leaves exactly the two functions on the stack of the frame that it is run in, and what it
-    // holds when Lua has no memory needs no drop.
+    // SAFETY: leaves exactly the two closures on the stack, and holds nothing that needs a drop if
+    // Lua runs out of memory.
     let functions: mlua::Result<(Function, Function)> = unsafe {
         lua.exec_raw((), |state| {
             slot = ffi::lua_newuserdata(state, size_of::<Slot>()).cast();
@@ -96,9 +98,9 @@ pub fn with_calls<R>(
         call,
         protected_call,
     };
-    // SAFETY: the functions are held, and so is the slot; `open` empties it before the port is dropped,
-    // as it is declared later. A port's lifetime is only a name here.
-    unsafe { slot.write(ptr::from_ref(&port).cast()) };
+    // SAFETY: `open` keeps the slot alive. It is declared after the bridge, so it nulls the slot
+    // before the bridge is dropped, and the erased lifetime is never outlived.
+    unsafe { slot.write(ptr::from_ref(&bridge).cast()) };
     run(&open.call, &open.protected_call)
 }
 
@@ -135,28 +137,28 @@ unsafe extern "C-unwind" fn call_limited(state: *mut lua_State) -> c_int {
     }
 }
 
-/// What the function in C has beside its arguments: what describes errors, the table that scripts find
-/// their words in or nil, and the two names there.
+/// The upvalues of `enter`: the message handler, the globals table or nil, and the names KEYS and
+/// ARGV.
 const DESCRIBE: c_int = 1;
 const GLOBALS: c_int = 2;
 const NAMES: [c_int; 2] = [3, 4];
 
-/// Calls scripts.
+/// The protected entry point into scripts.
 #[derive(Debug)]
 pub struct Entry(Function);
 
-/// The words of one call, of which the first are keys.
+/// The arguments of one call. The first `keys` of them are keys.
 struct Given<'w> {
     words: &'w Argv,
     keys: usize,
 }
 
 impl Entry {
-    /// What a script raises is given to `describe`, whose result is the call's. Scripts find their keys and
-    /// arguments as KEYS and ARGV in `globals`; without it they are given both lists as arguments.
+    /// `describe` is the message handler for script errors. With `globals`, KEYS and ARGV are set
+    /// in that table. Without it they are passed as the script's two arguments.
     ///
     /// # Errors
-    /// There is no memory for it.
+    /// Lua is out of memory.
     pub fn new(lua: &Lua, describe: &Function, globals: Option<&Table>) -> mlua::Result<Self> {
         let upvalues = (describe, globals, "KEYS", "ARGV");
         // SAFETY: takes the four values of the frame, and leaves the function.
@@ -165,11 +167,11 @@ impl Entry {
         function.map(Self)
     }
 
-    /// Calls a script with `words`, of which the first `keys` are keys. Returns whether it came to its end,
-    /// and what it returned, or what was made of its error.
+    /// Calls a script. The first `keys` of `words` are keys. Returns true and the script's result,
+    /// or false and the result of the message handler.
     ///
     /// # Errors
-    /// There is no memory for the lists.
+    /// Lua has no memory for KEYS and ARGV.
     pub fn call(
         &self,
         script: &Function,
@@ -182,10 +184,10 @@ impl Entry {
     }
 }
 
-/// Pushes a list of the next `count` words, or of as many as there are.
+/// Pushes an array of at most `count` strings.
 ///
 /// # Safety
-/// The state is one that may raise, and has a few places left.
+/// Lua may raise here. The stack must have a few free slots.
 unsafe fn push_list<'w>(
     state: *mut lua_State,
     count: usize,
@@ -224,85 +226,85 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
                 ffi::lua_rawset(state, ffi::lua_upvalueindex(GLOBALS));
             }
         }
-        let is_well = ffi::lua_pcall(state, arguments, 1, 1) == ffi::LUA_OK;
-        ffi::lua_pushboolean(state, c_int::from(is_well));
+        let is_ok = ffi::lua_pcall(state, arguments, 1, 1) == ffi::LUA_OK;
+        ffi::lua_pushboolean(state, c_int::from(is_ok));
         ffi::lua_insert(state, -2);
         2
     }
 }
 
 /// # Safety
-/// As for all of Lua's functions in C: Lua calls it.
+/// Only Lua calls this, as a closure made by `with_calls`.
 unsafe extern "C-unwind" fn call(state: *mut lua_State) -> c_int {
     // SAFETY: Lua calls this with the state that it was made in; nothing here needs a drop.
     unsafe {
         match answer(state) {
             Answer::Value => 1,
-            Answer::Refusal | Answer::End => ffi::lua_error(state),
+            Answer::Refusal | Answer::Abort => ffi::lua_error(state),
         }
     }
 }
 
 /// # Safety
-/// As for all of Lua's functions in C: Lua calls it.
+/// Only Lua calls this, as a closure made by `with_calls`.
 unsafe extern "C-unwind" fn protected_call(state: *mut lua_State) -> c_int {
     // SAFETY: as in `call`.
     unsafe {
         match answer(state) {
             Answer::Value | Answer::Refusal => 1,
-            Answer::End => ffi::lua_error(state),
+            Answer::Abort => ffi::lua_error(state),
         }
     }
 }
 
-/// What a call has left on the top of the stack.
+/// What a call has left on top of the stack.
 enum Answer {
-    /// What the command answered.
+    /// The command's reply.
     Value,
-    /// An error that the script may catch: a table with its text.
+    /// An error table that the script can catch.
     Refusal,
-    /// The text with which the script ends.
-    End,
+    /// The message that aborts the script.
+    Abort,
 }
 
-/// Executes the command whose words are on the stack.
+/// Executes the command whose arguments are on the stack.
 ///
 /// # Safety
 /// To be called by the functions that `with_calls` makes, with the state that Lua gave them.
 unsafe fn answer(state: *mut lua_State) -> Answer {
-    // SAFETY: the first upvalue is the slot. While it is not empty, the port is there. Its reply is
-    // borrowed by nobody but the host in `execute`, and no script runs while it is read here.
+    // SAFETY: the first upvalue is the slot, and the bridge is alive while the slot is not null.
+    // Only the host borrows the reply, in `execute`, and no script code runs while it is read here.
     unsafe {
         let slot: *const Slot = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1)).cast();
-        let Some(port) = (*slot).as_ref() else {
-            push_text(state, b"this is not the place of commands");
-            return Answer::End;
+        let Some(bridge) = (*slot).as_ref() else {
+            push_text(state, b"commands can only be called from a running script");
+            return Answer::Abort;
         };
-        match execute(state, port) {
+        match execute(state, bridge) {
             Ok(()) => {}
-            Err(Refusal::Words(text)) => {
+            Err(Refusal::Arguments(text)) => {
                 push_error(state, text.as_bytes(), false);
                 return Answer::Refusal;
             }
-            Err(Refusal::End(text)) => {
+            Err(Refusal::Abort(text)) => {
                 push_text(state, text.as_bytes());
-                return Answer::End;
+                return Answer::Abort;
             }
         }
         // The arguments may have used up the stack slots that the reply needs.
         ffi::lua_settop(state, 0);
-        let reply = (*port.reply.as_ptr()).joined();
+        let reply = (*bridge.reply.as_ptr()).joined();
         if let Some(text) = reply.strip_prefix(b"-") {
             push_error(state, text.trim_ascii_end(), true);
             return Answer::Refusal;
         }
         let mut reader = Reader { state, rest: reply };
         if reader.value(0).is_some() {
-            free_if_large(&mut port.reply.borrow_mut());
+            free_if_large(&mut bridge.reply.borrow_mut());
             return Answer::Value;
         }
         push_text(state, UNREADABLE.as_bytes());
-        Answer::End
+        Answer::Abort
     }
 }
 
@@ -313,25 +315,25 @@ fn free_if_large(reply: &mut Reply) {
 }
 
 enum Refusal {
-    /// The words are no command line.
-    Words(&'static str),
-    /// The script is to end.
-    End(&'static str),
+    /// The arguments are invalid.
+    Arguments(&'static str),
+    /// The script must abort.
+    Abort(&'static str),
 }
 
-/// Hands the host the words on the stack. Lua raises nothing here.
+/// Passes the arguments on the stack to the host. Lua raises nothing here.
 ///
 /// # Safety
 /// As for `answer`.
-unsafe fn execute(state: *mut lua_State, port: &Port<'_>) -> Result<(), Refusal> {
-    let mut words = port.words.borrow_mut();
+unsafe fn execute(state: *mut lua_State, bridge: &Bridge<'_>) -> Result<(), Refusal> {
+    let mut words = bridge.words.borrow_mut();
     words.clear();
-    let bytes_max = port.host.arguments_bytes_max();
-    // SAFETY: only looks at values that are on the stack; the texts are Lua's, and stay while they are.
+    let bytes_max = bridge.host.arguments_bytes_max();
+    // SAFETY: only reads values on the stack. Their strings stay alive while they are there.
     unsafe {
         let count = ffi::lua_gettop(state);
         if count == 0 {
-            return Err(Refusal::Words(
+            return Err(Refusal::Arguments(
                 "ERR Please specify at least one argument for this redis lib call",
             ));
         }
@@ -342,38 +344,38 @@ unsafe fn execute(state: *mut lua_State, port: &Port<'_>) -> Result<(), Refusal>
                     let text = ffi::lua_tolstring(state, place, &raw mut bytes);
                     if !words.try_push(std::slice::from_raw_parts(text.cast(), bytes), bytes_max) {
                         words.clear();
-                        return Err(Refusal::Words(ARGUMENTS_TOO_LARGE));
+                        return Err(Refusal::Arguments(ARGUMENTS_TOO_LARGE));
                     }
                 }
                 ffi::LUA_TNUMBER => {
                     number_text(ffi::lua_tonumber(state, place), |text| words.push(text));
                 }
                 _ => {
-                    return Err(Refusal::Words(
+                    return Err(Refusal::Arguments(
                         "ERR Lua redis lib command arguments must be strings or integers",
                     ));
                 }
             }
         }
     }
-    let mut reply = port.reply.borrow_mut();
+    let mut reply = bridge.reply.borrow_mut();
     free_if_large(&mut reply);
-    let executed = port.host.execute(&mut words, &mut reply);
+    let executed = bridge.host.execute(&mut words, &mut reply);
     words.clear();
-    executed.map_err(Refusal::End)
+    executed.map_err(Refusal::Abort)
 }
 
 /// # Safety
-/// The state is one that may raise, and has a place left.
+/// Lua may raise here. The stack must have a free slot.
 unsafe fn push_text(state: *mut lua_State, text: &[u8]) {
     // SAFETY: Lua copies the text.
     unsafe { ffi::lua_pushlstring_(state, text.as_ptr().cast::<c_char>(), text.len()) };
 }
 
-/// Pushes an error as scripts catch it; whether a command has answered it, and it was counted then.
+/// Pushes an error table. `is_counted` marks an error that is already in the error statistics.
 ///
 /// # Safety
-/// The state is one that may raise, and has a few places left.
+/// Lua may raise here. The stack must have a few free slots.
 unsafe fn push_error(state: *mut lua_State, text: &[u8], is_counted: bool) {
     // SAFETY: the table is on the top whenever something is put into it.
     unsafe {
@@ -389,9 +391,9 @@ unsafe fn push_error(state: *mut lua_State, text: &[u8], is_counted: bool) {
     }
 }
 
-/// Makes values of a reply (the protocol: <https://redis.io/docs/latest/develop/reference/protocol-spec/>;
-/// as what scripts see it: <https://redis.io/docs/latest/develop/programmability/lua-api/>). Nothing is
-/// returned for what is no reply; then some of its values may be on the stack.
+/// Converts a RESP reply to Lua values, as
+/// <https://redis.io/docs/latest/develop/programmability/lua-api/> specifies. Methods return `None`
+/// for a malformed reply, and may leave values on the stack then.
 struct Reader<'a> {
     state: *mut lua_State,
     rest: &'a [u8],
@@ -415,15 +417,15 @@ impl<'a> Reader<'a> {
     /// Pushes the next value.
     ///
     /// # Safety
-    /// The state is one that may raise; `self` needs no drop.
+    /// Lua may raise here, so the caller must hold nothing that needs a drop.
     unsafe fn value(&mut self, depth: usize) -> Option<()> {
         let state = self.state;
         if depth > DEPTH_MAX {
             return None;
         }
         let (marker, text) = self.line()?;
-        // SAFETY: there are places for what is pushed on this level, and each value is put into the
-        // table below it.
+        // SAFETY: the stack has room for this level's values, and each one is stored in the table
+        // below it.
         unsafe {
             match marker {
                 b'$' => match parse_i64(text)? {
@@ -450,7 +452,7 @@ impl<'a> Reader<'a> {
                 b'%' => self.pairs(parse_i64(text)?, depth)?,
                 b'~' => self.set(parse_i64(text)?, depth)?,
                 b'|' => {
-                    // Scripts are not shown attributes: they are read, and what they belong to is.
+                    // Scripts do not see attributes. Skip them and read the value that follows.
                     for _ in 0..parse_i64(text)?.saturating_mul(2) {
                         self.value(depth + 1)?;
                         ffi::lua_pop(state, 1);
@@ -463,13 +465,13 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Makes room for what is nested: on the first level there is enough.
+    /// Reserves stack slots for a nested value.
     ///
     /// # Safety
     /// See `value`.
     unsafe fn make_room(&self) {
-        // SAFETY: any state may be asked.
-        unsafe { ffi::luaL_checkstack(self.state, PLACES_PER_LEVEL, c"reply".as_ptr()) };
+        // SAFETY: `luaL_checkstack` is valid on any state.
+        unsafe { ffi::luaL_checkstack(self.state, SLOTS_PER_LEVEL, c"reply".as_ptr()) };
     }
 
     /// Pushes a table and the name of its only field.

@@ -95,7 +95,7 @@ fn natives(lua: &Lua, mailbox: &Rc<Mailbox>, redis_version: &str) -> mlua::Resul
     table.raw_set("fail", native::function(lua, &[], native::fail)?)?;
     let int = |_: &Lua, number: f64| Ok(native::int(number));
     table.raw_set("int", lua.create_function(int)?)?;
-    let takes = &[ArgType::Text, ArgType::MaybeText];
+    let takes = &[ArgType::Str, ArgType::OptionalStr];
     table.raw_set("loadstring", native::function(lua, takes, loadstring)?)?;
     Ok(table)
 }

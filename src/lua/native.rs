@@ -1,4 +1,5 @@
-//! Native functions: how they fail, and how they let a script give way.
+//! Support for library functions written in Rust: argument checks, errors worded and positioned
+//! like Lua's own, and yielding from long loops.
 
 use mlua::{
     FromLuaMulti, Function, IntoLuaMulti, Lua, MultiValue, String as LuaString, Table, Value,
@@ -6,9 +7,9 @@ use mlua::{
 
 use crate::{ffi, limits};
 
-/// The name of our own Lua code in tracebacks.
+/// The chunk name of the sandbox's own Lua code.
 pub(crate) const PRELUDE: &str = "=holdfast";
-/// Frames that are looked at to find the script's line.
+/// How many stack frames are searched for the script's line.
 const LEVELS_MAX: usize = 64;
 /// The most arguments or results of one native call. `unpack` returns fewer than 8,000 values.
 pub(crate) const VALUES_MAX: usize = 8_100;
@@ -18,16 +19,16 @@ const MESSAGE_BYTES_MAX: usize = 1 << 10;
 /// The same holds for mlua's traceback. A longer one triggers a collection.
 const TRACEBACK_BYTES_MAX: usize = 16 << 10;
 
-/// What goes wrong in a native function.
+/// An error in a native function.
 #[derive(Debug)]
 pub(crate) enum NativeError {
-    /// A text, behind the position of the call.
+    /// A message. The caller's position is put in front of it.
     Text(String),
-    /// The argument with this number is not what the function takes.
+    /// The argument at this 1-based position is invalid.
     Argument(usize, String),
-    /// An error as commands answer it.
+    /// An error table, as `redis.call` raises it.
     Reply(String),
-    /// Lua's own: no memory, or the script is being ended.
+    /// An error from Lua itself: out of memory, or an abort.
     Lua(mlua::Error),
 }
 
@@ -49,56 +50,56 @@ pub(crate) fn bad_argument<R>(number: usize, message: impl Into<String>) -> Resu
     Err(NativeError::Argument(number, message.into()))
 }
 
-/// What a function takes as an argument, as Lua's own functions say it.
+/// The expected type of an argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArgType {
     Anything,
-    Text,
-    MaybeText,
+    Str,
+    OptionalStr,
     Number,
-    MaybeNumber,
+    OptionalNumber,
     Table,
-    MaybeTable,
+    OptionalTable,
     Function,
-    MaybeFunction,
+    OptionalFunction,
     Coroutine,
 }
 
 impl ArgType {
     const fn of(letter: u8) -> Self {
         match letter {
-            b's' => Self::Text,
+            b's' => Self::Str,
             b'n' => Self::Number,
-            b'N' => Self::MaybeNumber,
+            b'N' => Self::OptionalNumber,
             b't' => Self::Table,
-            b'T' => Self::MaybeTable,
+            b'T' => Self::OptionalTable,
             b'f' => Self::Function,
-            b'F' => Self::MaybeFunction,
+            b'F' => Self::OptionalFunction,
             b'c' => Self::Coroutine,
             _ => Self::Anything,
         }
     }
 
-    /// Looks at the argument with this number, counted from 1.
+    /// Checks the argument at this 1-based position.
     fn check(self, lua: &Lua, arguments: &MultiValue, number: usize) -> Result<(), NativeError> {
         let value = arguments.get(number - 1);
         let is_absent = matches!(value, None | Some(Value::Nil));
         let wanted = match self {
             Self::Anything if value.is_none() => return bad_argument(number, "value expected"),
             Self::Anything => return Ok(()),
-            Self::MaybeText | Self::MaybeNumber | Self::MaybeFunction if is_absent => {
+            Self::OptionalStr | Self::OptionalNumber | Self::OptionalFunction if is_absent => {
                 return Ok(());
             }
-            Self::MaybeTable if matches!(value, Some(Value::Nil | Value::Table(_))) => {
+            Self::OptionalTable if matches!(value, Some(Value::Nil | Value::Table(_))) => {
                 return Ok(());
             }
-            Self::MaybeTable => return bad_argument(number, "nil or table expected"),
+            Self::OptionalTable => return bad_argument(number, "nil or table expected"),
             Self::Coroutine if matches!(value, Some(Value::Thread(_))) => return Ok(()),
             Self::Coroutine => return bad_argument(number, "coroutine expected"),
-            Self::Text | Self::MaybeText => "string",
-            Self::Number | Self::MaybeNumber => "number",
+            Self::Str | Self::OptionalStr => "string",
+            Self::Number | Self::OptionalNumber => "number",
             Self::Table => "table",
-            Self::Function | Self::MaybeFunction => "function",
+            Self::Function | Self::OptionalFunction => "function",
         };
         let fits = match value {
             Some(Value::Table(_)) => wanted == "table",
@@ -117,7 +118,7 @@ impl ArgType {
     }
 }
 
-/// A value's type as Lua calls it.
+/// The value's type, as Lua's `type` names it.
 pub(crate) fn kind(value: &Value) -> &'static str {
     match value {
         Value::Integer(_) => "number",
@@ -126,7 +127,7 @@ pub(crate) fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// The argument with this number as a number.
+/// The argument at this 1-based position, as a number.
 pub(crate) fn number_at(
     lua: &Lua,
     arguments: &MultiValue,
@@ -137,13 +138,13 @@ pub(crate) fn number_at(
     Ok(lua.coerce_number(value)?.unwrap_or_default())
 }
 
-/// The argument with this number as a text.
-pub(crate) fn text_at(
+/// The argument at this 1-based position, as a string.
+pub(crate) fn string_at(
     lua: &Lua,
     arguments: &MultiValue,
     number: usize,
 ) -> Result<LuaString, NativeError> {
-    ArgType::Text.check(lua, arguments, number)?;
+    ArgType::Str.check(lua, arguments, number)?;
     let value = arguments.get(number - 1).cloned().unwrap_or(Value::Nil);
     match lua.coerce_string(value)? {
         Some(text) => Ok(text),
@@ -167,7 +168,7 @@ pub(crate) fn int(number: f64) -> i32 {
     long(number) as i32
 }
 
-/// A function of the prelude's `native` table, and what it takes.
+/// Creates a Lua function that checks its arguments against `takes` and then calls `run`.
 pub(crate) fn function<A, R>(
     lua: &Lua,
     takes: &'static [ArgType],
@@ -190,7 +191,7 @@ where
     ffi::limit_arguments(lua, callback)
 }
 
-/// `expect`: fails as Lua's own functions do where what follows the letters is not what they stand for.
+/// `native.expect(letters, ...)`: checks arguments for the prelude. Each letter names a type.
 pub(crate) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
     let Some(Value::String(letters)) = arguments.pop_front() else {
         return Ok(());
@@ -202,13 +203,12 @@ pub(crate) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeE
         .try_for_each(|(&letter, number)| ArgType::of(letter).check(lua, &arguments, number))
 }
 
-/// `fail`: an error of the prelude, at the script's line.
+/// `native.fail(message)`: raises an error at the script's line, not the prelude's.
 pub(crate) fn fail(_: &Lua, message: LuaString) -> Result<(), NativeError> {
     text(limits::truncated(&message.as_bytes(), MESSAGE_BYTES_MAX))
 }
 
-/// What a native function raises: the prelude's functions that catch errors give scripts what it
-/// stands for.
+/// The error that a native function raises. The prelude's `pcall` converts it to a Lua value.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", String::from_utf8_lossy(.text))]
 pub(crate) struct Raised {
@@ -216,10 +216,10 @@ pub(crate) struct Raised {
     form: Form,
 }
 
-/// As what scripts catch it.
+/// The Lua value that a script catches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// A text.
+    /// A string.
     Text,
     /// A table with the field `err`.
     Reply,
@@ -233,7 +233,7 @@ impl Raised {
         }
     }
 
-    /// What scripts see.
+    /// The error as a Lua value.
     fn value(&self, lua: &Lua) -> mlua::Result<Value> {
         let text = lua.create_string(&self.text)?;
         if self.form == Form::Text {
@@ -245,7 +245,7 @@ impl Raised {
     }
 }
 
-/// What a caught error stands for.
+/// Converts a caught mlua error to the value that the script sees.
 pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
     match error {
         mlua::Error::CallbackError { cause, traceback } => {
@@ -264,7 +264,7 @@ pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
     }
 }
 
-/// Turns a error into what is raised.
+/// Converts a [`NativeError`] to the error that is raised.
 pub(crate) fn raise<R>(lua: &Lua, result: Result<R, NativeError>) -> mlua::Result<R> {
     result.map_err(|error| {
         let message = match error {
@@ -283,8 +283,8 @@ pub(crate) fn raise<R>(lua: &Lua, result: Result<R, NativeError>) -> mlua::Resul
     })
 }
 
-/// Puts the place before a message where a native function was called, as Lua's own functions do:
-/// nothing where that was in C. The message may say what the function is called there.
+/// Prefixes a message with the caller's position, as Lua's own functions do. A C caller has none.
+/// `message` receives the name under which the function was called.
 fn located(lua: &Lua, message: impl FnOnce(Option<&str>) -> String) -> String {
     let (mut name, mut place) = (name_at(lua, 0), None);
     for level in 1..LEVELS_MAX {
@@ -299,7 +299,7 @@ fn located(lua: &Lua, message: impl FnOnce(Option<&str>) -> String) -> String {
             (is_prelude, place)
         });
         match found {
-            // What the prelude calls is what the script has called.
+            // For a function wrapped by the prelude, report the wrapper's name.
             Some((true, _)) => name = name_at(lua, level),
             Some((false, found)) => {
                 place = found;
@@ -319,7 +319,7 @@ fn name_at(lua: &Lua, level: usize) -> Option<String> {
     .flatten()
 }
 
-/// The script's own innermost frame: its source and line.
+/// The chunk name and line of the script's innermost frame.
 pub(crate) fn position(lua: &Lua) -> Option<(String, i32)> {
     for level in 1..LEVELS_MAX {
         let found = lua.inspect_stack(level, |debug| {
@@ -336,10 +336,10 @@ pub(crate) fn position(lua: &Lua) -> Option<(String, i32)> {
     None
 }
 
-/// What a table's keys are like.
+/// A summary of a table's keys.
 pub(crate) struct Shape {
     pub count: usize,
-    /// All keys are whole numbers from 1 on.
+    /// Whether all keys are positive integers.
     pub is_array: bool,
     pub largest: i64,
 }
@@ -363,7 +363,7 @@ impl Shape {
     }
 }
 
-/// Does something with each pair of a table, in no particular order.
+/// Calls `run` for each pair of a table, in no particular order.
 pub(crate) fn each_pair(
     table: &Table,
     mut run: impl FnMut(&Value, &Value) -> Result<(), NativeError>,
@@ -381,17 +381,17 @@ pub(crate) fn each_pair(
     }
 }
 
-/// Counts the steps of a native function that may take long, and lets the script give way.
+/// Counts the work of a long native call, so that it can yield and be killed.
 pub(crate) struct Steps<'l> {
     lua: &'l Lua,
     taken: u64,
 }
 
-/// How many steps pass between two looks at the clock.
+/// Steps between two checks of the clock.
 const STEPS_PER_TICK: u64 = 1 << 16;
-/// How many copied bytes count as a step.
+/// Copied bytes per step.
 const BYTES_PER_STEP: usize = 64;
-/// How many steps one call may take: about a second.
+/// The most steps for one call: about a second.
 const STEPS_MAX: u64 = 1 << 26;
 
 impl<'l> Steps<'l> {
@@ -399,7 +399,7 @@ impl<'l> Steps<'l> {
         Self { lua, taken: 0 }
     }
 
-    /// So many bytes were copied.
+    /// Counts copied bytes.
     pub(crate) fn copied(&mut self, bytes: usize) -> Result<(), NativeError> {
         for _ in 0..bytes / BYTES_PER_STEP {
             self.take()?;
@@ -407,7 +407,7 @@ impl<'l> Steps<'l> {
         Ok(())
     }
 
-    /// One more step.
+    /// Counts one step.
     pub(crate) fn take(&mut self) -> Result<(), NativeError> {
         self.taken += 1;
         if self.taken.is_multiple_of(STEPS_PER_TICK) {

@@ -1,5 +1,5 @@
-//! Runs a script or a function, and executes the commands that it calls: checks them as a script's,
-//! runs them as any other, and adds up what the script's reply depends on.
+//! Runs a script or function. Each command that it calls is checked, dispatched like any other, and
+//! added to the commit sequence that the script's reply waits for.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -30,10 +30,10 @@ const GROWN_TOO_MUCH: &str =
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
 
-/// What the flags of a script or a function say.
+/// The flags of a script or function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScriptFlags {
-    /// It has no first line with flags: then it may do what its commands may.
+    /// It has no shebang, so only the checks of each command apply.
     pub is_plain: bool,
     pub no_writes: bool,
     pub allow_oom: bool,
@@ -41,10 +41,10 @@ pub(crate) struct ScriptFlags {
 }
 
 impl ScriptFlags {
-    /// The flags in a script's first line.
+    /// Parses the flags in a script's shebang.
     ///
     /// # Errors
-    /// The line is not right.
+    /// The shebang is malformed or has an unknown flag.
     pub(crate) fn of_script(body: &[u8]) -> Result<Self, HeaderError> {
         let Some(header) = Header::read_script(body)? else {
             return Ok(Self {
@@ -56,7 +56,7 @@ impl ScriptFlags {
         Self::read(&words).map_err(HeaderError::ScriptFlag)
     }
 
-    /// Reads flags by name; gives back the first that is none.
+    /// Parses flag names. The error is the first unknown one.
     pub(crate) fn read(words: &[Vec<u8>]) -> Result<Self, String> {
         let mut flags = Self::default();
         for word in words {
@@ -73,15 +73,15 @@ impl ScriptFlags {
     }
 }
 
-/// What is to run.
+/// A script or function call that is ready to start.
 pub(crate) struct Start<'a> {
     pub kind: Kind,
     pub vm: Box<Vm>,
     pub job: Job,
-    /// What errors call it.
+    /// Its name in error messages.
     pub name: &'a str,
     pub flags: ScriptFlags,
-    /// It was called by a command that may not write.
+    /// It was called by a `_RO` command.
     pub is_read_only: bool,
     /// Keys and arguments.
     pub words: &'a [&'a [u8]],
@@ -91,39 +91,39 @@ pub(crate) struct Start<'a> {
     pub need: u64,
 }
 
-/// A script that runs.
+/// The state of a running script.
 #[derive(Debug)]
 pub(crate) struct Running {
     pub kind: Kind,
     /// Its caller.
     pub caller: SessionId,
-    /// In which its commands run: a database and a protocol of its own.
+    /// The session for its commands, with its own database and protocol.
     pub session: Session,
     /// The batch that its reply depends on.
     pub need: u64,
-    /// It has called a command that writes: it cannot be killed any more.
+    /// It has called a write command, so it can no longer be killed.
     pub wrote: bool,
     pub started: Instant,
     is_read_only: bool,
     allows_oom: bool,
     is_out_of_memory: bool,
-    /// How many bytes of effects the open batch had before it.
+    /// The size of the open batch when it started.
     effects_bytes_before: usize,
     /// Net bytes allocated by its commands: keys, effects and queued messages.
     grown_bytes: isize,
 }
 
-/// Why a running script came back.
+/// Why [`advance`] returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Done,
     Suspended,
 }
 
-/// Runs a script. Its reply is written, or the session waits for it.
+/// Starts a script. Writes its reply, or blocks the session if the script is suspended.
 ///
 /// # Errors
-/// The script's own, or why it may not run.
+/// The script failed or is not allowed to run.
 pub(crate) fn start(
     core: &mut Core,
     session: &mut Session,
@@ -206,7 +206,7 @@ fn busy_threshold(core: &Core) -> Duration {
     }
 }
 
-/// Writes what a script answers, or returns its error.
+/// Writes the script's reply, or returns its error.
 pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result<(), CommandError> {
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
@@ -217,7 +217,7 @@ pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result
     }
 }
 
-/// The error that a command of scripts answers.
+/// Converts a failed outcome to a command error.
 pub(crate) fn error(outcome: Outcome) -> CommandError {
     match outcome {
         Outcome::Failed { text, counted } => CommandError::Script {
@@ -228,12 +228,12 @@ pub(crate) fn error(outcome: Outcome) -> CommandError {
     }
 }
 
-/// A script's command under its own name; no words, and so no command, if its name was taken away.
+/// Applies `rename-command`. A disabled command becomes an empty command line.
 fn as_meant<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
     core.config.acl.renames.translate(named).unwrap_or_default()
 }
 
-/// Lets a script go on until it ends or its slice of time does.
+/// Runs a script until it ends or its time slice does.
 pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> Step {
     loop {
         match vm.resume() {
@@ -246,7 +246,7 @@ pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> St
 }
 
 impl Running {
-    /// Executes the command in the mailbox.
+    /// Executes the command that the script has called.
     fn execute(&mut self, core: &mut Core, vm: &Vm) {
         let words = vm.command();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
@@ -261,7 +261,8 @@ impl Running {
                     in_script: true,
                     ..Caller::default()
                 };
-                // Without it the command began where the last one ended, or nearly so.
+                // Otherwise the previous command's end time is close enough, which saves a clock
+                // read.
                 if vm.take_has_computed() {
                     core.command_began = Instant::now();
                 }
@@ -279,7 +280,7 @@ impl Running {
         }
     }
 
-    /// All that is checked before a script's command runs, in Redis's order.
+    /// Checks a script's command, in Redis's order.
     fn admit<'r>(
         &self,
         core: &mut Core,
@@ -368,7 +369,7 @@ impl Running {
         Ok(())
     }
 
-    /// Whether the caller's user may run the command in the mailbox.
+    /// Answers `redis.acl_check_cmd`.
     fn check(&self, core: &Core, vm: &Vm) {
         let words = vm.command();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
@@ -386,10 +387,10 @@ fn allocated_besides(reply: &Reply) -> isize {
     allocator::thread_bytes().wrapping_sub_unsigned(reply.capacity())
 }
 
-/// Executes an effect on what is loaded, and logs it; returns the batch that it is in.
+/// Applies and logs a change to the stored scripts, libraries or users. Returns its batch.
 ///
 /// # Errors
-/// The effect's own.
+/// The effect failed.
 pub(crate) fn record(core: &mut Core, command: &[&[u8]]) -> Result<u64, CommandError> {
     let Some((handler, skip)) = core.engine_table.find(command) else {
         return Err(CommandError::Syntax);

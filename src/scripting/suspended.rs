@@ -1,8 +1,8 @@
-//! A script that takes long. The core goes on serving its sockets, answers BUSY, and gives the script
-//! slices of its time; SCRIPT KILL, FUNCTION KILL and SHUTDOWN NOSAVE are heard between two slices.
+//! A script that has exceeded `busy-reply-threshold`. It continues in time slices. Between them the
+//! server answers BUSY and handles SCRIPT KILL, FUNCTION KILL and SHUTDOWN NOSAVE.
 //!
-//! What always holds: the batch that the script's effects are in stays open until the script ends,
-//! and the leader's time stands still for it.
+//! The batch with the script's effects stays open until the script ends, and the leader's clock is
+//! frozen.
 
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -47,12 +47,12 @@ impl Suspended {
         }
     }
 
-    /// What it is.
+    /// Whether it is a script or a function.
     pub(crate) const fn kind(&self) -> Kind {
         self.running.kind
     }
 
-    /// It is part of a transaction, which goes on when it has ended.
+    /// Sets the rest of the transaction, which continues when the script ends.
     pub(crate) fn is_followed_by(&mut self, rest: Rest) {
         self.rest = Some(rest);
     }
@@ -64,7 +64,7 @@ impl Suspended {
 }
 
 impl Core {
-    /// Lets a script go on later.
+    /// Parks a script until its next time slice.
     pub(super) fn suspend(&mut self, suspended: Suspended) {
         self.replication.hold_open();
         self.scripts.suspended = Some(suspended);
@@ -73,7 +73,7 @@ impl Core {
         }
     }
 
-    /// Gives the suspended script a slice; says whether one is suspended still.
+    /// Runs the suspended script for one slice. Returns whether a script is still suspended.
     fn go_on(&mut self) -> bool {
         let Some(mut suspended) = self.scripts.suspended.take() else {
             return false;
@@ -134,7 +134,7 @@ impl Core {
         self.wake_closer();
     }
 
-    /// The data are no longer those that the suspended script began with: it ends without a word.
+    /// Kills the suspended script, because the keyspace it ran on was replaced.
     pub(crate) fn drop_suspended(&mut self) {
         while let Some(suspended) = &self.scripts.suspended {
             suspended.kill();
@@ -143,18 +143,18 @@ impl Core {
     }
 }
 
-/// The task that goes on with suspended scripts, in turn with everything else.
+/// The task that resumes suspended scripts.
 pub(crate) async fn go_on(shared: Shared) {
     loop {
         wait_for_one(&shared).await;
         while goes_on(&shared) {
-            // Not merely behind the tasks that are ready: the runtime looks at its sockets first.
+            // Tokio's `yield_now` also polls the sockets before this task runs again.
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// Gives the suspended script a slice; says whether it needs another.
+/// Runs the suspended script for one slice. Returns whether it needs another.
 fn goes_on(shared: &Shared) -> bool {
     let mut core = shared.borrow_mut();
     !core.is_draining && core.go_on()

@@ -1,20 +1,20 @@
-//! The first line of a script or a library: `#!lua name=… flags=…`.
+//! Parses the shebang of a script or library: `#!lua name=… flags=…`.
 
 use holdfast_resp::split_inline;
 use thiserror::Error;
 
-/// What the first line says.
+/// A parsed shebang.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// The library's name.
     pub name: Option<Vec<u8>>,
     /// The script's flags, where the line has them.
     pub flags: Option<Vec<Vec<u8>>>,
-    /// How many bytes the line has, its end not counted.
+    /// The length of the line, without its line end.
     pub bytes: usize,
 }
 
-/// Why a first line is not taken. `Display` is the text on the wire without its code word.
+/// An invalid shebang. `Display` is the error reply without its code.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum HeaderError {
@@ -47,10 +47,10 @@ pub enum HeaderError {
 }
 
 impl Header {
-    /// The first line of a library, which it must have.
+    /// Parses a library's shebang, which is required.
     ///
     /// # Errors
-    /// It is not there, or says something else than it may.
+    /// The shebang is missing or invalid.
     pub fn read_library(code: &[u8]) -> Result<Self, HeaderError> {
         if !code.starts_with(b"#!") {
             return Err(HeaderError::Missing);
@@ -81,10 +81,10 @@ impl Header {
         Ok(header)
     }
 
-    /// The first line of a script; nothing if it has none of this kind.
+    /// Parses a script's shebang, if it has one.
     ///
     /// # Errors
-    /// It says something else than it may.
+    /// The shebang is invalid.
     pub fn read_script(body: &[u8]) -> Result<Option<Self>, HeaderError> {
         if !body.starts_with(b"#!") {
             return Ok(None);
@@ -125,7 +125,7 @@ fn line_end(text: &[u8]) -> Option<usize> {
     text.iter().position(|&byte| byte == b'\n')
 }
 
-/// The words after the mark; the first may be empty.
+/// The words after `#!`. The first may be empty.
 fn words(text: &[u8], end: usize) -> Option<Vec<Vec<u8>>> {
     let line = text.get(2..end)?;
     let (mut bytes, mut places) = (Vec::new(), Vec::new());

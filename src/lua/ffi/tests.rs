@@ -1,4 +1,4 @@
-//! What scripts see of replies, and what happens where they cannot be given.
+//! Tests of the conversion from replies to Lua values, and of its failures.
 
 use std::cell::RefCell;
 
@@ -7,7 +7,7 @@ use mlua::{Function, Lua, Value};
 
 use crate::{Argv, Entry, Host, with_calls};
 
-/// Answers every command with the same bytes, and keeps its words.
+/// Returns the same reply to every command and records the arguments.
 #[derive(Default)]
 struct Answers {
     reply: Vec<u8>,
@@ -33,14 +33,14 @@ impl Host for Answers {
     }
 }
 
-/// What `code` makes of a reply; the functions are its arguments.
+/// Runs `code` with `redis.call` and `redis.pcall` as its arguments.
 fn seen(host: &Answers, code: &str) -> mlua::Result<String> {
     let lua = Lua::new();
     let chunk: Function = lua.load(code).into_function()?;
     with_calls(&lua, host, |call, protected| chunk.call((call, protected)))
 }
 
-/// Shows a value with all that is in it.
+/// Formats a value recursively.
 const SHOW: &str = "
     local call = ...
     local function show(value)
@@ -145,7 +145,7 @@ fn errors_are_raised_by_one_function_and_returned_by_the_other() {
 #[test]
 fn want_of_memory_leaves_the_next_call_as_it_was() {
     let lua = Lua::new();
-    // Two texts that differ: Lua keeps equal ones once.
+    // The strings must differ, because Lua interns them.
     let texts = ["x", "y"].map(|letter| format!("$400000\r\n{}\r\n", letter.repeat(400_000)));
     let host = Answers::with(format!("*2\r\n{}", texts.concat()));
     with_calls(&lua, &host, |call, _| {
@@ -170,7 +170,10 @@ fn functions_that_outlive_their_host_fail() {
     let kept = with_calls(&lua, &host, |call, _| Ok(call.clone())).expect("functions");
     drop(host);
     let error = kept.call::<Value>("a").expect_err("nobody is there");
-    assert!(error.to_string().contains("not the place"), "{error}");
+    assert!(
+        error.to_string().contains("only be called from a running"),
+        "{error}"
+    );
 }
 
 #[test]

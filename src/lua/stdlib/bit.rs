@@ -8,7 +8,7 @@ use crate::native::{self, NativeError, number_at};
 type Operation = fn(u32, u32) -> u32;
 type Single = fn(u32) -> u32;
 
-/// Makes the library's table.
+/// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     let folding: [(&str, Operation); 3] = [
@@ -49,8 +49,8 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     Ok(library)
 }
 
-/// A number modulo 2^32, rounded to even. Added to 1.5 * 2^52 it shows these bits as its lowest ones,
-/// and beyond 2^51 the ones that BitOp shows.
+/// A number modulo 2^32, rounded to even. Adding 1.5 * 2^52 moves the integer part into the low
+/// mantissa bits. This also matches BitOp beyond 2^51.
 const fn bits(number: f64) -> u32 {
     const SHIFTED: f64 = 6_755_399_441_055_744.0;
     (number + SHIFTED).to_bits() as u32
@@ -62,7 +62,7 @@ fn signed(bits: u32) -> f64 {
 
 fn fold(lua: &Lua, all: &MultiValue, operation: Operation) -> Result<f64, NativeError> {
     let mut folded = bits(number_at(lua, all, 1)?);
-    // From the last one on, as BitOp takes them from Lua's stack.
+    // BitOp checks the remaining arguments from last to first.
     for number in (2..=all.len()).rev() {
         folded = operation(folded, bits(number_at(lua, all, number)?));
     }

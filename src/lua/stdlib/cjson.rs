@@ -1,6 +1,6 @@
-//! The `cjson` library: JSON, nested at most so deep, with the settings of lua-cjson.
+//! The `cjson` library, with lua-cjson's settings and a fixed nesting limit.
 //!
-//! - `writer` values to text · `reader` text to values · `number` the numbers in it
+//! `encode` and `decode` convert values; `number` parses numbers as C does.
 
 mod decode;
 mod encode;
@@ -14,24 +14,25 @@ use mlua::{Lua, MultiValue, Table, Value};
 
 use crate::native::{self, NativeError, bad_argument};
 
-/// The deepest nesting, whatever a script asks for: beyond it our own stack would be at risk.
+/// The nesting limit, whatever a script sets. It protects the Rust stack.
 const DEPTH_LIMIT: usize = 1000;
 const PRECISION_MAX: i32 = 14;
 
-/// What a script has switched.
+/// The settings of one `cjson` instance.
 #[derive(Clone, Copy, Debug)]
 struct Settings {
     encode_depth_max: usize,
     decode_depth_max: usize,
     precision: usize,
     keeps_buffer: bool,
-    /// Arrays with holes: whether they become objects, and from which ratio and size on.
+    /// Sparse arrays: whether to encode them as objects, the ratio, and the length that is always
+    /// safe.
     sparse: (bool, usize, usize),
     encode_invalid: Invalid,
     decode_invalid: Invalid,
 }
 
-/// What becomes of numbers that JSON does not have.
+/// How NaN and infinity are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Invalid {
     Refused,
@@ -55,7 +56,7 @@ impl Default for Settings {
 
 type Shared = Rc<RefCell<Settings>>;
 
-/// Makes a table of the library's functions, with settings of its own.
+/// Creates a `cjson` instance with its own settings.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cjson")?;
@@ -72,7 +73,7 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let settings = Rc::clone(&shared);
     let decode = move |lua: &Lua, arguments: MultiValue| {
         let arguments = MultiValue::from_iter([only(arguments)?]);
-        let json = native::text_at(lua, &arguments, 1)?;
+        let json = native::string_at(lua, &arguments, 1)?;
         let settings = *settings.borrow();
         decode::read(lua, &json.as_bytes(), &settings)
     };
@@ -82,7 +83,7 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     Ok(library)
 }
 
-/// The one argument that there must be.
+/// Requires exactly one argument.
 fn only(mut arguments: MultiValue) -> Result<Value, NativeError> {
     match (arguments.len(), arguments.pop_front()) {
         (1, Some(value)) => Ok(value),
@@ -90,7 +91,7 @@ fn only(mut arguments: MultiValue) -> Result<Value, NativeError> {
     }
 }
 
-/// Refuses more arguments than a switch takes.
+/// Refuses more than `count` arguments.
 fn at_most(count: usize, arguments: &MultiValue) -> Result<(), NativeError> {
     if arguments.len() > count {
         return bad_argument(count + 1, "found too many arguments");
@@ -98,7 +99,7 @@ fn at_most(count: usize, arguments: &MultiValue) -> Result<(), NativeError> {
     Ok(())
 }
 
-/// The whole number that a switch is to become, if it is given.
+/// An optional integer argument within `range`.
 fn wanted(
     lua: &Lua,
     arguments: &MultiValue,
@@ -113,18 +114,18 @@ fn wanted(
         return Ok(usize::try_from(wanted).ok());
     }
     let (least, largest) = range.into_inner();
-    // Whichever argument it is, the first one is named, as in lua-cjson.
+    // lua-cjson always blames the first argument.
     bad_argument(1, format!("expected integer between {least} and {largest}"))
 }
 
-/// Which of these words a switch is to become, if one is given; true and false stand for the first two.
+/// The index of the optional first argument in `words`. False and true mean 0 and 1.
 fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<usize>, NativeError> {
     match arguments.front() {
         None | Some(Value::Nil) => return Ok(None),
         Some(Value::Boolean(value)) => return Ok(Some(usize::from(*value))),
         Some(_) => {}
     }
-    let word = native::text_at(lua, arguments, 1)?;
+    let word = native::string_at(lua, arguments, 1)?;
     let word = word.as_bytes();
     match words.iter().position(|known| known.as_bytes() == &*word) {
         Some(place) => Ok(Some(place)),
@@ -135,7 +136,7 @@ fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<us
     }
 }
 
-/// The settings that are numbers.
+/// Adds the numeric settings.
 fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     type Place = fn(&mut Settings) -> &mut usize;
     let all: [(&str, i32, Place); 3] = [
@@ -165,7 +166,7 @@ fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     Ok(())
 }
 
-/// The settings that are words.
+/// Adds the enumerated settings.
 fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     type Place = fn(&mut Settings) -> &mut Invalid;
     let all: [(&str, Place); 2] = [

@@ -1,16 +1,16 @@
-//! The `cmsgpack` library: MessagePack, nested at most so deep in writing and in reading.
+//! The `cmsgpack` library: MessagePack encoding and decoding, with nesting limits.
 
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
-use crate::native::ArgType::Text;
-use crate::native::{self, NativeError, Shape, bad_argument, number_at, text, text_at};
+use crate::native::ArgType::Str;
+use crate::native::{self, NativeError, Shape, bad_argument, number_at, string_at, text};
 use crate::output::Output;
 
-/// What is nested deeper is written as nil.
+/// Deeper tables are encoded as nil, as in Redis.
 const WRITTEN_DEPTH_MAX: usize = 16;
 const READ_DEPTH_MAX: usize = 128;
 
-/// Makes the library's table.
+/// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cmsgpack")?;
@@ -18,7 +18,7 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     library.raw_set("_DESCRIPTION", "MessagePack for Lua scripts")?;
     library.raw_set("_COPYRIGHT", "")?;
     library.raw_set("pack", native::function(lua, &[], pack)?)?;
-    library.raw_set("unpack", native::function(lua, &[Text], unpack)?)?;
+    library.raw_set("unpack", native::function(lua, &[Str], unpack)?)?;
     library.raw_set("unpack_one", native::function(lua, &[], unpack_one)?)?;
     library.raw_set("unpack_limit", native::function(lua, &[], unpack_limit)?)?;
     Ok(library)
@@ -55,7 +55,7 @@ fn write(value: &Value, into: &mut Output, depth: usize) -> Result<(), NativeErr
     into.check()
 }
 
-/// A marker and a number, big-endian, in so many bytes.
+/// Writes a type marker and a big-endian number of the given width.
 fn marked(marker: u8, number: u64, bytes: usize, into: &mut Output) {
     into.push(marker);
     into.put(number.to_be_bytes().get(8 - bytes..).unwrap_or_default());
@@ -136,14 +136,14 @@ fn unpack_one(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, Native
     // Surplus arguments would hold the handles that the results need.
     arguments.truncate(2);
     let offset = offset(lua, &arguments, 2)?;
-    unpack_some(lua, &text_at(lua, &arguments, 1)?, 1, offset)
+    unpack_some(lua, &string_at(lua, &arguments, 1)?, 1, offset)
 }
 
 fn unpack_limit(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, NativeError> {
     arguments.truncate(3);
     let limit = native::long(number_at(lua, &arguments, 2)?);
     let offset = offset(lua, &arguments, 3)?;
-    unpack_some(lua, &text_at(lua, &arguments, 1)?, limit, offset)
+    unpack_some(lua, &string_at(lua, &arguments, 1)?, limit, offset)
 }
 
 fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i64, NativeError> {
@@ -172,7 +172,7 @@ fn unpack_some(
             data.len()
         ));
     }
-    // All of it: then nothing is said of where the next value begins.
+    // A limit and offset of 0 mean everything, and no next offset is returned.
     if limit == 0 && from == 0 {
         return read_several(lua, &data, from, usize::MAX).map(|(values, _)| values);
     }
@@ -284,7 +284,7 @@ impl Reader<'_> {
     }
 
     fn array(&mut self, count: usize, depth: usize) -> Result<Value, NativeError> {
-        // Each element has a byte at least: room is made for what can be there.
+        // Each element takes at least one byte, which bounds the preallocation.
         let table = self
             .lua
             .create_table_with_capacity(count.min(self.rest.len()), 0)?;

@@ -1,6 +1,5 @@
--- Libraries of functions: what their texts see while they are loaded, and how their functions are
--- called. Run once in each new state for functions, with the native functions and what the prelude
--- returned as its arguments.
+-- `redis.register_function`, and the restricted environment of FUNCTION LOAD. Runs once per Lua
+-- state, with the table of natives and the prelude's result as its arguments.
 
 local native, prelude = ...
 local copy, constants, protect, unknown = prelude.copy, prelude.constants, prelude.protect, prelude.unknown
@@ -33,7 +32,7 @@ local FIELDS = {
     flags = { "table", "flags argument to redis.register_function must be a table representing function flags" },
 }
 
--- A number does where a text is due, as everywhere in Lua.
+-- Numbers are accepted as strings, as everywhere in Lua.
 local function is_a(wanted, value)
     return type(value) == wanted or wanted == "string" and type(value) == "number"
 end

@@ -1,10 +1,10 @@
-//! Lua's patterns, matched with bounds: Lua's own matcher recurses on the C stack as deep as a
-//! subject is long, and nothing interrupts it.
+//! Lua pattern matching with limits on depth and steps. Lua's own matcher can overflow the C stack
+//! and cannot be interrupted.
 
 use crate::native::{NativeError, Steps, text};
 
 const CAPTURES_MAX: usize = 32;
-/// How deep matches may be nested: by captures and by items that try again.
+/// The recursion limit. Captures and backtracking recurse.
 const DEPTH_MAX: usize = 200;
 const ESCAPE: u8 = b'%';
 
@@ -16,15 +16,15 @@ enum Capture {
     Position(usize),
 }
 
-/// What a capture gives.
+/// The value of a capture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Captured<'s> {
     Text(&'s [u8]),
-    /// Counted from 1.
+    /// A 1-based position.
     Position(usize),
 }
 
-/// One pattern on one subject.
+/// Matches one pattern against one subject.
 pub(super) struct Matcher<'s, 'l, 'b> {
     subject: &'s [u8],
     pattern: &'s [u8],
@@ -46,7 +46,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         }
     }
 
-    /// Finds the first match at or after `from`: where it begins and ends.
+    /// Returns the start and end of the first match at or after `from`.
     pub(super) fn find(
         &mut self,
         from: usize,
@@ -65,7 +65,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         Ok(None)
     }
 
-    /// The captures of the last match; the whole match where the pattern has none.
+    /// The captures of the last match, or the whole match if the pattern has none.
     pub(super) fn captured(&self, whole: (usize, usize)) -> Result<Vec<Captured<'s>>, NativeError> {
         if self.captures.is_empty() {
             return Ok(vec![Captured::Text(self.part(whole.0, whole.1))]);
@@ -111,7 +111,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
                 return Ok(Some(at));
             };
             match (byte, self.byte(item + 1)) {
-                // Lua 5.1 reads patterns as texts in C.
+                // Lua 5.1 reads patterns as C strings.
                 (0, _) => return Ok(Some(at)),
                 (b'(', Some(b')')) => return self.open(Capture::Position(at), at, item + 2),
                 (b'(', _) => return self.open(Capture::Open(at), at, item + 1),
@@ -137,7 +137,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         }
     }
 
-    /// One class with what follows it: `*`, `+`, `-`, `?` or nothing.
+    /// Matches one character class with its optional `*`, `+`, `-` or `?`.
     fn single(&mut self, at: usize, item: usize) -> Result<Next, NativeError> {
         let end = self.class_end(item)?;
         let fits = self.fits(at, item, end);
@@ -225,7 +225,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         }
     }
 
-    /// `%b()`: from an opening byte to the one that closes it.
+    /// `%b()`: a balanced pair of delimiters.
     fn balanced(&mut self, at: usize, item: usize) -> Found {
         let (Some(open), Some(close)) = (self.byte(item), self.byte(item + 1)) else {
             return text("unbalanced pattern");
@@ -248,7 +248,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         Ok(None)
     }
 
-    /// `%f[set]`: where the set begins to fit.
+    /// `%f[set]`: a position where the previous byte is outside the set and the next is inside.
     fn frontier(&mut self, at: usize, item: usize) -> Found {
         if self.byte(item) != Some(b'[') {
             return text("missing '[' after '%f' in pattern");
@@ -261,7 +261,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         Ok(begins.then_some(end))
     }
 
-    /// `%1`: the same as a capture before.
+    /// `%1`: a back reference.
     fn back(&self, at: usize, digit: u8) -> Found {
         let index = usize::from(digit).checked_sub(usize::from(b'1'));
         let capture = index.and_then(|index| self.captures.get(index));
@@ -273,8 +273,8 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         Ok(rest.starts_with(same).then(|| at + same.len()))
     }
 
-    /// Where a class that begins at `item` ends.
-    fn class_end(&self, item: usize) -> Found2 {
+    /// The end of the character class that starts at `item`.
+    fn class_end(&self, item: usize) -> Result<usize, NativeError> {
         match self.byte(item) {
             Some(ESCAPE) if self.byte(item + 1).is_none() => {
                 text("malformed pattern (ends with '%')")
@@ -282,7 +282,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
             Some(ESCAPE) => Ok(item + 2),
             Some(b'[') => {
                 let mut at = item + 1 + usize::from(self.byte(item + 1) == Some(b'^'));
-                // A bracket that stands first belongs to the set.
+                // A `]` in first place is a member of the set.
                 loop {
                     match self.byte(at) {
                         None => return text("malformed pattern (missing ']')"),
@@ -342,8 +342,6 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         is_complement
     }
 }
-
-type Found2 = Result<usize, NativeError>;
 
 enum Next {
     Go(usize, usize),

@@ -1,8 +1,9 @@
--- What scripts see of Lua: run once in each new state, with the native functions as its argument.
+-- Builds the environment that scripts see. Runs once per Lua state, with the table of natives as
+-- its argument.
 --
--- Plain Lua 5.1 has no read-only tables. A protected table is an empty proxy whose metatable finds
--- everything in the real one and refuses assignments; what could reach around it (rawset,
--- setmetatable, table.insert and the like) is replaced by functions that know the proxies.
+-- Stock Lua 5.1 has no read-only tables. A protected table is an empty proxy whose metatable reads
+-- from the real table and refuses writes. Functions that bypass metatables (rawset, setmetatable,
+-- table.insert and so on) are replaced by versions that know about proxies.
 
 local native = ...
 local READONLY = "Attempt to modify a readonly table"
@@ -17,17 +18,17 @@ local concat, foreachi, insert, remove, sort = table.concat, table.foreachi, tab
 -- Keeping them interned means that it allocates nothing there.
 native.pinned_strings = { "C stack overflow", "cannot resume non-suspended coroutine", "error in error handling" }
 
--- Proxies and the tables that they stand for.
+-- Maps each proxy to its real table.
 local real = {}
--- What getmetatable answers for proxies that are to have a metatable.
+-- Maps a proxy to the metatable that getmetatable reports for it.
 local shown = {}
 
 local function refuse()
     error(READONLY, 2)
 end
 
--- Errors of the language's own functions would name the line here, where they are called: what they would
--- refuse is refused before, at the script's line. The letters are those of `Takes::of`.
+-- An argument error from a built-in function would name a line of this file. So wrappers check
+-- arguments first, and raise the error at the script's line. `ArgType::of` defines the letters.
 local function expect_table(letters, ...)
     if type((...)) ~= "table" then
         native.expect(letters, ...)
@@ -40,9 +41,8 @@ local function protect(content)
     return proxy
 end
 
--- What a native function raises is a value of the host's: whoever catches it is given what it stands
--- for, a text or a table. Native functions are called directly, as a function in Lua between them
--- and a script would hide the script's line after `return redis.call(…)`.
+-- Native functions raise userdata, which must become a string or table before a script sees it.
+-- They are not wrapped in Lua functions, because a tail call would then lose the script's line.
 local function caught(ok, ...)
     local problem = ...
     if not ok and type(problem) == "userdata" then
@@ -51,13 +51,13 @@ local function caught(ok, ...)
     return ok, ...
 end
 
--- ---- the language's own functions that must not reach around proxies ---------------------------
+-- ---- built-in functions that must not bypass proxies -------------------------------------------
 
 local globals = {}
 
 globals.assert, globals.error, globals.ipairs = assert, error, ipairs
 
--- As in Redis, who catches an error that is a table with a text is given the text.
+-- As in Redis, pcall returns the message of an error table instead of the table.
 local function caught_text(ok, ...)
     if not ok then
         local problem = ...
@@ -161,7 +161,7 @@ end
 
 globals.unpack = unpack
 
--- Those that do nothing here: the collector's pace is the host's.
+-- Accepted and ignored: the host controls the collector.
 local COLLECTOR_OPTIONS = { stop = true, restart = true, setpause = true, setstepmul = true }
 
 globals.collectgarbage = function(what, argument)
@@ -274,7 +274,7 @@ end
 local strings = copy(string)
 strings.find, strings.match, strings.rep = native.find, native.match, native.rep
 
--- The text that takes a match's place, behind where the match begins and ends.
+-- Returns the first and last position of a match, and its replacement.
 local function replaced(replacement, subject, first, last, capture, ...)
     if first == nil then
         return nil
@@ -328,7 +328,7 @@ strings.gsub = function(...)
     return concat(pieces), count
 end
 
--- Functions do not leave as bytes, and no bytes become a function.
+-- Bytecode can be neither dumped nor loaded.
 strings.dump = function()
     return "\27"
 end
@@ -419,7 +419,7 @@ end
 
 globals.redis = protect(redis)
 
--- ---- what a script runs in ---------------------------------------------------------------------
+-- ---- global environment ------------------------------------------------------------------------
 
 local function unknown(_, name)
     error(UNKNOWN .. tostring(name) .. "'", 2)

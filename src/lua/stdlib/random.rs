@@ -1,5 +1,5 @@
-//! `math.random` and `math.randomseed`: the 48-bit congruential generator of drand48, which Redis uses,
-//! so that a seed gives the same numbers everywhere.
+//! `math.random` and `math.randomseed`. They use the drand48 generator, as Redis does, so a seed
+//! gives the same numbers on both.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -11,11 +11,11 @@ use crate::native::{self, ArgType, NativeError, bad_argument, number_at, text};
 const MASK: u64 = (1 << 48) - 1;
 const FACTOR: u64 = 0x5_deec_e66d;
 const STEP: u64 = 0xb;
-/// Where the generator begins that nobody seeded.
+/// The state before the first `randomseed`.
 const UNSEEDED: u64 = 0x1234_abcd_330e;
 const LARGEST: f64 = 2_147_483_647.0;
 
-/// Puts the functions into the prelude's table.
+/// Adds the functions to the table of natives.
 pub(crate) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
     let state = Rc::new(Cell::new(UNSEEDED));
     let seeded = Rc::clone(&state);
@@ -42,7 +42,7 @@ fn next(state: &Cell<u64>) -> f64 {
     number % LARGEST / LARGEST
 }
 
-/// A share of the numbers up to a bound, or between two of them.
+/// Scales a number in [0, 1) to the range that the arguments give.
 fn between(lua: &Lua, share: f64, arguments: &MultiValue) -> Result<f64, NativeError> {
     let bound =
         |number| number_at(lua, arguments, number).map(|bound| f64::from(native::int(bound)));

@@ -1,4 +1,4 @@
-//! The native part of the `redis` table: commands, errors, the log.
+//! The Rust part of the `redis` table: commands, error handling and logging.
 
 use std::rc::Rc;
 
@@ -23,7 +23,7 @@ const REPLICATION: [(&str, i64); 5] = [
     ("REPL_ALL", 3),
 ];
 
-/// Puts the functions and constants into the prelude's table.
+/// Adds the functions and constants to the table of natives.
 pub(crate) fn register(
     lua: &Lua,
     into: &Table,
@@ -59,7 +59,7 @@ pub(crate) fn register(
     into.raw_set("error_text", lua.create_function(error_text)?)
 }
 
-/// Executes the commands of scripts: the core does, as soon as the stack gives way.
+/// Executes a script's commands by yielding to the server.
 pub(crate) struct Commands<'a> {
     pub yielder: &'a Yielder<(), Request>,
     pub mailbox: &'a Mailbox,
@@ -116,9 +116,9 @@ fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str>
     Ok(())
 }
 
-/// The text of an error reply: with a code word, on one line.
+/// Formats an error reply: one line that starts with an error code.
 fn error_text(text: &[u8]) -> Vec<u8> {
-    // A text in C, without the end of a line.
+    // Redis reads it as a C string and drops trailing line ends.
     let text = text.split(|&byte| byte == 0).next().unwrap_or_default();
     let text = text.strip_prefix(b"-").unwrap_or(text);
     let end = text.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
@@ -166,9 +166,9 @@ fn log(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
     }
     let message = String::from_utf8_lossy(&message);
     match level {
-        0 | 1 => debug!(%message, "a script says"),
-        2 => info!(%message, "a script says"),
-        3 => warn!(%message, "a script says"),
+        0 | 1 => debug!(%message, "script log"),
+        2 => info!(%message, "script log"),
+        3 => warn!(%message, "script log"),
         _ => return reply("Invalid debug level."),
     }
     Ok(())
@@ -178,7 +178,7 @@ fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, NativeError> 
     let (1, Some(value)) = (arguments.len(), arguments.pop_front()) else {
         return reply("wrong number of arguments");
     };
-    // What is no text counts as an empty one, as in Redis.
+    // Other types count as the empty string, as in Redis.
     let digest = match lua.coerce_string(value)? {
         Some(text) => ScriptSha::of(&text.as_bytes()),
         None => ScriptSha::of(b""),
@@ -186,12 +186,12 @@ fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, NativeError> 
     Ok(digest.as_str().to_owned())
 }
 
-/// Effects are always logged: what Redis lets a script switch off is checked and not done.
+/// Validates the flags and ignores them: every write is always replicated.
 fn set_repl(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
     let (1, Some(flags)) = (arguments.len(), arguments.pop_front()) else {
         return reply("redis.set_repl() requires two arguments.");
     };
-    // What is no number counts as REPL_NONE, as in Redis.
+    // Other types count as REPL_NONE, as in Redis.
     let flags = native::int(lua.coerce_number(flags)?.unwrap_or_default());
     if (0..=3).contains(&flags) {
         Ok(())
@@ -217,7 +217,7 @@ fn set_protocol(
     Ok(())
 }
 
-/// What a script's error is, and where it was raised: run by Lua where the error happens.
+/// The message handler: converts an error to a table with `err`, `source` and `line`.
 pub(crate) fn describe(lua: &Lua, mailbox: &Mailbox, error: Value) -> mlua::Result<Table> {
     let at = position(lua);
     mailbox.position.replace(at.clone());
@@ -263,7 +263,7 @@ fn shown(lua: &Lua, error: &Value) -> Vec<u8> {
     text
 }
 
-/// What an error of Lua says, without what mlua puts around it.
+/// The message of a Lua error, without mlua's prefix and traceback.
 pub(crate) fn message(lua: &Lua, error: &mlua::Error) -> String {
     match error {
         mlua::Error::SyntaxError { message, .. } | mlua::Error::RuntimeError(message) => {

@@ -1,22 +1,22 @@
-//! `string.find`, `match`, `gmatch`, `gsub` and `rep`, with bounds on their steps and results.
+//! `string.find`, `match`, `gmatch`, `gsub` and `rep`, with limits on their work and their results.
 
 use mlua::{Function, IntoLua, Lua, MultiValue, String as LuaString, Value};
 
 use super::pattern::{Captured, Matcher};
 use crate::limits;
-use crate::native::ArgType::{self, MaybeNumber, Number, Text};
+use crate::native::ArgType::{self, Number, OptionalNumber, Str};
 use crate::native::{self, NativeError, Steps, bad_argument, text};
 use crate::output::{Output, TOO_LARGE};
 
-/// Bytes that mean something else than themselves in a pattern.
+/// Bytes with a special meaning in a pattern.
 const SPECIALS: &[u8] = b"^$*+?.([%-";
 
-/// Puts the functions into the prelude's table.
+/// Adds the functions to the table of natives.
 pub(crate) fn register(lua: &Lua, into: &mlua::Table) -> mlua::Result<()> {
-    const SEARCHED: &[ArgType] = &[Text, Text, MaybeNumber];
+    const SEARCHED: &[ArgType] = &[Str, Str, OptionalNumber];
     into.raw_set("find", native::function(lua, SEARCHED, find)?)?;
     into.raw_set("match", native::function(lua, SEARCHED, first_match)?)?;
-    into.raw_set("gmatch", native::function(lua, &[Text, Text], every_match)?)?;
+    into.raw_set("gmatch", native::function(lua, &[Str, Str], every_match)?)?;
     into.raw_set("gmatch_next", native::function(lua, &[], gmatch_next)?)?;
     into.raw_set("gsub_next", native::function(lua, &[], gsub_next)?)?;
     let gsub = native::function(lua, &[], substitute)?;
@@ -25,13 +25,12 @@ pub(crate) fn register(lua: &Lua, into: &mlua::Table) -> mlua::Result<()> {
         "check_gsub",
         native::function(lua, &[], check_substitution)?,
     )?;
-    into.raw_set("rep", native::function(lua, &[Text, Number], repeated)?)
+    into.raw_set("rep", native::function(lua, &[Str, Number], repeated)?)
 }
 
 type Searched = (LuaString, LuaString, Option<f64>, Option<Value>);
 
-/// Where a search begins, counted from 0: Lua counts from 1, and from the end backwards.
-/// What lies behind the end counts as the end.
+/// Converts Lua's `init` argument (1-based, negative from the end) to an offset within the subject.
 fn start(init: Option<f64>, len: usize) -> usize {
     let init = init.map_or(1, native::long);
     let from = if init < 0 {
@@ -54,7 +53,7 @@ fn values(lua: &Lua, captured: Vec<Captured<'_>>) -> Result<MultiValue, NativeEr
     Ok(values.collect::<mlua::Result<MultiValue>>()?)
 }
 
-/// A pattern without the mark that ties it to the place where the search begins.
+/// Splits a leading `^` off a pattern.
 fn anchored(pattern: &[u8]) -> (bool, &[u8]) {
     match pattern.strip_prefix(b"^") {
         Some(rest) => (true, rest),
@@ -180,10 +179,10 @@ fn next_match(
     Ok(found)
 }
 
-/// What Lua's `gsub` says of its arguments.
+/// Checks the arguments of `gsub` as Lua does.
 fn check_substitution(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
-    native::text_at(lua, &arguments, 1)?;
-    native::text_at(lua, &arguments, 2)?;
+    native::string_at(lua, &arguments, 1)?;
+    native::string_at(lua, &arguments, 2)?;
     match arguments.get(2) {
         Some(
             Value::String(_)
@@ -214,7 +213,7 @@ fn substitute(
     let (is_anchored, pattern) = anchored(&pattern);
     let limit = limit.map_or(f64::INFINITY, |limit| native::int(limit).into());
     let mut steps = Steps::new(lua);
-    // A capture that is never closed matters only to who asks for it.
+    // An unclosed capture is an error only if the replacement uses captures.
     let uses_captures = replacement
         .windows(2)
         .any(|pair| matches!(pair, [b'%', b'1'..=b'9']));
@@ -249,7 +248,7 @@ fn substitute(
     Ok((result.finish(lua)?, count))
 }
 
-/// Appends the replacement with its `%0` to `%9` filled in.
+/// Appends the replacement, with `%0` to `%9` expanded.
 fn fill(
     replacement: &[u8],
     matched: &[u8],
@@ -259,9 +258,9 @@ fn fill(
     let mut parts = replacement.split(|&byte| byte == b'%');
     result.put(parts.next().unwrap_or_default());
     while let Some(part) = parts.next() {
-        // A part begins with what the sign before it asks for; an empty one stands between two signs.
+        // Each part starts with the character after a `%`. An empty part means `%%`.
         let Some((&code, text)) = part.split_first() else {
-            // What follows the last sign is the end of a text in C.
+            // After a trailing `%`, Lua copies the C string's terminator.
             let Some(text) = parts.next() else {
                 result.push(0);
                 break;

@@ -1,26 +1,26 @@
-//! The `struct` library: numbers and strings in binary layouts.
+//! The `struct` library: packs numbers and strings by a format string.
 
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
-use crate::native::ArgType::{MaybeNumber, Text};
-use crate::native::{self, NativeError, bad_argument, number_at, text, text_at};
+use crate::native::ArgType::{OptionalNumber, Str};
+use crate::native::{self, NativeError, bad_argument, number_at, string_at, text};
 use crate::output::Output;
 
 const INTEGER_BYTES_MAX: usize = 32;
-/// Bytes of an integer that count: the others are zeros.
+/// Wider integers are padded with zeros.
 const INTEGER_BYTES_USED: usize = 8;
 
-/// Makes the library's table.
+/// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
-    const UNPACKED: &[native::ArgType] = &[Text, Text, MaybeNumber];
-    library.raw_set("pack", native::function(lua, &[Text], pack)?)?;
+    const UNPACKED: &[native::ArgType] = &[Str, Str, OptionalNumber];
+    library.raw_set("pack", native::function(lua, &[Str], pack)?)?;
     library.raw_set("unpack", native::function(lua, UNPACKED, unpack)?)?;
-    library.raw_set("size", native::function(lua, &[Text], size)?)?;
+    library.raw_set("size", native::function(lua, &[Str], size)?)?;
     Ok(library)
 }
 
-/// One item of a layout.
+/// One item of a format string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Item {
     Padding,
@@ -28,11 +28,11 @@ enum Item {
     Unsigned(usize),
     Float,
     Double,
-    /// A string that ends in a zero byte.
+    /// A NUL-terminated string.
     Terminated,
-    /// So many bytes; 0 for as many as there are.
+    /// A string of fixed length. 0 means the whole string.
     Bytes(usize),
-    /// A letter or digit without a meaning.
+    /// An invalid format letter or digit.
     Unknown(u8),
 }
 
@@ -47,7 +47,7 @@ impl Item {
         }
     }
 
-    /// How much padding it has before it at this position. Strings stand anywhere.
+    /// The padding before this item at offset `at`. Strings are not aligned.
     const fn padding(self, at: usize, alignment: usize) -> usize {
         let bytes = match self {
             Self::Bytes(_) => 0,
@@ -55,14 +55,14 @@ impl Item {
         };
         let align = if bytes < alignment { bytes } else { alignment };
         match align.checked_sub(1) {
-            // As struct.c does it, also for sizes that are no power of two.
+            // Redis uses this formula even for sizes that are not powers of two.
             Some(mask) => (align - (at & mask)) & mask,
             None => 0,
         }
     }
 }
 
-/// Reads a layout item by item.
+/// Parses a format string item by item.
 struct Layout<'f> {
     rest: &'f [u8],
     is_little: bool,
@@ -72,7 +72,7 @@ struct Layout<'f> {
 impl<'f> Layout<'f> {
     fn new(format: &'f [u8]) -> Self {
         Self {
-            // A format is a text in C.
+            // Redis reads the format as a C string.
             rest: format.split(|&byte| byte == 0).next().unwrap_or_default(),
             is_little: true,
             alignment: 1,
@@ -108,7 +108,7 @@ impl<'f> Layout<'f> {
         }
     }
 
-    /// The next item, and how much padding stands before it at this position.
+    /// The next item, and the padding before it at offset `at`.
     fn next(&mut self, at: usize) -> Result<Option<(Item, usize)>, NativeError> {
         while let Some((&code, rest)) = self.rest.split_first() {
             self.rest = rest;
@@ -161,7 +161,7 @@ fn unknown<R>(option: u8) -> Result<R, NativeError> {
     bad_argument(1, format!("invalid format option '{}'", char::from(option)))
 }
 
-/// A number as 64 bits, negative ones as their complement.
+/// A number as 64 bits, in two's complement.
 fn integer(number: f64) -> u64 {
     if number < 0.0 {
         (number as i64).cast_unsigned()
@@ -171,8 +171,8 @@ fn integer(number: f64) -> u64 {
 }
 
 fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, NativeError> {
-    let format = text_at(lua, &arguments, 1)?;
-    // One that is missing is nil here, not absent.
+    let format = string_at(lua, &arguments, 1)?;
+    // Redis reports the first missing argument as nil, not as "no value".
     arguments.push_back(Value::Nil);
     let format = format.as_bytes();
     let mut layout = Layout::new(&format);
@@ -216,14 +216,14 @@ fn pack_string(
     item: Item,
     packed: &mut Output,
 ) -> Result<(), NativeError> {
-    let string = text_at(lua, arguments, number)?;
+    let string = string_at(lua, arguments, number)?;
     let string = string.as_bytes();
     let count = match item {
         Item::Bytes(count) if count > 0 => count,
         _ => string.len(),
     };
     let Some(part) = string.get(..count) else {
-        // struct.c has gone on to the next one when it looks.
+        // Redis blames the following argument.
         return bad_argument(number + 1, "string too short");
     };
     packed.put(part);
@@ -240,7 +240,7 @@ fn unpack(
     let (format, data) = (format.as_bytes(), data.as_bytes());
     let mut at = match from.map_or(1, native::long) {
         0 => return bad_argument(3, "offset must be 1 or greater"),
-        // What is below it lies far behind the end.
+        // A negative offset wraps around, far past the end.
         from => usize::try_from(from).unwrap_or(usize::MAX) - 1,
     };
     let mut layout = Layout::new(&format);
@@ -279,7 +279,7 @@ fn unpack(
     Ok(found)
 }
 
-/// `c0` takes as many bytes as the number before it says.
+/// `c0` takes its length from the previous value.
 fn count_before(lua: &Lua, found: &mut MultiValue) -> Result<usize, NativeError> {
     let before = found.pop_back().unwrap_or(Value::Nil);
     match lua.coerce_number(before)? {

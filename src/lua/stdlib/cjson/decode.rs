@@ -1,4 +1,4 @@
-//! JSON text to Lua values.
+//! `cjson.decode`: JSON to Lua values.
 
 use mlua::{Lua, Value};
 
@@ -25,7 +25,7 @@ pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value,
     }
 }
 
-/// What stands in the text, and where it began.
+/// A JSON token.
 #[derive(Clone, Debug, PartialEq)]
 enum Token {
     ObjectBegin,
@@ -43,7 +43,7 @@ enum Token {
 }
 
 impl Token {
-    /// Its name in errors.
+    /// The name that lua-cjson uses in errors.
     const fn name(&self) -> &'static str {
         match self {
             Self::ObjectBegin => "T_OBJ_BEGIN",
@@ -66,9 +66,9 @@ struct Reader<'a> {
     lua: &'a Lua,
     json: &'a [u8],
     at: usize,
-    /// Where the last token began.
+    /// The offset of the last token.
     start_of_last: usize,
-    /// Where it went wrong, if it did.
+    /// The offset to report in an error.
     wrong_at: usize,
     settings: &'a Settings,
     steps: Steps<'a>,
@@ -79,9 +79,9 @@ impl Reader<'_> {
         self.json.get(self.at..).unwrap_or_default()
     }
 
-    /// Says what should have stood at the last token's place.
+    /// Fails with "Expected X but found Y" for the last token.
     fn expected<R>(&mut self, what: &str) -> Result<R, NativeError> {
-        // The token is read again, from where it began, to name it.
+        // Read the token again to get its name.
         let at = self.at;
         self.at = self.start_of_last;
         let found = self.token()?;
@@ -261,7 +261,7 @@ impl Reader<'_> {
         }
     }
 
-    /// What follows a backslash; false if nothing may.
+    /// Decodes the escape after a backslash. Returns false if it is invalid.
     fn escape(&mut self, string: &mut Vec<u8>) -> bool {
         let Some(&code) = self.rest().first() else {
             return false;
@@ -316,8 +316,8 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a number begins here that JSON does not have: a sign or zeros before it, a hexadecimal one,
-/// no number at all.
+/// Whether the text starts with a number that strict JSON forbids: a plus sign, leading zeros,
+/// hexadecimal, infinity or NaN.
 fn is_extended(text: &[u8]) -> bool {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     match *digits {

@@ -1,4 +1,4 @@
-//! Lua values to JSON text.
+//! `cjson.encode`: Lua values to JSON.
 
 use mlua::{Lua, Table, Value};
 
@@ -110,7 +110,7 @@ impl Writer<'_, '_> {
         self.object(table, depth)
     }
 
-    /// Whether an array has so many holes that it is written as an object.
+    /// Whether an array is so sparse that it is encoded as an object.
     fn is_too_sparse(&self, len: usize, count: usize) -> Result<bool, NativeError> {
         let (converts, ratio, safe) = self.settings.sparse;
         if ratio > 0 && len > count.saturating_mul(ratio) && len > safe {
@@ -164,7 +164,7 @@ impl Writer<'_, '_> {
     }
 }
 
-/// A number with so many significant digits, as C's `%.*g` writes it.
+/// Formats a number like C's `%.*g`.
 fn general(number: f64, precision: usize) -> String {
     let scientific = format!("{number:.*e}", precision.saturating_sub(1));
     let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
@@ -178,7 +178,7 @@ fn general(number: f64, precision: usize) -> String {
     trimmed(&format!("{number:.decimals$}")).to_owned()
 }
 
-/// Without zeros at the end of a fraction.
+/// Removes trailing zeros from a fraction.
 fn trimmed(digits: &str) -> &str {
     if digits.contains('.') {
         digits.trim_end_matches('0').trim_end_matches('.')

@@ -1,6 +1,6 @@
-//! Numbers at the front of a text, as C's `strtod` finds them. Caller: `reader`.
+//! Parses a number at the start of a string, as C's `strtod` does.
 
-/// The number that the text begins with, and how many bytes it has; the longest one counts.
+/// The longest number at the start of `text`, and its length in bytes.
 pub(super) fn prefix(text: &[u8]) -> Option<(f64, usize)> {
     let sign_bytes = usize::from(matches!(text, [b'-' | b'+', ..]));
     let rest = text.get(sign_bytes..).unwrap_or_default();
@@ -28,7 +28,7 @@ fn digits_count(text: &[u8], is_digit: fn(&u8) -> bool) -> usize {
     text.iter().take_while(|byte| is_digit(byte)).count()
 }
 
-/// Without a fraction or an exponent.
+/// Hexadecimal integers only: no fraction or exponent.
 fn hexadecimal(text: &[u8]) -> Option<(f64, usize)> {
     let digits = match text {
         [b'0', b'x' | b'X', digits @ ..] => digits,
