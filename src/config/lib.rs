@@ -448,6 +448,7 @@ impl Default for Config {
 
 impl Config {
     /// What no option has been applied to yet.
+    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn unset() -> Self {
         Self {
             settings: Settings::default(),
