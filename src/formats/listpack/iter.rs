@@ -131,6 +131,7 @@ impl<'a> Positions<'a> {
     /// The positions together with the elements.
     #[inline]
     #[must_use]
+    #[deprecated(note = "zip `positions()` with `iter()` instead")]
     pub fn with_elements(self) -> impl DoubleEndedIterator<Item = (Position, Element<'a>)> {
         WithElements(self.0)
     }

@@ -165,6 +165,7 @@ impl<W: Write> RdbWriter<W> {
     ///
     /// # Errors
     /// As `new`.
+    #[deprecated(note = "Holdfast writes no module AUX records; this will be removed")]
     pub fn module_aux(&mut self, id: u64, when: u64, payload: &[u8]) -> io::Result<()> {
         self.output.byte(opcode::MODULE_AUX)?;
         self.output.length(id)?;
