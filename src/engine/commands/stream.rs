@@ -78,4 +78,6 @@ fn counter(number: u64) -> i64 {
 }
 
 #[cfg(test)]
+mod lag_tests;
+#[cfg(test)]
 mod tests;

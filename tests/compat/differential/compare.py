@@ -105,13 +105,15 @@ def _without_clock(reply):
     if kind == ":" and (abs(int(value)) > 1_000_000_000_000 or 100 <= int(value) <= _CLOCK_MS):
         return kind, "time"
     if kind == "%":
-        return kind, [(name, "time" if name[1] in _CLOCK_FACTS else _without_clock(fact)) for name, fact in value]
+        return kind, [(name, "time" if name[1] in _CLOCK_FACTS else _without_clock(fact)) for name, fact in value if name[1] not in known.GROUP_PROGRESS]
     if kind == "*" and value:
         pending = len(value) == 4 and [item[0] for item in value] == ["$", "$", ":", ":"]
         items = [_without_clock(item) for item in value]
         for place, name in enumerate(value[:-1]):
             if isinstance(name[1], str) and name[1] in _CLOCK_FACTS and value[place + 1][0] == ":":
                 items[place + 1] = "time"
+            if isinstance(name[1], str) and name[1] in known.GROUP_PROGRESS:
+                items[place + 1] = "progress"
         if pending:
             items[2] = "time"
         return kind, items

@@ -72,6 +72,10 @@ SHAPES = {
     "wait": "durable writes count: tests/cluster",
 }
 
+# Facts of XINFO that are not compared. Redis 7.0 miscounts them after XTRIM or XDEL of unread entries and takes any
+# ENTRIESREAD. Holdfast has the values of Redis 8.8, which src/engine/commands/stream/lag_tests.rs checks.
+GROUP_PROGRESS = {"entries-read", "lag"}
+
 # Only among members of one score has a range by text a meaning: for others Redis's manual leaves open what it holds.
 _BY_TEXT = ("zrangebylex", "zrevrangebylex", "zlexcount", "zremrangebylex")
 _BRING_SCORES = ("zincrby", "zunionstore", "zinterstore", "zdiffstore", "zrangestore", "geoadd", "geosearchstore", "georadius", "copy", "rename", "renamenx", "restore")

@@ -4,14 +4,16 @@ use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
 use super::effects::Place;
-use super::{count, ids};
+use super::{count, counter, ids};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags, Group as CommandGroup, KeySpec};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
+use crate::keyspace::Mode;
 use crate::notify::NotifyClasses;
+use crate::number::DecimalBuffer;
 use crate::value::Value;
 use crate::values::stream::{Group, StreamValue};
 
@@ -106,6 +108,8 @@ struct Options<'a> {
     id: &'a [u8],
     may_create_stream: bool,
     entries_read: Option<u64>,
+    /// `entries_read` is lower than the client's value.
+    is_capped: bool,
 }
 
 impl<'a> Options<'a> {
@@ -119,6 +123,7 @@ impl<'a> Options<'a> {
             id: args.next()?,
             may_create_stream: false,
             entries_read: None,
+            is_capped: false,
         };
         while !args.is_done() {
             if creates && args.accept("MKSTREAM") {
@@ -135,6 +140,30 @@ impl<'a> Options<'a> {
             }
         }
         Ok(options)
+    }
+
+    /// Lowers ENTRIESREAD to the number of entries ever added. Replay takes the logged value as it
+    /// is: logs of version 0.1.0 hold uncapped values, and the digests in them cover the counter.
+    fn cap_entries_read(&mut self, mode: Mode, entries_added: u64) {
+        if mode == Mode::Execute && self.entries_read > Some(entries_added) {
+            self.entries_read = Some(entries_added);
+            self.is_capped = true;
+        }
+    }
+
+    /// Logs the command with the counter that was stored.
+    fn log(&self, context: &mut WriteContext<'_>, subcommand: &[u8]) {
+        let Some(read) = self.entries_read.filter(|_| self.is_capped) else {
+            return context.log_as_given();
+        };
+        let mut text = DecimalBuffer::new();
+        let Place { key, group } = self.place;
+        let mut command: Vec<&[u8]> = vec![b"XGROUP", subcommand, key.bytes, group, self.id];
+        if self.may_create_stream {
+            command.push(b"MKSTREAM");
+        }
+        command.extend_from_slice(&[b"ENTRIESREAD", text.format(counter(read))]);
+        context.log(&command);
     }
 }
 
@@ -173,11 +202,16 @@ pub(super) fn no_group(key: &[u8], group: &[u8]) -> CommandError {
     }
 }
 
-/// Tells of a change of a group, and records it.
+/// Announces a change of a group, and logs the command as given.
 fn changed(context: &mut WriteContext<'_>, place: Place<'_>, event: &'static str) {
+    announce(context, place, event);
+    context.log_as_given();
+}
+
+/// Marks the key dirty and notifies subscribers.
+fn announce(context: &mut WriteContext<'_>, place: Place<'_>, event: &'static str) {
     context.changed_beside(place.key);
     context.notify(place.key, NotifyClasses::STREAM, event);
-    context.log_as_given();
 }
 
 fn create(
@@ -185,7 +219,7 @@ fn create(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let options = Options::read(context, args, true)?;
+    let mut options = Options::read(context, args, true)?;
     let place = options.place;
     let found = context.get::<StreamValue>(place.key)?;
     let is_new = found.is_none();
@@ -199,14 +233,16 @@ fn create(
     if found.is_some_and(|stream| stream.group(place.group).is_some()) {
         return Err(CommandError::GroupExists);
     }
+    let entries_added = found.map_or(0, StreamValue::entries_added);
+    options.cap_entries_read(context.keyspace.mode(), entries_added);
     let stream = context.get_or_create::<StreamValue>(place.key)?;
     stream.put_group(place.group, Group::new(last_id, options.entries_read));
     if is_new {
         context.changed(place.key, NotifyClasses::STREAM, "xgroup-create");
-        context.log_as_given();
     } else {
-        changed(context, place, "xgroup-create");
+        announce(context, place, "xgroup-create");
     }
+    options.log(context, b"CREATE");
     reply.ok();
     Ok(())
 }
@@ -216,8 +252,10 @@ fn setid(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let options = Options::read(context, args, false)?;
-    let last = stream(context, options.place)?.last_id();
+    let mut options = Options::read(context, args, false)?;
+    let stream = stream(context, options.place)?;
+    let (last, entries_added) = (stream.last_id(), stream.entries_added());
+    options.cap_entries_read(context.keyspace.mode(), entries_added);
     let group = group(context, options.place)?;
     // Unlike CREATE this takes `-` and `+` as well, in Redis too.
     group.last_id = match options.id {
@@ -225,7 +263,8 @@ fn setid(
         text => ids::parse_or_edge(text, 0)?,
     };
     group.entries_read = options.entries_read;
-    changed(context, options.place, "xgroup-setid");
+    announce(context, options.place, "xgroup-setid");
+    options.log(context, b"SETID");
     reply.ok();
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! How far a group has come: how many entries it has read, and how many are left.
+//! A consumer group's progress: its `entries-read` counter and its lag.
 //!
-//! Called by the commands that deliver, and by XINFO. Nothing counts the entries before an id; the
-//! number follows from the stream's counters as long as no deletion stands in the way. What cannot
-//! be known is said to be unknown, never guessed.
+//! Used by XREADGROUP and XINFO. The stream does not count the entries before an id. That number
+//! follows from its counters unless a deleted entry is in the way, and is then unknown. The values
+//! are those of Redis 8.8, except that the lag is never negative.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -10,7 +10,7 @@ use super::StreamValue;
 use super::group::Group;
 
 impl StreamValue {
-    /// How many entries had ever been added when the one with this id was, where that can be told.
+    /// The number of entries ever added up to and including `id`, if it is known.
     #[must_use]
     pub fn entries_read_at(&self, id: StreamId) -> Option<u64> {
         let added = self.entries_added();
@@ -20,52 +20,59 @@ impl StreamValue {
         if self.is_empty() && id <= self.last_id() {
             return Some(added);
         }
+        if id != StreamId::MIN && id < self.max_deleted_id() {
+            return None;
+        }
         if id >= self.last_id() {
             return (id == self.last_id()).then_some(added);
         }
-        let first = self.first_id();
-        let nothing_is_missing =
-            self.max_deleted_id() == StreamId::MIN || self.max_deleted_id() < first;
         let before_first = added.saturating_sub(self.len());
-        match id.cmp(&first) {
-            std::cmp::Ordering::Less if nothing_is_missing => Some(before_first),
-            std::cmp::Ordering::Equal if nothing_is_missing => Some(before_first + 1),
+        match id.cmp(&self.first_id()) {
+            std::cmp::Ordering::Less if self.has_no_gaps() => Some(before_first),
+            std::cmp::Ordering::Equal if self.has_no_gaps() => Some(before_first + 1),
             _ => None,
         }
     }
 
-    /// How many entries a group has not read yet, where that can be told. Less than none if the
-    /// group was told of more reads than there are entries.
+    /// The number of entries that a group has yet to read, if it is known.
     #[must_use]
     pub fn lag(&self, group: &Group) -> Option<i64> {
-        let added = self.entries_added().cast_signed();
-        if added == 0 {
-            return Some(0);
-        }
-        let counted = group.entries_read;
-        let read = counted
-            .filter(|_| !self.has_deleted_from(group.last_id))
-            .or_else(|| self.entries_read_at(group.last_id))?;
-        Some(added.wrapping_sub(read.cast_signed()))
+        let added = self.entries_added();
+        let unread = if added == 0 || self.is_empty() {
+            0
+        } else if group.last_id < self.first_id() && self.has_no_gaps() {
+            self.len()
+        } else {
+            let counted = group.entries_read;
+            let read = counted
+                .filter(|_| !self.has_deleted_from(group.last_id))
+                .or_else(|| self.entries_read_at(group.last_id))?;
+            // ENTRIESREAD and ENTRIESADDED can leave the counter above the number of entries.
+            added.saturating_sub(read)
+        };
+        Some(i64::try_from(unread).unwrap_or(i64::MAX))
     }
 
-    /// The number of read entries once a group has read the one with this id, its next one.
+    /// The group's counter after it has read `id`, its next entry.
     pub(super) fn entries_read_after(&self, group: &Group, id: StreamId) -> Option<u64> {
-        let counted = group.entries_read.filter(|_| !self.has_deleted_from(id));
-        match counted {
-            Some(read) => Some(read.saturating_add(1)),
+        // Counting on is right only if no entry after the last delivered one was trimmed or deleted.
+        let skips_none = group.last_id >= self.first_id() && !self.has_deleted_from(group.last_id);
+        match group.entries_read.filter(|_| skips_none) {
+            // The log stores the counter as a signed number.
+            Some(read) => Some(read.saturating_add(1).min(i64::MAX.unsigned_abs())),
             None if self.entries_added() > 0 => self.entries_read_at(id),
             None => group.entries_read,
         }
     }
 
-    /// Whether the last entry to be deleted, by id, stood at this id or behind it, and behind the
-    /// first one.
+    /// Whether XDEL has removed no entry after the first one.
+    fn has_no_gaps(&self) -> bool {
+        self.max_deleted_id() == StreamId::MIN || self.max_deleted_id() < self.first_id()
+    }
+
+    /// Whether XDEL has removed an entry at or after `from`.
     fn has_deleted_from(&self, from: StreamId) -> bool {
         let deleted = self.max_deleted_id();
-        !self.is_empty()
-            && deleted != StreamId::MIN
-            && self.first_id() <= deleted
-            && from <= deleted
+        !self.is_empty() && deleted != StreamId::MIN && from <= deleted
     }
 }
