@@ -5,7 +5,7 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use holdfast_engine::command::{Flags, Group};
+use holdfast_engine::command::{Flags, Group, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError, Engine};
 use smallvec::SmallVec;
 use thiserror::Error;
@@ -643,7 +643,7 @@ pub(crate) fn execute(
     let is_in_unit = !caller.may_block;
     core.is_unit_open |= is_in_unit;
     let caller = Caller {
-        is_confined: is_confined(session, command, arguments),
+        is_confined: is_confined(core, session, command, arguments),
         ..caller
     };
     let (need, error) = match command.run {
@@ -741,15 +741,23 @@ pub(crate) fn note_run(
         .record_command(command, micros, arguments, session);
 }
 
-/// Whether the user may read no other keys than those that the command names.
-fn is_confined(session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
-    !session.user.is_unrestricted()
-        && (matches!(command.spec.name, "sort" | "sort_ro")
-            || command.has(Flags::TOUCHES_ARBITRARY_KEYS))
-        && !session
+/// Whether the user lacks permission for a key that the command may use without naming it.
+fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
+    if session.user.is_unrestricted() {
+        return false;
+    }
+    match command.spec.unnamed_keys {
+        UnnamedKeys::None => false,
+        UnnamedKeys::ReadsAny => !session
             .user
             .permissions()
-            .reads_all_keys(command, arguments)
+            .reads_all_keys(command, arguments),
+        UnnamedKeys::Linked(find) => {
+            let linked = find(&core.keyspace, session.database, arguments);
+            let permissions = session.user.permissions();
+            !linked.is_empty() && !permissions.allows_linked_keys(command, arguments, &linked)
+        }
+    }
 }
 
 /// Under which name the latency monitor keeps a command. Queued commands are noted one by one.

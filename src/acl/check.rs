@@ -116,12 +116,8 @@ fn check_keys(
     arguments: &[&[u8]],
 ) -> Result<(), Denied> {
     for (at, access) in keys::accesses(command, arguments) {
-        let wanted = Access {
-            reads: access.access,
-            writes: access.change.is_some(),
-        };
         let key = arguments.get(at).copied().unwrap_or_default();
-        if !selector.allows_key(key, wanted) {
+        if !selector.allows_key(key, Access::of(access)) {
             return Err(Denied::Key(at));
         }
     }

@@ -2,10 +2,11 @@
 //! rules again for `ACL LIST`, the Raft log and snapshots.
 
 use holdfast_config::ChannelDefault;
+use holdfast_engine::command::LinkedKey;
 
 use super::check::Denied;
 use super::rule::{PasswordHash, RuleError};
-use super::selector::Selector;
+use super::selector::{Access, Selector};
 use crate::registry::{Registered, Registry};
 
 /// The parsed rules of one user.
@@ -151,6 +152,21 @@ impl Permissions {
     pub(crate) fn reads_all_keys(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
         self.all_selectors().any(|selector| {
             selector.reads_all_keys() && super::check::check(selector, command, arguments).is_ok()
+        })
+    }
+
+    /// Whether one selector allows both the command line and the keys that it reaches through links.
+    pub(crate) fn allows_linked_keys(
+        &self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        linked: &[LinkedKey],
+    ) -> bool {
+        self.all_selectors().any(|selector| {
+            let is_allowed =
+                |key: &LinkedKey| selector.allows_key(&key.name, Access::of(key.access));
+            linked.iter().all(is_allowed)
+                && super::check::check(selector, command, arguments).is_ok()
         })
     }
 

@@ -55,6 +55,14 @@ impl Access {
         writes: true,
     };
 
+    /// The permission that an access to a key needs.
+    pub(super) const fn of(access: holdfast_engine::command::KeyAccess) -> Self {
+        Self {
+            reads: access.access,
+            writes: access.change.is_some(),
+        }
+    }
+
     const fn covers(self, wanted: Self) -> bool {
         (self.reads || !wanted.reads) && (self.writes || !wanted.writes)
     }

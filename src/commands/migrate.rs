@@ -1,11 +1,12 @@
 //! MIGRATE: keys to another server, and away from here once that has them. The options are read here;
 //! what happens then is in [`crate::migration`].
 
+use std::ops::Range;
 use std::time::Duration;
 
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{
-    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec,
+    Argument, ArgumentKind, Categories, Command, Flags, Group, KeyAccess, KeySpec,
 };
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
@@ -30,6 +31,7 @@ const MIGRATE: Command<ServerHandler> =
             KeySpec::TAKE.index(3),
             KeySpec::TAKE.after("KEYS", -2).range(-1, 1).incomplete(),
         ])
+        .key_finder(migrate_keys)
         .doc(
             "2.6.0",
             "O(N) in the size of the values, most of it on another thread",
@@ -109,6 +111,30 @@ impl<'a> Options<'a> {
     }
 }
 
+fn migrate_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let positions = key_positions(words).filter(|&at| at < words.len());
+    positions.map(|at| (at, KeySpec::TAKE.access)).collect()
+}
+
+/// The single key, or the keys after KEYS if that is empty. Values of other options are skipped.
+fn key_positions(words: &[&[u8]]) -> Range<usize> {
+    const KEY: usize = 3;
+    let mut at = 6;
+    while let Some(word) = words.get(at) {
+        match word.to_ascii_lowercase().as_slice() {
+            b"keys" if words.get(KEY).is_some_and(|key| key.is_empty()) => {
+                return at + 1..words.len();
+            }
+            b"keys" => return 0..0,
+            b"auth" => at += 1,
+            b"auth2" => at += 2,
+            _ => {}
+        }
+        at += 1;
+    }
+    KEY..KEY + 1
+}
+
 fn migrate(
     core: &mut Core,
     session: &mut Session,
@@ -164,4 +190,37 @@ fn note_use(core: &mut Core, database: DatabaseIndex, names: &[&[u8]]) -> Result
     }
     let words = [&[b"TOUCH".as_slice()], names].concat();
     reload::execute(core, database, &words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_extraction_reports_the_keys_that_are_migrated() {
+        const WORDS: [&[u8]; 6] = [b"COPY", b"replace", b"AUTH", b"auth2", b"KEYS", b"k"];
+        let mut tails: Vec<Vec<&[u8]>> = vec![Vec::new()];
+        for length in 0..5 {
+            let shorter = tails.iter().filter(|tail| tail.len() == length);
+            let longer = shorter.flat_map(|tail| WORDS.map(|word| [tail, &[word][..]].concat()));
+            tails.extend(longer.collect::<Vec<_>>());
+        }
+        for tail in &tails {
+            for key in [&b""[..], b"KEYS"] {
+                let Ok(options) = Options::read(&mut Args::new(tail, 0)) else {
+                    continue;
+                };
+                let migrated = match options.names {
+                    Some(_) if !key.is_empty() => Vec::new(),
+                    Some(names) => names.to_vec(),
+                    None => vec![key],
+                };
+                let head: [&[u8]; 6] = [b"MIGRATE", b"host", b"1", key, b"0", b"5"];
+                let words = [&head[..], tail].concat();
+                let found = MIGRATE.spec.key_accesses(&words).into_iter();
+                let found: Vec<&[u8]> = found.map(|(at, _)| words[at]).collect();
+                assert_eq!(found, migrated, "{}", words.join(&b' ').escape_ascii());
+            }
+        }
+    }
 }

@@ -5,10 +5,12 @@
 //! they run, which is the type parameter of [`Command`]. Nothing else is edited to add a command.
 
 mod docs;
+mod extraction;
 mod flags;
 mod keys;
 
 pub use docs::{Argument, ArgumentKind, Docs};
+pub use extraction::{KeyFinder, LinkFinder, LinkedKey, UnnamedKeys};
 pub use flags::{Categories, Flags};
 pub use keys::{Begin, Find, KeyAccess, KeySpec};
 
@@ -125,6 +127,10 @@ pub struct Spec {
     pub tips: &'static [&'static str],
     /// Where its keys are.
     pub keys: &'static [KeySpec],
+    /// Finds the keys where `keys` cannot describe them exactly. See [`Spec::key_accesses`].
+    pub key_finder: Option<KeyFinder>,
+    /// The keys that it may use without naming them.
+    pub unnamed_keys: UnnamedKeys,
     /// What `COMMAND DOCS` says.
     pub docs: Docs,
 }
@@ -152,6 +158,8 @@ impl<R: Copy + 'static> Command<R> {
             not_among: Categories::NONE,
             tips: &[],
             keys: &[],
+            key_finder: None,
+            unnamed_keys: UnnamedKeys::None,
             docs: Docs::NONE,
         };
         Self {
@@ -199,6 +207,19 @@ impl<R: Copy + 'static> Command<R> {
     /// Says where its keys are.
     pub const fn keys(mut self, keys: &'static [KeySpec]) -> Self {
         self.spec.keys = keys;
+        self
+    }
+
+    /// Sets a function that finds its keys. A command needs one if a keyword introduces a key, or
+    /// if its options decide between reading and writing.
+    pub const fn key_finder(mut self, find: KeyFinder) -> Self {
+        self.spec.key_finder = Some(find);
+        self
+    }
+
+    /// Declares the keys that it may use without naming them.
+    pub const fn unnamed_keys(mut self, keys: UnnamedKeys) -> Self {
+        self.spec.unnamed_keys = keys;
         self
     }
 

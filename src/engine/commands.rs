@@ -13,6 +13,8 @@ pub mod geo;
 pub mod hash;
 pub mod hyperloglog;
 mod index_range;
+#[cfg(test)]
+mod key_access_tests;
 pub mod keyspace_commands;
 pub mod list;
 #[cfg(test)]

@@ -13,8 +13,10 @@ use crate::keyspace::{
     Contents, Counts, DatabaseIndex, DirtyTable, Entry, Expiry, Key, Keyspace, Mode,
 };
 use crate::notify::NotifyClasses;
+use crate::number::DecimalBuffer;
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::encodings::Encodings;
+use crate::values::hash::{HashValue, UnexpiredFields};
 use crate::values::string::{StringRef, StringValue};
 
 /// Who runs the command, as far as a handler may know.
@@ -30,7 +32,8 @@ pub struct Caller {
     pub woken_by: usize,
     /// The reads do not count as a use of the keys (`CLIENT NO-TOUCH`).
     pub no_touch: bool,
-    /// The user may not read keys that the command does not name (SORT … BY, GET).
+    /// The user lacks permission for a key that the command may use without naming it. See
+    /// [`crate::command::UnnamedKeys`].
     pub is_confined: bool,
 }
 
@@ -81,6 +84,16 @@ impl<'a> ReadContext<'a> {
         self.value(key)
             .map(|value| C::of(value).ok_or(CommandError::WrongType))
             .transpose()
+    }
+
+    /// The unexpired fields of the hash at a key. Commands that read fields use this instead of
+    /// [`Self::get`], which returns the hash as it is stored.
+    ///
+    /// # Errors
+    /// `WRONGTYPE` if the key holds another type.
+    pub(crate) fn fields(&self, key: Key<'_>) -> Result<Option<UnexpiredFields<'a>>, CommandError> {
+        let hash = self.get::<HashValue>(key)?;
+        Ok(hash.map(|hash| UnexpiredFields::new(hash, self.now_ms())))
     }
 
     /// The leader's time in milliseconds since 1970.
@@ -421,6 +434,27 @@ impl<'a> WriteContext<'a> {
             self.changed(key, NotifyClasses::GENERIC, "del");
         }
         is_empty
+    }
+
+    /// Runs `write`, which sets fields of the hash at `key`. If all old fields have expired, the key
+    /// and its TTL survive as in Redis, and subscribers see neither `del` nor `new`.
+    pub(crate) fn keeping_hash<R>(
+        &mut self,
+        key: Key<'_>,
+        write: impl FnOnce(&mut Self) -> R,
+    ) -> R {
+        let was_emptied = self
+            .keyspace
+            .empty_expired_hash(self.effects, self.database, key);
+        let result = write(self);
+        if was_emptied && !self.remove_if_empty::<HashValue>(key) {
+            // On replay the key goes with its last field and is created again, without a TTL.
+            let stored = self.keyspace.stored(self.database, key);
+            if let Some(at_ms) = stored.and_then(Entry::expires_at_ms) {
+                self.log(&[b"PEXPIREAT", key.bytes, DecimalBuffer::new().format(at_ms)]);
+            }
+        }
+        result
     }
 
     // ---- telling -------------------------------------------------------------------------------

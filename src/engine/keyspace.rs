@@ -126,8 +126,8 @@ pub struct Keyspace {
     random: Cell<u64>,
     now_ms: i64,
     mode: Mode,
-    /// Reads remove nothing that has expired: this node follows, and leaves that to the leader, or it imports commands, and what
-    /// is overdue may get a later deadline from one of them.
+    /// Reads hide expired keys and hash fields but do not remove them. Set on a follower, during a
+    /// client pause, and while data arrives from another server, which may still extend a TTL.
     pub hides_only: bool,
     /// Thresholds of the compact encodings.
     pub encodings: Encodings,
@@ -163,6 +163,9 @@ pub struct Keyspace {
     next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
+    /// While this is `Some`, it collects every key name that is hashed for a lookup or a change.
+    #[cfg(test)]
+    pub(crate) key_trace: std::cell::RefCell<Option<BTreeSet<Vec<u8>>>>,
 }
 
 impl Keyspace {
@@ -196,6 +199,8 @@ impl Keyspace {
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
             capture: None,
+            #[cfg(test)]
+            key_trace: std::cell::RefCell::default(),
         }
     }
 
@@ -253,6 +258,10 @@ impl Keyspace {
 
     /// The key with its place.
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
+        #[cfg(test)]
+        if let Some(trace) = self.key_trace.borrow_mut().as_mut() {
+            trace.insert(bytes.to_vec());
+        }
         Key {
             bytes,
             place: database::place_of(self.seed, bytes),
@@ -310,11 +319,22 @@ impl Keyspace {
             self.observed.hide(index, key.bytes);
             return None;
         }
-        // Fields cannot be hidden alone: where nothing is removed they are seen until the leader has removed them.
-        if !self.hides_only && self.may_have_due_fields(index) && self.has_due_fields(entry) {
-            self.observed.meet_due_fields(index, key.bytes);
+        if self.may_have_due_fields(index) && self.has_due_fields(entry) {
+            if !self.hides_only {
+                self.observed.meet_due_fields(index, key.bytes);
+            } else if self.hides_all_fields(entry) {
+                return None;
+            }
         }
         Some(entry)
+    }
+
+    /// Whether the entry is a hash that is hidden because all of its fields have expired and
+    /// cannot be removed now.
+    pub(crate) fn hides_all_fields(&self, entry: &Entry) -> bool {
+        self.hides_only
+            && self.mode == Mode::Execute
+            && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.now_ms))
     }
 
     /// Whether it is a hash with a field whose time has come.

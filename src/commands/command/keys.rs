@@ -1,7 +1,5 @@
 //! The keys of a command line, found by the command's specifications: GETKEYS, GETKEYSANDFLAGS.
 
-use std::ops::Range;
-
 use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, KeyAccess, KeySpec};
 
@@ -37,101 +35,9 @@ pub(super) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'
     Ok(found)
 }
 
-/// The places of the keys of a command line, in the order of the specifications, and what is done to
-/// each. Nothing is said of whether the line is well-formed.
+/// The position of each key in a command line, with its access. The line need not be well-formed.
 pub(crate) fn accesses(command: &Registered, words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
-    let mut found = Vec::new();
-    if command.spec.name == "migrate" {
-        return migrated(words).map(|at| (at, TAKES)).collect();
-    }
-    for keys in command.spec.keys.iter().filter(|keys| !keys.not_key) {
-        let access = match by_arguments(command, words) {
-            Some(access) if keys.variable_flags => access,
-            _ => keys.access,
-        };
-        let positions = keys.positions(words).into_iter();
-        found.extend(positions.map(|position| (position, access)));
-    }
-    if command.spec.name == "sort" {
-        found.extend(sort_destination(words).map(|at| (at, OVERWRITES)));
-    }
-    found
-}
-
-const OVERWRITES: KeyAccess = KeySpec::OVERWRITE.access;
-const UPDATES: KeyAccess = KeySpec::UPDATE.access;
-const READS: KeyAccess = KeySpec::READ.access;
-const TAKES: KeyAccess = KeySpec::TAKE.access;
-
-/// Where MIGRATE names its keys: after KEYS if the usual place is empty. Words that belong to other options
-/// are none.
-fn migrated(words: &[&[u8]]) -> Range<usize> {
-    const KEY: usize = 3;
-    let mut at = 6;
-    while let Some(word) = words.get(at) {
-        match word.to_ascii_lowercase().as_slice() {
-            b"keys" if words.get(KEY).is_some_and(|key| key.is_empty()) => {
-                return at + 1..words.len();
-            }
-            b"keys" => return 0..0,
-            b"auth" => at += 1,
-            b"auth2" => at += 2,
-            _ => {}
-        }
-        at += 1;
-    }
-    KEY..KEY + 1
-}
-
-/// Where SORT names what it stores into: the last STORE wins, and words that belong to other options
-/// are none.
-fn sort_destination(words: &[&[u8]]) -> Option<usize> {
-    let mut destination = None;
-    let mut at = 2;
-    while let Some(word) = words.get(at) {
-        match word.to_ascii_lowercase().as_slice() {
-            b"limit" => at += 2,
-            b"get" | b"by" => at += 1,
-            b"store" => {
-                at += 1;
-                destination = words.get(at).map(|_| at).or(destination);
-            }
-            _ => {}
-        }
-        at += 1;
-    }
-    destination
-}
-
-/// What is done to the key of a command for which that depends on its arguments.
-fn by_arguments(command: &Registered, words: &[&[u8]]) -> Option<KeyAccess> {
-    let has = |wanted: &str| {
-        let options = words.iter().skip(3);
-        options
-            .into_iter()
-            .any(|word| word.eq_ignore_ascii_case(wanted.as_bytes()))
-    };
-    match command.spec.name {
-        "set" if has("GET") => Some(UPDATES),
-        "set" => Some(OVERWRITES),
-        "bitfield" if only_reads_fields(words) => Some(READS),
-        "bitfield" => Some(UPDATES),
-        _ => None,
-    }
-}
-
-/// Whether BITFIELD has nothing but GET. What is malformed counts as a write.
-fn only_reads_fields(words: &[&[u8]]) -> bool {
-    let mut at = 2;
-    while let Some(word) = words.get(at) {
-        let follow = words.len() - at - 1;
-        at += match word.to_ascii_lowercase().as_slice() {
-            b"get" if follow >= 2 => 3,
-            b"overflow" if follow >= 1 => 2,
-            _ => return false,
-        };
-    }
-    true
+    command.spec.key_accesses(words)
 }
 
 #[cfg(test)]
@@ -148,6 +54,37 @@ mod tests {
         Ok(shown.collect())
     }
 
+    /// The engine checks its handlers against key extraction. The server's handlers are listed
+    /// here, each with the reason why extraction is exact.
+    #[test]
+    fn every_server_command_with_keys_is_accounted_for() {
+        let mut accounted = vec![
+            // Each command of a script goes through the ACL check by itself.
+            "eval",
+            "eval_ro",
+            "evalsha",
+            "evalsha_ro",
+            "fcall",
+            "fcall_ro",
+            // Its own test compares extraction with its option parser.
+            "migrate",
+            // The keys are at fixed positions.
+            "memory|usage",
+            "watch",
+        ];
+        let registry = Registry::new();
+        let all = registry.iter();
+        let all = all.flat_map(|command| std::iter::once(command).chain(&command.subcommands));
+        let mut with_keys: Vec<&str> = all
+            .filter(|command| !matches!(command.run, crate::registry::Run::Engine(_)))
+            .filter(|command| command.spec.keys.iter().any(|keys| !keys.not_key))
+            .map(|command| command.full_name)
+            .collect();
+        with_keys.sort_unstable();
+        accounted.sort_unstable();
+        assert_eq!(with_keys, accounted);
+    }
+
     #[test]
     fn keys_are_found_with_what_is_done_to_them() {
         for (line, want) in [
@@ -157,6 +94,26 @@ mod tests {
             (
                 "sort a by store limit 0 1 store b store c",
                 &["a RO access", "c OW update"],
+            ),
+            (
+                "georadius a 1 1 1 km store b store c",
+                &["a RO access", "b OW update", "c OW update"],
+            ),
+            (
+                "georadiusbymember store store 1 km storedist store store b",
+                &["store RO access", "b OW update", "store OW update"],
+            ),
+            (
+                "xreadgroup count 1 group streams streams streams a b > >",
+                &["a RO access", "b RO access"],
+            ),
+            (
+                "xread streams streams count 0 0",
+                &["streams RO access", "count RO access"],
+            ),
+            (
+                "ts.createrule a b aggregation avg 1",
+                &["a RW access update", "b RW update"],
             ),
             ("sort a get store", &["a RO access"]),
             ("migrate h 1 a 0 5 copy", &["a RW access delete"]),

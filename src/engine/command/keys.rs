@@ -1,5 +1,6 @@
 //! Where a command's keys stand among its arguments: Redis 7's key specifications.
-//! `COMMAND INFO` prints them, `COMMAND GETKEYS`, ACL and routing follow them.
+//! `COMMAND INFO` prints them. A keyword search can be misled by a repeated option or by an argument
+//! that looks like the keyword, so the server finds keys with [`super::Spec::key_accesses`].
 
 /// What a command does to the keys of one specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -42,4 +42,6 @@ pub const COMMANDS: &[Command<Handler>] = &[
 ];
 
 #[cfg(test)]
+mod expired_tests;
+#[cfg(test)]
 mod tests;

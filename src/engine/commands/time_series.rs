@@ -6,6 +6,7 @@ mod compaction;
 mod create;
 mod create_options;
 mod labels;
+pub(crate) mod links;
 mod query;
 mod range;
 mod range_options;

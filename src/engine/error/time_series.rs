@@ -14,6 +14,10 @@ pub enum TimeSeriesError {
         "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter"
     )]
     NotAllowed,
+    #[error(
+        "NOPERM TSDB: current user doesn't have permission to a key that a compaction rule links to this one"
+    )]
+    LinkNotAllowed,
     #[error("ERR TSDB: key already exists")]
     Exists,
     #[error("ERR TSDB: invalid value")]

@@ -1,10 +1,10 @@
 //! The removal of keys and of hash fields whose time has come: always a logged DEL or HDEL, whoever
 //! found them (RULES.md 15).
 
-use super::{DatabaseIndex, Entry, Key, Keyspace, Mode};
+use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode};
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
-use crate::value::ValueRef;
+use crate::value::{Value, ValueRef};
 use crate::values::hash::HashValue;
 
 /// Fields that one logged HDEL names at most.
@@ -30,27 +30,66 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> usize {
-        let (count, is_last) = match self.stored(index, key).map(Entry::value) {
-            Some(ValueRef::Hash(hash))
-                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX
-                    && hash.final_deadline().is_some_and(|at| at <= self.now_ms) =>
-            {
-                effects.push(index, &[b"DEL", key.bytes]);
-                (hash.len(), true)
-            }
-            _ => self.take_due_fields(effects, index, key, count_max),
-        };
+        let (count, is_last) = self.log_expired_fields(effects, index, key, count_max);
         if count == 0 {
             return 0;
         }
-        self.stats.expired_fields += count as u64;
-        self.notice(index, NotifyClasses::HASH, "hexpired", key.bytes);
         if is_last {
             self.remove(index, key);
             self.notice(index, NotifyClasses::GENERIC, "del", key.bytes);
         }
         self.mark_changed(index, key);
         count
+    }
+
+    /// If every field of the hash has expired, removes the fields but keeps the key and its TTL.
+    /// Returns whether it did. The effects delete the key, so the caller must either remove the
+    /// empty hash or log both its new fields and its TTL.
+    pub(crate) fn empty_expired_hash(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        key: Key<'_>,
+    ) -> bool {
+        let is_all_due = |entry: &Entry| {
+            !entry.is_expired(self.now_ms)
+                && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.now_ms))
+        };
+        let applies = self.mode == Mode::Execute
+            && self.may_have_due_fields(index)
+            && self.stored(index, key).is_some_and(is_all_due);
+        if applies {
+            self.log_expired_fields(effects, index, key, usize::MAX);
+            let empty = Value::Hash(HashValue::new());
+            self.put(index, key, empty.into(), Expiry::Keep);
+            self.mark_changed(index, key);
+        }
+        applies
+    }
+
+    /// Logs and announces the expiry of up to `count_max` fields. Returns their number and whether
+    /// they were the last. If so, the caller discards the hash; otherwise they are removed here.
+    fn log_expired_fields(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        key: Key<'_>,
+        count_max: usize,
+    ) -> (usize, bool) {
+        let (count, is_last) = match self.stored(index, key).map(Entry::value) {
+            Some(ValueRef::Hash(hash))
+                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.now_ms) =>
+            {
+                effects.push(index, &[b"DEL", key.bytes]);
+                (hash.len(), true)
+            }
+            _ => self.take_due_fields(effects, index, key, count_max),
+        };
+        if count > 0 {
+            self.stats.expired_fields += count as u64;
+            self.notice(index, NotifyClasses::HASH, "hexpired", key.bytes);
+        }
+        (count, is_last)
     }
 
     /// Takes them out one by one, as effects: how many, and whether the hash is empty then.

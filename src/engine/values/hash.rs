@@ -5,6 +5,7 @@
 
 mod deadlines;
 mod plain;
+mod unexpired;
 
 use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef};
 
@@ -13,6 +14,7 @@ use crate::hashing::HashSeed;
 use crate::keyspace::{Compact, CompactKind};
 use deadlines::Deadlines;
 use plain::{PlainHash, PlainRef};
+pub(crate) use unexpired::UnexpiredFields;
 
 /// A hash.
 #[derive(Clone, Debug)]
@@ -330,6 +332,11 @@ impl<'a> HashRef<'a> {
     pub fn final_deadline(self) -> Option<i64> {
         let deadlines = &self.beside?.deadlines;
         deadlines.last().filter(|_| deadlines.len() == self.len())
+    }
+
+    /// Whether every field has expired at `now_ms`.
+    pub(crate) fn is_all_due(self, now_ms: i64) -> bool {
+        self.final_deadline().is_some_and(|at_ms| at_ms <= now_ms)
     }
 
     /// The deadline under which the keyspace knows the hash: none of its fields expires earlier.

@@ -6,7 +6,7 @@ use super::field_options::{Action, Step};
 use super::offset;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -21,6 +21,7 @@ pub(super) const BITFIELD: Command<Handler> = Command::write("bitfield", Group::
     .arity(AtLeast(2))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE.variable_flags()])
+    .key_finder(bitfield_keys)
     .doc(
         "3.2.0",
         COST,
@@ -182,4 +183,28 @@ fn look(string: Option<StringRef<'_>>, steps: &[Step], reply: &mut Reply) {
     for step in steps {
         reply.integer(step.field.get(bytes, step.position));
     }
+}
+
+/// BITFIELD writes its key only with SET or INCRBY.
+fn bitfield_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let spec = if only_reads_fields(words) {
+        KeySpec::READ
+    } else {
+        KeySpec::UPDATE
+    };
+    words.get(1).map(|_| (1, spec.access)).into_iter().collect()
+}
+
+/// Whether BITFIELD has nothing but GET. What is malformed counts as a write.
+fn only_reads_fields(words: &[&[u8]]) -> bool {
+    let mut at = 2;
+    while let Some(word) = words.get(at) {
+        let follow = words.len() - at - 1;
+        at += match word.to_ascii_lowercase().as_slice() {
+            b"get" if follow >= 2 => 3,
+            b"overflow" if follow >= 1 => 2,
+            _ => return false,
+        };
+    }
+    true
 }

@@ -13,7 +13,8 @@ use crate::keyspace::{Expiry, Key, Mode};
 use crate::notify::NotifyClasses;
 use crate::number::{self, DecimalBuffer};
 use crate::saved::{self, ValueBuilder};
-use crate::value::Value;
+use crate::value::{Value, ValueRef};
+use crate::values::hash::UnexpiredFields;
 
 pub(super) const DUMP: Command<Handler> = Command::read("dump", Group::Generic, dump)
     .tips(&["nondeterministic_output"])
@@ -72,6 +73,8 @@ fn dump(
     match context.value(key) {
         None => reply.null(),
         Some(value) => {
+            let trimmed = without_expired_fields(context, value);
+            let value = trimmed.as_ref().map_or(value, Value::as_ref);
             let mut writer = DumpWriter::new(Compression::Lzf);
             let written = saved::write_dumped_value(key.bytes, value, writer.value());
             written.expect("writing to memory does not fail");
@@ -79,6 +82,16 @@ fn dump(
         }
     }
     Ok(())
+}
+
+/// A copy of a hash without its expired fields. `None` if there is nothing to leave out.
+fn without_expired_fields(context: &ReadContext<'_>, value: ValueRef<'_>) -> Option<Value> {
+    let ValueRef::Hash(hash) = value else {
+        return None;
+    };
+    let fields = UnexpiredFields::new(hash, context.now_ms());
+    let has_expired = fields.as_stored().is_none();
+    has_expired.then(|| Value::Hash(fields.to_value(&context.keyspace.encodings)))
 }
 
 /// How the key was used where it came from.

@@ -58,7 +58,7 @@ fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
             .keyspace
             .peek(context.database, context.key(entry.key()));
     }
-    !is_expired
+    !is_expired && !context.keyspace.hides_all_fields(entry)
 }
 
 fn randomkey(
@@ -72,8 +72,13 @@ fn randomkey(
         .map_while(draw)
         .find(|entry| is_visible(context, entry));
     let any = || {
-        let last = context.keyspace.last_to_expire(context.database);
-        last.filter(|entry| is_visible(context, entry))
+        let last = context.keyspace.last_to_expire(context.database)?;
+        if context.keyspace.hides_all_fields(last) {
+            // Its key TTL says nothing about the other keys.
+            let mut entries = context.keyspace.iter(context.database);
+            return entries.find(|entry| is_visible(context, entry));
+        }
+        Some(last).filter(|entry| is_visible(context, entry))
     };
     reply.bulk_or_null(drawn.or_else(any).map(Entry::key));
     Ok(())

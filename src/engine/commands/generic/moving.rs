@@ -7,8 +7,8 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
-use crate::commands::time_series;
+use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec, UnnamedKeys};
+use crate::commands::time_series::{self, links};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -31,6 +31,7 @@ const NEW_KEY: Argument = Argument::new("newkey", crate::command::ArgumentKind::
 pub(super) const RENAME: Command<Handler> = Command::write("rename", Group::Generic, rename)
     .arity(Exactly(3))
     .keys(&[SOURCE, TARGET])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_rename))
     .doc(
         "1.0.0",
         "O(1)",
@@ -41,6 +42,7 @@ pub(super) const RENAME: Command<Handler> = Command::write("rename", Group::Gene
 pub(super) const RENAMENX: Command<Handler> = Command::write("renamenx", Group::Generic, renamenx)
     .arity(Exactly(3))
     .keys(&[SOURCE, NEW_TARGET])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_rename))
     .fast()
     .doc(
         "1.0.0",
@@ -81,6 +83,7 @@ fn rename(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_rename)?;
     let (from, to) = (context.key(args.next()?), context.key(args.next()?));
     if !context.exists(from) {
         return Err(CommandError::NoSuchKey);
@@ -97,6 +100,7 @@ fn renamenx(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_rename)?;
     let (from, to) = (context.key(args.next()?), context.key(args.next()?));
     if !context.exists(from) {
         return Err(CommandError::NoSuchKey);

@@ -6,11 +6,13 @@
 use holdfast_formats::Element;
 use holdfast_resp::Reply;
 
-use super::sort_options::SortOptions;
+use super::sort_options::{SortOptions, sort_keys};
 use super::sort_patterns::Pattern;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec};
+use crate::command::{
+    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec, UnnamedKeys,
+};
 use crate::commands::output_budget::OutputBudget;
 use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
@@ -32,6 +34,8 @@ pub(super) const SORT: Command<Handler> = Command::write("sort", Group::Generic,
     .categories(CATEGORIES)
     .not_among(Categories::KEYSPACE)
     .keys(&[KeySpec::READ, KeySpec::READ.unknown(), KeySpec::OVERWRITE.unknown()])
+    .key_finder(sort_keys)
+    .unnamed_keys(UnnamedKeys::ReadsAny)
     .doc(
         "1.0.0",
         COMPLEXITY,
@@ -52,6 +56,7 @@ pub(super) const SORT_RO: Command<Handler> = Command::read("sort_ro", Group::Gen
     .categories(CATEGORIES)
     .not_among(Categories::KEYSPACE)
     .keys(&[KeySpec::READ, KeySpec::READ.unknown()])
+    .unnamed_keys(UnnamedKeys::ReadsAny)
     .doc(
         "7.0.0",
         COMPLEXITY,

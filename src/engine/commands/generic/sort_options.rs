@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use crate::args::Args;
+use crate::command::{KeyAccess, KeySpec};
 use crate::error::CommandError;
 
 /// What SORT was asked for.
@@ -74,4 +75,30 @@ impl<'a> SortOptions<'a> {
         let count = usize::try_from(count).unwrap_or(len);
         start..start.saturating_add(count).min(len)
     }
+}
+
+/// The keys of SORT: the source, and the destination if there is one.
+pub(super) fn sort_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let source = words.get(1).map(|_| (1, KeySpec::READ.access));
+    let destination = sort_destination(words).map(|at| (at, KeySpec::OVERWRITE.access));
+    source.into_iter().chain(destination).collect()
+}
+
+/// The position of the key after the last STORE. Values of other options are skipped.
+fn sort_destination(words: &[&[u8]]) -> Option<usize> {
+    let mut destination = None;
+    let mut at = 2;
+    while let Some(word) = words.get(at) {
+        match word.to_ascii_lowercase().as_slice() {
+            b"limit" => at += 2,
+            b"get" | b"by" => at += 1,
+            b"store" => {
+                at += 1;
+                destination = words.get(at).map(|_| at).or(destination);
+            }
+            _ => {}
+        }
+        at += 1;
+    }
+    destination
 }

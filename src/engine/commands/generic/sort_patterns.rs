@@ -4,6 +4,7 @@ use holdfast_formats::Element;
 
 use crate::context::ReadContext;
 use crate::value::ValueRef;
+use crate::values::hash::UnexpiredFields;
 use crate::values::string::IntegerText;
 
 /// Where to look something up about an element.
@@ -62,11 +63,8 @@ impl<'a> Pattern<'a> {
                 Some(string.bytes(&mut IntegerText::default()).to_vec())
             }
             (ValueRef::Hash(hash), Some(field)) => {
-                // SORT with STORE writes at once what it reads: nothing that has expired.
-                let is_due = hash
-                    .deadline(field)
-                    .is_some_and(|at_ms| at_ms <= context.now_ms());
-                hash.get(field).filter(|_| !is_due).map(Element::to_vec)
+                let fields = UnexpiredFields::new(hash, context.now_ms());
+                fields.get(field).map(Element::to_vec)
             }
             _ => None,
         }

@@ -3,7 +3,7 @@
 use holdfast_resp::Reply;
 
 use super::found::Found;
-use super::search_options::{Form, Storing};
+use super::search_options::{Form, Storing, radius_keys};
 use super::store::store;
 use super::units::Unit;
 use crate::args::Args;
@@ -72,6 +72,7 @@ pub(super) const GEORADIUS: Command<Handler> = Command::write("georadius", Group
         KeySpec::OVERWRITE.after("STORE", 6),
         KeySpec::OVERWRITE.after("STOREDIST", 6),
     ])
+    .key_finder(|words| radius_keys(words, 6))
     .doc(
         "3.2.0",
         COST,
@@ -128,6 +129,7 @@ pub(super) const GEORADIUSBYMEMBER: Command<Handler> =
             KeySpec::OVERWRITE.after("STORE", 5),
             KeySpec::OVERWRITE.after("STOREDIST", 5),
         ])
+        .key_finder(|words| radius_keys(words, 5))
         .doc(
             "3.2.0",
             COST,

@@ -3,6 +3,7 @@
 use super::read_place;
 use super::units::Unit;
 use crate::args::Args;
+use crate::command::{KeyAccess, KeySpec};
 use crate::error::CommandError;
 use crate::number::parse_f64;
 use crate::values::direction::Direction;
@@ -233,6 +234,29 @@ impl<'a> Options<'a> {
         let (centre, (shape, unit)) = (self.centre?, self.shape?);
         Some((Area { centre, shape }, unit))
     }
+}
+
+/// The keys of GEORADIUS and GEORADIUSBYMEMBER, whose options begin at `options_at`.
+///
+/// Only the last destination is written, but all are reported, as Redis reports both STORE and
+/// STOREDIST. The order is that of the key specifications.
+pub(super) fn radius_keys(words: &[&[u8]], options_at: usize) -> Vec<(usize, KeyAccess)> {
+    let (mut stores, mut distance_stores) = (Vec::new(), Vec::new());
+    let mut args = Args::new(words, options_at.min(words.len()));
+    while args.remaining() > 1 {
+        let value_at = words.len() - args.remaining() + 1;
+        if args.accept("STORE") {
+            stores.push(value_at);
+        } else if args.accept("STOREDIST") {
+            distance_stores.push(value_at);
+        }
+        // Skips the destination, or any other word.
+        args.next().ok();
+    }
+    let source = words.get(1).map(|_| (1, KeySpec::READ.access));
+    let destinations = stores.into_iter().chain(distance_stores);
+    let destinations = destinations.map(|at| (at, KeySpec::OVERWRITE.access));
+    source.into_iter().chain(destinations).collect()
 }
 
 /// The place of a member; none where there is no set.

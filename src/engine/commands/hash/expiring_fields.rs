@@ -268,6 +268,21 @@ fn hsetex(
         }
     }
     let pairs = read_pairs(args)?;
+    let is_set = context.keeping_hash(key, |context| {
+        set_if(context, key, pairs, condition, expiration)
+    })?;
+    reply.integer(i64::from(is_set));
+    Ok(())
+}
+
+/// Sets the fields if the condition holds. Returns whether it did.
+fn set_if(
+    context: &mut WriteContext<'_>,
+    key: Key<'_>,
+    pairs: &[&[u8]],
+    condition: Condition,
+    expiration: Expiration,
+) -> Result<bool, CommandError> {
     let hash = context.get::<HashValue>(key)?;
     let is_there = |pair: &[&[u8]]| hash.is_some_and(|hash| hash.contains(pair[0]));
     let is_met = match condition {
@@ -283,8 +298,7 @@ fn hsetex(
             _ => set_pairs(context, key, pairs, expiration)?,
         }
     }
-    reply.integer(i64::from(is_met));
-    Ok(())
+    Ok(is_met)
 }
 
 /// Reads `FIELDS numfields field value …`.

@@ -449,7 +449,7 @@ fn reply_deadlines(
     of: impl Fn(i64) -> i64,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let hash = context.get::<HashValue>(key)?;
+    let hash = context.fields(key)?;
     let fields = read_fields(args, CommandError::FieldsCount)?;
     reply.array(fields.len());
     for field in fields {

@@ -14,7 +14,7 @@ use crate::commands::output_budget::OutputBudget;
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::values::hash::{HashRef, HashValue};
+use crate::values::hash::{HashRef, UnexpiredFields};
 
 pub(super) const HRANDFIELD: Command<Handler> =
     Command::read("hrandfield", Group::Hash, hrandfield)
@@ -40,6 +40,42 @@ pub(super) const HRANDFIELD: Command<Handler> =
 
 type Pair<'a> = (Element<'a>, Element<'a>);
 
+/// The fields to choose from.
+enum Pool<'a> {
+    /// All stored fields.
+    Stored(HashRef<'a>),
+    /// The unexpired fields. They are listed once, because almost every draw from the stored hash
+    /// might hit an expired one.
+    Listed(Vec<Pair<'a>>),
+}
+
+impl<'a> Pool<'a> {
+    fn of(fields: UnexpiredFields<'a>) -> Self {
+        match fields.as_stored() {
+            Some(hash) => Self::Stored(hash),
+            None => Self::Listed(fields.iter().collect()),
+        }
+    }
+
+    fn draw(&self, random: &mut dyn FnMut() -> u64) -> Option<Pair<'a>> {
+        match self {
+            Self::Stored(hash) => hash.random(random),
+            Self::Listed(pairs) => {
+                let at = random().checked_rem(pairs.len() as u64)?;
+                pairs.get(usize::try_from(at).ok()?).copied()
+            }
+        }
+    }
+
+    fn distinct(self, count: usize, random: &mut dyn FnMut() -> u64) -> Vec<Pair<'a>> {
+        match self {
+            Self::Stored(hash) => distinct(hash, count, random),
+            Self::Listed(pairs) if count >= pairs.len() => pairs,
+            Self::Listed(pairs) => choose::distinct(pairs, count, random),
+        }
+    }
+}
+
 fn hrandfield(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
@@ -48,8 +84,8 @@ fn hrandfield(
     let key = context.key(args.next()?);
     let random = &mut || context.keyspace.random();
     if args.is_done() {
-        let hash = context.get::<HashValue>(key)?;
-        match hash.and_then(|hash| hash.random(random)) {
+        let pool = context.fields(key)?.map(Pool::of);
+        match pool.and_then(|pool| pool.draw(random)) {
             Some((field, _)) => write_element(reply, field),
             None => reply.null(),
         }
@@ -63,16 +99,16 @@ fn hrandfield(
         return Err(CommandError::OutOfRange);
     }
     let wanted = Wanted::from_count(count)?;
-    let Some(hash) = context.get::<HashValue>(key)? else {
+    let Some(pool) = context.fields(key)?.map(Pool::of) else {
         reply.array(0);
         return Ok(());
     };
     match wanted {
-        Wanted::Distinct(count) => write_pairs(reply, &distinct(hash, count, random), with_values),
+        Wanted::Distinct(count) => write_pairs(reply, &pool.distinct(count, random), with_values),
         Wanted::Draws(count) => {
             write_header(reply, count, with_values);
             OutputBudget::of(context.keyspace).repeat(count, reply, |reply| {
-                if let Some(pair) = hash.random(random) {
+                if let Some(pair) = pool.draw(random) {
                     write_pair(reply, pair, with_values);
                 }
             })?;

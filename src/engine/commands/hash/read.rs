@@ -11,7 +11,7 @@ use crate::commands::scan_options::{self, ScanOptions};
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::values::hash::{HashRef, HashValue};
+use crate::values::hash::UnexpiredFields;
 
 const KEY_AND_FIELD: &[Argument] = &[Argument::key("key"), Argument::string("field")];
 const ONLY_KEY: &[Argument] = &[Argument::key("key")];
@@ -135,7 +135,7 @@ fn hget(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field) = (context.key(args.next()?), args.next()?);
-    let hash = context.get::<HashValue>(key)?;
+    let hash = context.fields(key)?;
     write_or_null(reply, hash.and_then(|hash| hash.get(field)));
     Ok(())
 }
@@ -146,7 +146,7 @@ fn hmget(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, fields) = (context.key(args.next()?), args.take_rest());
-    let hash = context.get::<HashValue>(key)?;
+    let hash = context.fields(key)?;
     reply.array(fields.len());
     for field in fields {
         write_or_null(reply, hash.and_then(|hash| hash.get(field)));
@@ -160,9 +160,9 @@ fn hgetall(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let hash = context.get::<HashValue>(key)?;
-    reply.map(hash.map_or(0, HashRef::len));
-    for (field, value) in hash.into_iter().flat_map(HashRef::iter) {
+    let hash = context.fields(key)?;
+    reply.map(hash.map_or(0, UnexpiredFields::len));
+    for (field, value) in hash.into_iter().flat_map(UnexpiredFields::iter) {
         write_element(reply, field);
         write_element(reply, value);
     }
@@ -175,9 +175,9 @@ fn hkeys(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let hash = context.get::<HashValue>(key)?;
-    reply.array(hash.map_or(0, HashRef::len));
-    for (field, _) in hash.into_iter().flat_map(HashRef::iter) {
+    let hash = context.fields(key)?;
+    reply.array(hash.map_or(0, UnexpiredFields::len));
+    for (field, _) in hash.into_iter().flat_map(UnexpiredFields::iter) {
         write_element(reply, field);
     }
     Ok(())
@@ -189,9 +189,9 @@ fn hvals(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let hash = context.get::<HashValue>(key)?;
-    reply.array(hash.map_or(0, HashRef::len));
-    for (_, value) in hash.into_iter().flat_map(HashRef::iter) {
+    let hash = context.fields(key)?;
+    reply.array(hash.map_or(0, UnexpiredFields::len));
+    for (_, value) in hash.into_iter().flat_map(UnexpiredFields::iter) {
         write_element(reply, value);
     }
     Ok(())
@@ -203,10 +203,7 @@ fn hlen(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    count(
-        reply,
-        context.get::<HashValue>(key)?.map_or(0, HashRef::len),
-    );
+    count(reply, context.fields(key)?.map_or(0, UnexpiredFields::len));
     Ok(())
 }
 
@@ -216,7 +213,7 @@ fn hexists(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field) = (context.key(args.next()?), args.next()?);
-    let hash = context.get::<HashValue>(key)?;
+    let hash = context.fields(key)?;
     reply.integer(i64::from(hash.is_some_and(|hash| hash.contains(field))));
     Ok(())
 }
@@ -227,7 +224,7 @@ fn hstrlen(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field) = (context.key(args.next()?), args.next()?);
-    let hash = context.get::<HashValue>(key)?;
+    let hash = context.fields(key)?;
     let value = hash.and_then(|hash| hash.get(field));
     count(reply, value.map_or(0, Element::bytes_len));
     Ok(())
@@ -242,7 +239,7 @@ fn hscan(
     let mut options = ScanOptions::cursor(args)?;
     let mut found = Vec::new();
     let mut next = None;
-    if let Some(hash) = context.get::<HashValue>(key)? {
+    if let Some(hash) = context.fields(key)? {
         let mut with_values = true;
         while !args.is_done() {
             if args.accept("NOVALUES") {

@@ -9,9 +9,10 @@ use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::Key;
+use crate::keyspace::{Entry, Key};
 use crate::notify::NotifyClasses;
 use crate::number::{LongDouble, parse_i64};
+use crate::value::Collection;
 use crate::values::hash::{HashValue, SetField};
 
 const PAIRS: &[Argument] = &[
@@ -108,20 +109,22 @@ fn set_pairs(
     if pairs.len() % 2 != 0 {
         return Err(CommandError::WrongArity(command.into()));
     }
-    let encodings = context.encodings();
-    let mut hash = context.get_or_create::<HashValue>(key)?;
-    let mut added = 0;
-    for pair in pairs.chunks_exact(2) {
-        if let [field, value] = pair
-            && hash.set(field, value, &encodings) == SetField::Added
-        {
-            added += 1;
+    context.keeping_hash(key, |context| {
+        let encodings = context.encodings();
+        let mut hash = context.get_or_create::<HashValue>(key)?;
+        let mut added = 0;
+        for pair in pairs.chunks_exact(2) {
+            if let [field, value] = pair
+                && hash.set(field, value, &encodings) == SetField::Added
+            {
+                added += 1;
+            }
         }
-    }
-    drop(hash);
-    context.changed(key, NotifyClasses::HASH, "hset");
-    context.log_as_given();
-    Ok(added)
+        drop(hash);
+        context.changed(key, NotifyClasses::HASH, "hset");
+        context.log_as_given();
+        Ok(added)
+    })
 }
 
 fn hset(
@@ -150,17 +153,40 @@ fn hsetnx(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field, value) = (context.key(args.next()?), args.next()?, args.next()?);
-    if context
-        .get::<HashValue>(key)?
-        .is_some_and(|hash| hash.contains(field))
-    {
-        reply.integer(0);
-        return Ok(());
+    updating_field(context, key, field, |context| {
+        if context
+            .get::<HashValue>(key)?
+            .is_some_and(|hash| hash.contains(field))
+        {
+            reply.integer(0);
+            return Ok(());
+        }
+        set_one(context, key, field, value, "hset")?;
+        context.log_as_given();
+        reply.integer(1);
+        Ok(())
+    })
+}
+
+/// Runs `update`, which reads one field and then sets it. As in Redis, the read expires only that
+/// field, so the key is deleted first only if the hash has no other field, expired or not.
+fn updating_field(
+    context: &mut WriteContext<'_>,
+    key: Key<'_>,
+    field: &[u8],
+    update: impl FnOnce(&mut WriteContext<'_>) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
+    let (keyspace, database) = (&*context.keyspace, context.database);
+    let is_only_field = |entry: &Entry| {
+        HashValue::of(entry.value()).is_some_and(|hash| hash.len() == 1 && hash.contains(field))
+    };
+    let may_keep = keyspace.may_have_due_fields(database)
+        && !keyspace.stored(database, key).is_some_and(is_only_field);
+    if may_keep {
+        context.keeping_hash(key, update)
+    } else {
+        update(context)
     }
-    set_one(context, key, field, value, "hset")?;
-    context.log_as_given();
-    reply.integer(1);
-    Ok(())
 }
 
 /// Sets one field, which keeps its deadline if it has one.
@@ -204,25 +230,29 @@ fn hincrby(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field, increment) = (context.key(args.next()?), args.next()?, args.next_i64()?);
-    let hash = context.get::<HashValue>(key)?;
-    let old = match hash.and_then(|hash| hash.get(field)) {
-        None => 0,
-        Some(Element::Integer(integer)) => integer,
-        Some(Element::Text(text)) => parse_i64(text).ok_or(CommandError::HashValueNotAnInteger)?,
-    };
-    let new = old
-        .checked_add(increment)
-        .ok_or(CommandError::IncrementOverflow)?;
-    set_one(
-        context,
-        key,
-        field,
-        DecimalBuffer::new().format(new),
-        "hincrby",
-    )?;
-    context.log_as_given();
-    reply.integer(new);
-    Ok(())
+    updating_field(context, key, field, |context| {
+        let hash = context.get::<HashValue>(key)?;
+        let old = match hash.and_then(|hash| hash.get(field)) {
+            None => 0,
+            Some(Element::Integer(integer)) => integer,
+            Some(Element::Text(text)) => {
+                parse_i64(text).ok_or(CommandError::HashValueNotAnInteger)?
+            }
+        };
+        let new = old
+            .checked_add(increment)
+            .ok_or(CommandError::IncrementOverflow)?;
+        set_one(
+            context,
+            key,
+            field,
+            DecimalBuffer::new().format(new),
+            "hincrby",
+        )?;
+        context.log_as_given();
+        reply.integer(new);
+        Ok(())
+    })
 }
 
 fn hincrbyfloat(
@@ -236,25 +266,27 @@ fn hincrbyfloat(
     if !increment.is_finite() {
         return Err(CommandError::NotFinite);
     }
-    let hash = context.get::<HashValue>(key)?;
-    let old = match hash.and_then(|hash| hash.get(field)) {
-        None => LongDouble::ZERO,
-        Some(value) => {
-            let text = value.to_vec();
-            LongDouble::parse(&text).ok_or(CommandError::HashValueNotAFloat)?
+    updating_field(context, key, field, |context| {
+        let hash = context.get::<HashValue>(key)?;
+        let old = match hash.and_then(|hash| hash.get(field)) {
+            None => LongDouble::ZERO,
+            Some(value) => {
+                let text = value.to_vec();
+                LongDouble::parse(&text).ok_or(CommandError::HashValueNotAFloat)?
+            }
+        };
+        let new = old
+            .plus(increment)
+            .ok_or(CommandError::IncrementNotFinite)?
+            .to_text();
+        set_one(context, key, field, &new, "hincrbyfloat")?;
+        let hash = context.get::<HashValue>(key)?;
+        if hash.is_some_and(|hash| hash.deadline(field).is_some()) {
+            context.log(&[b"HSETEX", name, b"KEEPTTL", b"FIELDS", b"1", field, &new]);
+        } else {
+            context.log(&[b"HSET", name, field, &new]);
         }
-    };
-    let new = old
-        .plus(increment)
-        .ok_or(CommandError::IncrementNotFinite)?
-        .to_text();
-    set_one(context, key, field, &new, "hincrbyfloat")?;
-    let hash = context.get::<HashValue>(key)?;
-    if hash.is_some_and(|hash| hash.deadline(field).is_some()) {
-        context.log(&[b"HSETEX", name, b"KEEPTTL", b"FIELDS", b"1", field, &new]);
-    } else {
-        context.log(&[b"HSET", name, field, &new]);
-    }
-    reply.bulk(&new);
-    Ok(())
+        reply.bulk(&new);
+        Ok(())
+    })
 }

@@ -9,7 +9,7 @@ use super::effects::{self, Place, Position};
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
 use crate::commands::waiting::pass_over;
 use crate::context::{Block, Caller, OnTimeout, WriteContext};
 use crate::error::CommandError;
@@ -35,6 +35,7 @@ pub(super) const XREAD: Command<Handler> =
         .arity(AtLeast(4))
         .flags(Flags::READONLY.with(Flags::BLOCKING))
         .keys(&[KeySpec::READ.after("STREAMS", 1).share(2)])
+        .key_finder(stream_keys)
         .doc(
             "5.0.0",
             "O(M) with M entries returned",
@@ -47,6 +48,7 @@ pub(super) const XREADGROUP: Command<Handler> =
         .arity(AtLeast(7))
         .flags(Flags::BLOCKING)
         .keys(&[KeySpec::READ.after("STREAMS", 4).share(2)])
+        .key_finder(stream_keys)
         .doc(
             "5.0.0",
             "O(M) with M entries returned",
@@ -140,6 +142,23 @@ fn read<'a>(
         no_ack,
     });
     Ok((wanted, reader))
+}
+
+/// The first half of the words after STREAMS. Values of other options are skipped, because a group
+/// or a consumer may be called "streams".
+fn stream_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let mut at = 1;
+    while let Some(word) = words.get(at) {
+        at += match word.to_ascii_lowercase().as_slice() {
+            b"streams" => break,
+            b"group" => 3,
+            b"count" | b"block" => 2,
+            _ => 1,
+        };
+    }
+    let first = at + 1;
+    let keys = first..first + words.len().saturating_sub(first) / 2;
+    keys.map(|at| (at, KeySpec::READ.access)).collect()
 }
 
 fn read_timeout(text: &[u8]) -> Result<Option<u64>, CommandError> {

@@ -28,6 +28,7 @@ pub(super) const SET: Command<Handler> = Command::write("set", Group::String, se
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE.variable_flags()])
+    .key_finder(set_keys)
     .doc(
         "1.0.0",
         "O(1)",
@@ -138,6 +139,17 @@ const KEYS_AND_VALUES: &[Argument] = &[Argument::block(
     &[Argument::key("key"), Argument::string("value")],
 )
 .multiple()];
+
+/// SET reads its key only with the GET option.
+fn set_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let mut options = words.iter().skip(3);
+    let spec = if options.any(|word| word.eq_ignore_ascii_case(b"GET")) {
+        KeySpec::UPDATE
+    } else {
+        KeySpec::OVERWRITE
+    };
+    words.get(1).map(|_| (1, spec.access)).into_iter().collect()
+}
 
 fn set(
     context: &mut WriteContext<'_>,

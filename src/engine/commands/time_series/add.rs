@@ -10,10 +10,11 @@ use super::create_options::{
     CHUNK_SIZE, CreateOptions, DUPLICATE_POLICY, ENCODING, IGNORE, LABELS, ON_DUPLICATE, RETENTION,
     read_on_duplicate, read_timestamp,
 };
+use super::links;
 use super::range_options::timestamp;
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec, UnnamedKeys};
 use crate::context::WriteContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -26,6 +27,7 @@ pub(super) const ADD: Command<Handler> = Command::write("ts.add", Group::Module,
     .arity(AtLeast(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_change))
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules, O(N) for a sample that is not the latest",
@@ -48,6 +50,7 @@ pub(super) const MADD: Command<Handler> = Command::write("ts.madd", Group::Modul
     .arity(AtLeast(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT.range(-1, 3)])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_madd))
     .doc(
         "1.0.0",
         "O(N*M) where N is the number of samples and M that of rules",
@@ -79,6 +82,7 @@ pub(super) const INCRBY: Command<Handler> = Command::write("ts.incrby", Group::M
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_change))
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules",
@@ -90,6 +94,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("ts.decrby", Group::M
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_change))
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules",
@@ -100,6 +105,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("ts.decrby", Group::M
 pub(super) const DEL: Command<Handler> = Command::write("ts.del", Group::Module, del)
     .arity(Exactly(4))
     .keys(&[KeySpec::DELETE])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_change))
     .doc(
         "1.6.0",
         "O(N) where N is the number of samples removed",
@@ -180,6 +186,7 @@ fn add(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_change)?;
     let (key, time, value) = (context.key(args.next()?), args.next()?, args.next()?);
     let value = sample_value(value)?;
     let ms = sample_time(context, time)?;
@@ -217,6 +224,7 @@ fn madd(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_madd)?;
     let (samples, rest) = args.take_rest().as_chunks::<3>();
     if !rest.is_empty() {
         return Err(CommandError::WrongArity("ts.madd".into()));
@@ -281,6 +289,7 @@ fn step(
     reply: &mut Reply,
     sign: f64,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_change)?;
     let key = context.key(args.next()?);
     let found = context.get::<TimeSeries>(key)?;
     let last = found.and_then(TimeSeries::last);
@@ -337,6 +346,7 @@ fn del(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(&context.looking(), args, links::of_change)?;
     let (key, from, to) = (context.key(args.next()?), args.next()?, args.next()?);
     let from = match from {
         b"-" => 0,

@@ -10,7 +10,7 @@ use super::create::series_mut;
 use super::range_options::{read_aggregation, timestamp};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -22,7 +22,8 @@ pub(super) const CREATERULE: Command<Handler> =
     Command::write("ts.createrule", Group::Module, createrule)
         .arity(AtLeast(6))
         .flags(Flags::DENY_OOM)
-        .keys(&[KeySpec::CHANGE.range(1, 1)])
+        // The rule copies samples out of the source, so it needs read permission there.
+        .keys(&[KeySpec::UPDATE, KeySpec::CHANGE.index(2)])
         .fast()
         .doc(
             "1.0.0",
@@ -30,7 +31,7 @@ pub(super) const CREATERULE: Command<Handler> =
             "Makes a series of the buckets of another from now on.",
             &[
                 Argument::key("sourceKey"),
-                Argument::key("destKey"),
+                Argument::new("destKey", ArgumentKind::Key(1)),
                 Argument::block(
                     "aggregation",
                     &[

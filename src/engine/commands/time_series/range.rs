@@ -2,6 +2,7 @@
 
 use holdfast_resp::Reply;
 
+use super::links;
 use super::query::Named;
 use super::range_options::{
     AGGREGATION, COUNT, FILTER_BY_TS, FILTER_BY_VALUE, FROM, LATEST, RangeOptions, TO,
@@ -9,7 +10,7 @@ use super::range_options::{
 use super::write_reply;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group, KeySpec};
+use crate::command::{Argument, Command, Group, KeySpec, UnnamedKeys};
 use crate::context::ReadContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -32,6 +33,7 @@ const ARGUMENTS: &[Argument] = &[
 pub(super) const RANGE: Command<Handler> = Command::read("ts.range", Group::Module, range)
     .arity(AtLeast(4))
     .keys(&[KeySpec::READ])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_read))
     .doc(
         "1.0.0",
         COMPLEXITY,
@@ -42,6 +44,7 @@ pub(super) const RANGE: Command<Handler> = Command::read("ts.range", Group::Modu
 pub(super) const REVRANGE: Command<Handler> = Command::read("ts.revrange", Group::Module, revrange)
     .arity(AtLeast(4))
     .keys(&[KeySpec::READ])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_read))
     .doc(
         "1.4.0",
         COMPLEXITY,
@@ -71,6 +74,7 @@ fn reply_range(
     reply: &mut Reply,
     direction: Direction,
 ) -> Result<(), CommandError> {
+    links::check(context, args, links::of_read)?;
     let key = context.key(args.next()?);
     let series = context.get::<TimeSeries>(key)?;
     let series = series.ok_or(TimeSeriesError::NoKey)?;

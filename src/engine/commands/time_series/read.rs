@@ -2,11 +2,12 @@
 
 use holdfast_resp::{Protocol, Reply};
 
+use super::links;
 use super::query::Named;
 use super::write_reply;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group, KeySpec};
+use crate::command::{Argument, Command, Group, KeySpec, UnnamedKeys};
 use crate::context::ReadContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -15,6 +16,7 @@ use crate::values::time_series::{Packing, TimeSeries};
 pub(super) const GET: Command<Handler> = Command::read("ts.get", Group::Module, get)
     .arity(AtLeast(2))
     .keys(&[KeySpec::READ])
+    .unnamed_keys(UnnamedKeys::Linked(links::of_read))
     .fast()
     .doc(
         "1.0.0",
@@ -51,6 +53,7 @@ fn get(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    links::check(context, args, links::of_read)?;
     let named = named(context, args.next()?)?;
     let is_latest = args.accept("LATEST");
     if !args.is_done() {

@@ -16,7 +16,7 @@ use super::range_options::{
 use super::write_reply::{self, Shown};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeySpec, UnnamedKeys};
 use crate::context::ReadContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -43,6 +43,7 @@ pub(super) const MRANGE: Command<Handler> = Command::read("ts.mrange", Group::Mo
     .arity(AtLeast(5))
     .flags(Flags::TOUCHES_ARBITRARY_KEYS)
     .keys(NO_KEYS)
+    .unnamed_keys(UnnamedKeys::ReadsAny)
     .doc(
         "1.0.0",
         COMPLEXITY,
@@ -55,6 +56,7 @@ pub(super) const MREVRANGE: Command<Handler> =
         .arity(AtLeast(5))
         .flags(Flags::TOUCHES_ARBITRARY_KEYS)
         .keys(NO_KEYS)
+        .unnamed_keys(UnnamedKeys::ReadsAny)
         .doc(
             "1.4.0",
             COMPLEXITY,
@@ -66,6 +68,7 @@ pub(super) const MGET: Command<Handler> = Command::read("ts.mget", Group::Module
     .arity(AtLeast(3))
     .flags(Flags::TOUCHES_ARBITRARY_KEYS)
     .keys(NO_KEYS)
+    .unnamed_keys(UnnamedKeys::ReadsAny)
     .doc(
         "1.0.0",
         "O(s) where s is the number of series",
@@ -78,6 +81,7 @@ pub(super) const QUERYINDEX: Command<Handler> =
         .arity(AtLeast(2))
         .flags(Flags::TOUCHES_ARBITRARY_KEYS)
         .keys(NO_KEYS)
+        .unnamed_keys(UnnamedKeys::ReadsAny)
         .doc(
             "1.0.0",
             "O(s) where s is the number of series",

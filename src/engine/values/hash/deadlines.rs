@@ -59,6 +59,15 @@ impl Deadlines {
         self.len() > count && due.nth(count).is_some()
     }
 
+    /// The number of fields that are due. Takes time linear in that number.
+    pub(super) fn due_count(&self, now_ms: i64) -> usize {
+        if self.by_time.len() == self.len() {
+            return self.by_time.range(..=(now_ms, u64::MAX)).count();
+        }
+        // Two fields share a position in the order, or this is a copy without the order.
+        self.iter().filter(|&(_, at_ms)| at_ms <= now_ms).count()
+    }
+
     /// The latest of all.
     pub(super) fn last(&self) -> Option<i64> {
         self.by_time.last().map(|&(at_ms, _)| at_ms)

@@ -52,9 +52,9 @@ fn reads_that_may_remove_nothing_leave_overdue_fields_in_place() {
     harness.keyspace.set_now_ms(START_MS + 20);
     harness.keyspace.hides_only = true;
     for (line, reply) in [
-        ("HLEN h", ":2"),
-        ("HGET h a", "$1|1"),
-        ("HPTTL h FIELDS 1 a", "*1|:0"),
+        ("HLEN h", ":1"),
+        ("HGET h a", "$-1"),
+        ("HPTTL h FIELDS 1 a", "*1|:-2"),
     ] {
         assert_eq!(harness.run(line), reply, "{line}");
         assert_eq!(harness.logged, "", "{line}");

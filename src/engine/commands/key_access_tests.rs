@@ -1,0 +1,201 @@
+//! Checks key extraction against what the handlers do, for every command of the engine.
+//!
+//! Command lines are generated from each command's documented arguments, with repeated options and
+//! arguments that look like keywords. For each line:
+//!
+//! - every key that the handler looks up is reported;
+//! - every key that changes is reported as written;
+//! - every key whose contents reach the reply or another key is reported as read.
+//!
+//! The constants below list every exception. A command fails the test if no generated line
+//! succeeds, so a new command is either covered or noticed.
+
+mod generator;
+mod world;
+
+use std::collections::BTreeSet;
+
+use super::FAMILIES;
+use super::random_tests::Random;
+use crate::command::{Flags, KeyAccess, Spec, UnnamedKeys};
+use generator::Generator;
+use world::{Run, World};
+
+const SEED: u64 = 0x5eed_0003;
+const LINES_MIN: u32 = 300;
+/// For commands whose keys are not at fixed positions.
+const MOVABLE_LINES_MIN: u32 = 5_000;
+const LINES_MAX: u32 = 100_000;
+
+/// These work on a whole database. As in Redis, ACL controls them by command and not by key.
+const WHOLE_DATABASE: &[&str] = &[
+    "dbsize",
+    "flushall",
+    "flushdb",
+    "keys",
+    "randomkey",
+    "scan",
+    "swapdb",
+];
+/// BY and GET read any key. A user who may not read all keys cannot use them.
+const PATTERNS: &[&str] = &["sort", "sort_ro"];
+/// These find series by label. A user who may not read all keys gets no contents. TS.QUERYINDEX
+/// returns only names, as KEYS does.
+const FILTERS: &[&str] = &["ts.mget", "ts.mrange", "ts.mrevrange", "ts.queryindex"];
+/// These read or write the other end of a compaction rule, and need permission for it.
+const FOLLOW_RULES: &[&str] = &[
+    "rename",
+    "renamenx",
+    "ts.add",
+    "ts.decrby",
+    "ts.del",
+    "ts.get",
+    "ts.incrby",
+    "ts.madd",
+    "ts.range",
+    "ts.revrange",
+];
+/// These only check that the other end of a compaction rule still exists.
+const VALIDATE_RULES: &[&str] = &["ts.createrule", "ts.deleterule", "ts.info"];
+/// Redis asks for no write permission here: a cached cardinality, an encoding or a group's
+/// position changes, but no data.
+const CHANGE_WITH_READ_PERMISSION: &[&str] = &["pfcount", "pfdebug", "xreadgroup"];
+/// Redis asks for no read permission here, although the claimed entries are returned.
+const READ_WITH_WRITE_PERMISSION: &[&str] = &["xautoclaim", "xclaim"];
+
+/// Every command and subcommand with its name, such as `xgroup create`.
+fn all_commands() -> Vec<(String, &'static Spec)> {
+    let mut all = Vec::new();
+    for command in FAMILIES.iter().flat_map(|family| family.iter()) {
+        let name = command.spec.name;
+        if command.subcommands.is_empty() {
+            all.push((name.to_owned(), &command.spec));
+        }
+        let subcommands = command.subcommands.iter();
+        all.extend(subcommands.map(|it| (format!("{name} {}", it.spec.name), &it.spec)));
+    }
+    all
+}
+
+#[test]
+fn handlers_use_only_the_keys_that_extraction_reports() {
+    let mut world = World::new();
+    let mut failures = Vec::new();
+    for (name, spec) in all_commands() {
+        // PFSELFTEST has no arguments and takes seconds.
+        if name != "pfselftest" && !WHOLE_DATABASE.contains(&name.as_str()) {
+            let checked = check_command(&mut world, &name, spec);
+            failures.extend(checked.err().map(|failure| format!("{name}: {failure}")));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn commands_declare_the_keys_that_they_do_not_name() {
+    let named = |select: fn(&Spec) -> bool| -> BTreeSet<String> {
+        let selected = all_commands().into_iter().filter(|(_, spec)| select(spec));
+        selected.map(|(name, _)| name).collect()
+    };
+    let listed = |lists: &[&[&str]]| -> BTreeSet<String> {
+        lists.concat().into_iter().map(str::to_owned).collect()
+    };
+    assert_eq!(
+        named(|spec| matches!(spec.unnamed_keys, UnnamedKeys::ReadsAny)),
+        listed(&[PATTERNS, FILTERS])
+    );
+    assert_eq!(
+        named(|spec| matches!(spec.unnamed_keys, UnnamedKeys::Linked(_))),
+        listed(&[FOLLOW_RULES])
+    );
+    assert_eq!(
+        named(|spec| {
+            let uses_data = spec.flags.has(Flags::READONLY) || spec.flags.has(Flags::WRITE);
+            uses_data && spec.keys.is_empty()
+        }),
+        listed(&[WHOLE_DATABASE, FILTERS])
+    );
+}
+
+/// Runs generated lines until enough have run and one of them has had its normal effect.
+fn check_command(world: &mut World, name: &str, spec: &'static Spec) -> Result<(), String> {
+    let mut random = Random(SEED);
+    let generator = Generator::new(name, spec, world.payload());
+    let lines_min = if spec.keys_are_movable() {
+        MOVABLE_LINES_MIN
+    } else {
+        LINES_MIN
+    };
+    let (mut is_covered, mut is_stale) = (false, true);
+    for number in 0..LINES_MAX {
+        if number >= lines_min && is_covered {
+            return Ok(());
+        }
+        if is_stale || number % 16 == 0 {
+            world.refill(spec, generator.key_names(&mut random), &mut random);
+        }
+        let line = generator.line(world.names(), &mut random);
+        let words: Vec<&[u8]> = line.iter().map(Vec::as_slice).collect();
+        // Extraction runs on lines of any length, before the handler.
+        let reported = spec.key_accesses(&words).into_iter();
+        let reported: Vec<_> = reported.map(|(at, access)| (words[at], access)).collect();
+        is_stale = false;
+        if !spec.arity.accepts(words.len()) {
+            continue;
+        }
+        let run = world.run(spec, &words, &mut random);
+        check_run(name, &reported, &run)
+            .map_err(|failure| format!("{failure}: {}", words.join(&b' ').escape_ascii()))?;
+        is_stale = run.outcome.changed;
+        is_covered |= run.outcome.error.is_none()
+            && (spec.keys.is_empty() || !run.looked_up.is_empty())
+            && (run.outcome.changed || !spec.flags.has(Flags::WRITE));
+    }
+    Err("no generated line succeeds; add values for its arguments to the generator".to_owned())
+}
+
+fn check_run(name: &str, reported: &[(&[u8], KeyAccess)], run: &Run) -> Result<(), String> {
+    let is_reported = |key: &[u8], suffices: fn(KeyAccess) -> bool| {
+        let mut all = reported.iter();
+        all.any(|&(name, access)| name == key && suffices(access))
+    };
+    let is_in = |list: &[&str]| list.contains(&name);
+    let fail = |what: &str, key: &[u8]| Err(format!("{what} `{}`", key.escape_ascii()));
+    let reads_any = !run.is_confined && (is_in(PATTERNS) || is_in(FILTERS));
+    let knows_rules = is_in(FOLLOW_RULES) || is_in(VALIDATE_RULES);
+
+    if let Some(key) = run.linked.first()
+        && run.is_confined
+        && run.outcome.error.is_none()
+    {
+        return fail("lets a confined caller follow the link to", &key.name);
+    }
+    for key in &run.looked_up {
+        let is_other_end =
+            |(from, to): &(Vec<u8>, Vec<u8>)| to == key && is_reported(from, |_| true);
+        let is_excepted =
+            reads_any || is_in(FILTERS) || (knows_rules && run.rule_ends.iter().any(is_other_end));
+        if !is_reported(key, |_| true) && !is_excepted {
+            return fail("looks up the unreported key", key);
+        }
+    }
+    for key in &run.changed {
+        let mut linked = run.linked.iter();
+        let is_allowed = is_reported(key, |access| access.change.is_some())
+            || (is_in(CHANGE_WITH_READ_PERMISSION) && is_reported(key, |access| access.access))
+            || (!run.is_confined
+                && linked.any(|it| *it.name == **key && it.access.change.is_some()));
+        if !is_allowed {
+            return fail("changes without write access", key);
+        }
+    }
+    for key in &run.disclosed {
+        let is_allowed = reads_any
+            || is_reported(key, |access| access.access)
+            || (is_in(READ_WITH_WRITE_PERMISSION) && is_reported(key, |_| true));
+        if !is_allowed {
+            return fail("discloses without read access", key);
+        }
+    }
+    Ok(())
+}

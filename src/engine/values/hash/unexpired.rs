@@ -1,0 +1,98 @@
+//! A view of a hash without its expired fields, for commands that read fields.
+//!
+//! A read normally removes expired fields first. While the node must not write (see
+//! [`crate::Keyspace::hides_only`]) they stay stored, and this view filters them out.
+
+use holdfast_formats::{DecimalBuffer, Element};
+
+use super::{HashRef, HashValue};
+use crate::values::encodings::Encodings;
+
+type Pair<'a> = (Element<'a>, Element<'a>);
+
+/// The fields of a hash that have not expired.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UnexpiredFields<'a> {
+    hash: HashRef<'a>,
+    /// The current time, if at least one stored field has expired.
+    hides_at_ms: Option<i64>,
+}
+
+impl<'a> UnexpiredFields<'a> {
+    /// The fields of `hash` at `now_ms`.
+    #[inline]
+    pub(crate) fn new(hash: HashRef<'a>, now_ms: i64) -> Self {
+        let has_due = hash.first_deadline().is_some_and(|at_ms| at_ms <= now_ms);
+        Self {
+            hash,
+            hides_at_ms: has_due.then_some(now_ms),
+        }
+    }
+
+    /// The stored hash, if it has no expired field.
+    pub(crate) fn as_stored(self) -> Option<HashRef<'a>> {
+        self.hides_at_ms.is_none().then_some(self.hash)
+    }
+
+    /// A copy of the fields and their TTLs.
+    pub(crate) fn to_value(self, encodings: &Encodings) -> HashValue {
+        let mut copy = HashValue::new();
+        let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
+        for (name, value) in self.iter() {
+            let name = name.to_bytes(&mut name_text);
+            copy.set(name, value.to_bytes(&mut value_text), encodings);
+            copy.set_deadline(name, self.deadline(name), encodings.seed);
+        }
+        copy
+    }
+
+    /// The number of fields.
+    pub(crate) fn len(self) -> usize {
+        let hidden = self.hash.beside.zip(self.hides_at_ms);
+        self.hash.len() - hidden.map_or(0, |(it, now_ms)| it.deadlines.due_count(now_ms))
+    }
+
+    /// The value of a field.
+    pub(crate) fn get(self, name: &[u8]) -> Option<Element<'a>> {
+        self.hash.get(name).filter(|_| self.shows(name))
+    }
+
+    /// Whether the field exists.
+    pub(crate) fn contains(self, name: &[u8]) -> bool {
+        self.hash.contains(name) && self.shows(name)
+    }
+
+    /// When a field expires, in milliseconds since 1970.
+    pub(crate) fn deadline(self, name: &[u8]) -> Option<i64> {
+        self.hash.deadline(name)
+    }
+
+    /// All fields with their values, in the order of [`HashRef::iter`].
+    pub(crate) fn iter(self) -> impl Iterator<Item = Pair<'a>> {
+        let pairs = self.hash.iter();
+        pairs.filter(move |&(name, _)| self.shows_element(name))
+    }
+
+    /// Visits fields as [`HashRef::scan`] does.
+    pub(crate) fn scan(
+        self,
+        from: u64,
+        count: usize,
+        visit: &mut dyn FnMut(Element<'_>, Element<'_>),
+    ) -> Option<u64> {
+        self.hash.scan(from, count, &mut |name, value| {
+            if self.shows_element(name) {
+                visit(name, value);
+            }
+        })
+    }
+
+    fn shows(self, name: &[u8]) -> bool {
+        let is_live_at = |now_ms| self.deadline(name).is_none_or(|at_ms| at_ms > now_ms);
+        self.hides_at_ms.is_none_or(is_live_at)
+    }
+
+    fn shows_element(self, name: Element<'_>) -> bool {
+        self.hides_at_ms.is_none() || self.shows(name.to_bytes(&mut DecimalBuffer::new()))
+    }
+}

@@ -1,0 +1,34 @@
+//! Expired hash fields stay hidden while the node must not remove them.
+
+use crate::expect;
+use crate::node::{Node, eventually};
+
+#[test]
+fn expired_fields_are_hidden_during_a_write_pause() {
+    let node = Node::start();
+    let mut client = node.client();
+    // The pause begins in the same transaction, so nothing is removed before it.
+    for line in [
+        "MULTI",
+        "HSET h kept 1",
+        "HSETEX h PX 50 FIELDS 1 token secret",
+        "HSETEX only PX 50 FIELDS 1 token secret",
+        "SET clock 1 PX 50",
+        "CLIENT PAUSE 600000 WRITE",
+    ] {
+        client.ask(line);
+    }
+    expect(&mut client, &[("EXEC", "[1 1 1 OK OK]")]);
+    eventually("the TTLs pass", || client.ask("GET clock") == "nil");
+    expect(
+        &mut client,
+        &[
+            ("HGET h token", "nil"),
+            ("HGETALL h", "[kept 1]"),
+            ("HLEN h", "1"),
+            ("EXISTS only", "0"),
+            ("EVAL_RO \"return redis.call('hvals', 'h')\" 0", "[1]"),
+        ],
+    );
+    assert_eq!(client.info("expired_subkeys"), 0);
+}
