@@ -1,9 +1,9 @@
-//! The bytes of a batch in the log: a header that names the batch and the one that it was executed
-//! on, then the effects as plain Redis commands ([`crate::effects`]). The server's `replication` writes them; it and
-//! the offline tool read them.
+//! The format of a batch in the Raft log: a header with the ids of the batch and of its
+//! predecessor, followed by the effects as Redis commands ([`crate::effects`]). The server writes
+//! batches. The server and the doctor read them.
 //!
-//! A batch of more than [`PART_BYTES_MAX`] goes out as several entries, each with the same header
-//! but for the part's number; nodes put them together and apply them at the last (RULES.md 8).
+//! A batch larger than [`PART_BYTES_MAX`] is split into several entries, whose headers differ only
+//! in the part number. A node applies the batch when its last part arrives (RULES.md 8).
 //!
 //! ```text
 //! u8 version (1) | u8 0 | u16 0 | u32 part | u32 parts | i64 leader time, ms
@@ -20,7 +20,7 @@ use thiserror::Error;
 const VERSION: u8 = 1;
 /// Size of the header, in bytes.
 const HEADER_BYTES: usize = 20 + 20 + 20;
-/// Longest body of one entry.
+/// The maximum size of one entry's body, in bytes.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
 
 /// One unbroken run of a leader's batches, ordered by term.
@@ -28,20 +28,20 @@ pub const PART_BYTES_MAX: usize = 1024 * 1024;
 pub struct Epoch {
     /// The leader's term.
     pub term: u64,
-    /// Distinguishes the runs of one term: a leader that had to roll back starts another.
+    /// Distinguishes the epochs of one term. A leader starts a new one after a rollback.
     pub incarnation: u32,
 }
 
-/// The name of a batch. All zero stands for the state before the first.
+/// Identifies a batch. All zeros is the state before the first batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BatchId {
-    /// The run that made it.
+    /// The epoch that produced it.
     pub epoch: Epoch,
-    /// Its number in that run.
+    /// Its sequence number in that epoch.
     pub seq: u64,
 }
 
-/// As snapshot files have it: term, incarnation and number, with blanks between.
+/// The form stored in snapshots: term, incarnation and sequence number, separated by spaces.
 impl fmt::Display for BatchId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Epoch { term, incarnation } = self.epoch;
@@ -62,42 +62,42 @@ impl BatchId {
     }
 }
 
-/// What stands before the effects.
+/// The header that precedes the effects in each entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The batch itself.
     pub id: BatchId,
-    /// The batch that this one was executed on.
+    /// Its predecessor: the last batch that the leader had executed before it.
     pub prev: BatchId,
     /// The leader's time at which the batch was executed.
     pub time_ms: i64,
-    /// Which part of it the entry holds, from 0.
+    /// The index of the part in this entry, from 0.
     pub part: u32,
-    /// Of how many.
+    /// The number of parts.
     pub parts: u32,
 }
 
-/// An entry of the log that is no batch of a version known here.
+/// Why a log entry is not a batch that this version can read.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum BatchError {
-    /// It is too short.
+    /// The entry is shorter than a header.
     #[error("a batch of {0} bytes is shorter than its header")]
     Short(usize),
-    /// It was written by a later program.
+    /// The entry has an unknown format version.
     #[error("the batch has format version {0}; this program reads version {VERSION}")]
     Version(u8),
-    /// There is no such part.
+    /// The part index is out of range.
     #[error("part {part} of {parts}")]
     Part {
-        /// Which it says that it is.
+        /// The part index in the header.
         part: u32,
-        /// Of how many.
+        /// The number of parts.
         parts: u32,
     },
 }
 
 impl BatchHeader {
-    /// The entries of a batch with this body.
+    /// Encodes a batch with this body as one or more log entries.
     pub fn entries(self, mut body: BytesMut) -> Vec<Bytes> {
         let parts = body.len().div_ceil(PART_BYTES_MAX).max(1);
         let parts = u32::try_from(parts).expect("the body is bounded by effects_bytes_max");

@@ -1,7 +1,8 @@
-//! The comparison of nodes through the log (RULES.md 13): now and then the leader logs the digest of some hash slots, and every
-//! node that replays it computes its own at the same point of the log. A node whose digest differs has diverged.
+//! The consistency check between nodes (RULES.md 13). The leader periodically logs the digest of a
+//! range of hash slots. Each node that replays this effect computes its own digest at the same log
+//! position. A node whose digest differs has diverged.
 //!
-//! A step is small: few keys, and none of the large ones, which all nodes pass over alike.
+//! Each step covers few keys. All nodes skip large values by the same rule.
 
 use std::ops::RangeInclusive;
 
@@ -10,14 +11,14 @@ use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, SLOTS};
 use crate::value::ValueRef;
 
-/// The effect's name; its words are the first slot, the last one, and their digest.
+/// The name of the effect. Its arguments are the first slot, the last slot and their digest.
 pub const EFFECT: &[u8] = b"HOLDFAST.DIGEST";
 
-/// A step ends with the slot in which so many keys are reached.
+/// A step ends after the slot in which it reaches this many keys.
 const STEP_KEYS: usize = 2_000;
-/// Slots of a step at most, so that a walk over an empty keyspace is short, too.
+/// The maximum number of slots in a step. It bounds the work on a sparse keyspace.
 const STEP_SLOTS: usize = 1_024;
-/// Larger collections and strings are passed over.
+/// Larger collections and strings are skipped.
 const ELEMENTS_MAX: usize = 1_024;
 const STRING_BYTES_MAX: usize = 64 << 10;
 
@@ -28,13 +29,13 @@ pub struct Cursor {
     slot: usize,
 }
 
-/// Why an effect of this kind does not apply.
+/// Why a consistency check failed.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ComparisonError {
-    /// It is written differently.
+    /// The effect is malformed.
     #[error("a malformed digest of slots")]
     Malformed,
-    /// This node's state is not the leader's.
+    /// This node's data differs from the leader's.
     #[error(
         "slots {slots:?} of database {database} have the digest {found}, the leader's had {expected}"
     )]
@@ -50,7 +51,7 @@ pub enum ComparisonError {
     },
 }
 
-/// Logs the digest of the next slots; the cursor moves on.
+/// Logs the digest of the next slots and advances the cursor.
 pub fn log_step(keyspace: &Keyspace, cursor: &mut Cursor, effects: &mut Effects) {
     let database = DatabaseIndex(cursor.database);
     let first = cursor.slot;
@@ -130,7 +131,7 @@ fn is_small(entry: &Entry) -> bool {
         ValueRef::Hash(hash) => hash.len() <= ELEMENTS_MAX,
         ValueRef::SortedSet(set) => set.len() <= ELEMENTS_MAX,
         ValueRef::Stream(stream) => stream.len() <= ELEMENTS_MAX as u64,
-        // The values of modules may be of any size.
+        // Bloom filters and time series can be of any size.
         _ => false,
     }
 }

@@ -1,8 +1,9 @@
-//! What a handler works with: the keyspace for readers, the keyspace and the effects for writers.
+//! The interface between handlers and the keyspace. A read handler gets a [`ReadContext`] and
+//! cannot write. A write handler gets a [`WriteContext`], which also records effects.
 //!
-//! A reader cannot write. A writer records what it changed, in the order in which it changed it:
-//! [`WriteContext::log_as_given`] where the command itself is a pure function of the state,
-//! [`WriteContext::log`] where chance, time or order had a part in it (RULES.md 11).
+//! A write handler logs its changes in the order in which it makes them. It calls
+//! [`WriteContext::log_as_given`] if the command is deterministic, and [`WriteContext::log`] with
+//! the resolved result if randomness, time or iteration order played a part (RULES.md 11).
 
 use holdfast_resp::Reply;
 
@@ -19,16 +20,16 @@ use crate::values::encodings::Encodings;
 use crate::values::hash::{HashValue, UnexpiredFields};
 use crate::values::string::{StringRef, StringValue};
 
-/// Who runs the command, as far as a handler may know.
+/// What a handler may know about its caller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
     /// The command may block (not in MULTI, not in a script).
     pub may_block: bool,
-    /// The command has waited, and runs again because a key that it waits for was changed.
+    /// The command was blocked, and runs again because one of its keys changed.
     pub has_waited: bool,
-    /// A script calls the command: what has no order is put in one.
+    /// A script is the caller, so unordered results are sorted.
     pub in_script: bool,
-    /// Which key that is, counted among those that it waits for; of no meaning before it has waited.
+    /// The index of the changed key among the keys that it blocked on. Valid only if `has_waited`.
     pub woken_by: usize,
     /// The reads do not count as a use of the keys (`CLIENT NO-TOUCH`).
     pub no_touch: bool,
@@ -37,19 +38,19 @@ pub struct Caller {
     pub is_confined: bool,
 }
 
-/// What a reader works with.
+/// The context of a read handler.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadContext<'a> {
     /// All data.
     pub keyspace: &'a Keyspace,
     /// The session's database.
     pub database: DatabaseIndex,
-    /// Who asks.
+    /// The caller.
     pub caller: Caller,
 }
 
 impl<'a> ReadContext<'a> {
-    /// The key with its place.
+    /// The key with its hash and slot.
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         self.keyspace.key(bytes)
     }
@@ -71,7 +72,7 @@ impl<'a> ReadContext<'a> {
     /// The string at a key.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn string(&self, key: Key<'_>) -> Result<Option<StringRef<'a>>, CommandError> {
         self.value(key).map(string_of).transpose()
     }
@@ -79,7 +80,7 @@ impl<'a> ReadContext<'a> {
     /// The collection at a key.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn get<C: Collection>(&self, key: Key<'_>) -> Result<Option<C::Ref<'a>>, CommandError> {
         self.value(key)
             .map(|value| C::of(value).ok_or(CommandError::WrongType))
@@ -102,7 +103,7 @@ impl<'a> ReadContext<'a> {
     }
 }
 
-/// How a blocked command answers when nothing came in time.
+/// The reply of a blocked command that times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnTimeout {
     /// A null array (`*-1`).
@@ -111,12 +112,12 @@ pub enum OnTimeout {
     Null,
     /// The number 0.
     Zero,
-    /// The numbers 1 and 0: this node, and no other.
+    /// The array `[1, 0]` of WAITAOF: synced on this node and on no other.
     OneAndZero,
 }
 
 impl OnTimeout {
-    /// Writes that answer.
+    /// Writes the reply.
     pub fn write(self, reply: &mut Reply) {
         match self {
             Self::NullArray => reply.null_array(),
@@ -131,28 +132,28 @@ impl OnTimeout {
     }
 }
 
-/// A command that waits: it runs again whenever one of the keys changes.
+/// A blocked command. It runs again whenever one of its keys changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
-    /// The command that runs then, where it is not the one that was given (XREAD's `$` is the last
-    /// id of the time when it began to wait).
+    /// The command to run then, if it differs from the original. XREAD, for example, replaces `$`
+    /// by the last id at the time when it blocked.
     pub command: Option<Vec<Box<[u8]>>>,
     /// The keys that it waits for, in the session's database.
     pub keys: Vec<Box<[u8]>>,
-    /// How long it waits, in milliseconds; `None` for ever.
+    /// The timeout in milliseconds; `None` for no timeout.
     pub timeout_ms: Option<u64>,
-    /// What it answers then.
+    /// The reply on timeout.
     pub on_timeout: OnTimeout,
 }
 
-/// What a writer works with.
+/// The context of a write handler.
 #[derive(Debug)]
 pub struct WriteContext<'a> {
     /// All data. Change it through this context, so that nothing goes unrecorded.
     pub keyspace: &'a mut Keyspace,
     /// The session's database.
     pub database: DatabaseIndex,
-    /// Who asks.
+    /// The caller.
     pub caller: Caller,
     effects: &'a mut Effects,
     given: &'a [&'a [u8]],
@@ -181,11 +182,11 @@ impl<'a> WriteContext<'a> {
         self.block
     }
 
-    /// The same keyspace for reading, with what has expired at `keys` removed before. Commands that
-    /// answer from a key before they change it look it up here, as a miss counts and is told.
+    /// Expires `keys` where due and returns a read context. Commands that reply from a key before
+    /// they change it use this, because the lookup counts as a hit or miss.
     ///
-    /// A replica replays the effect on its own copy of these keys: what the leader hides must be
-    /// gone there as well, and before.
+    /// A follower replays the effect on its own copy of these keys without checking TTLs. Their
+    /// removal must therefore be logged before the effect.
     pub fn reading(&mut self, keys: &[Key<'_>]) -> ReadContext<'_> {
         for &key in keys {
             self.expire_if_due(key);
@@ -193,8 +194,8 @@ impl<'a> WriteContext<'a> {
         self.looking()
     }
 
-    /// The same keyspace as a read sees it, for commands that do nothing where a key has expired. They may run where nothing must
-    /// be removed ([`Keyspace::hides_only`]).
+    /// A read context that removes nothing, for commands that have no effect on an expired key.
+    /// They can run while removal is not allowed ([`Keyspace::hides_only`]).
     pub const fn looking(&self) -> ReadContext<'_> {
         ReadContext {
             keyspace: self.keyspace,
@@ -203,7 +204,7 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// The key with its place.
+    /// The key with its hash and slot.
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         self.keyspace.key(bytes)
     }
@@ -230,11 +231,12 @@ impl<'a> WriteContext<'a> {
         result
     }
 
-    // ---- looking -------------------------------------------------------------------------------
+    // ---- reading -------------------------------------------------------------------------------
 
-    /// Removes a key whose time has come, as an effect of its own; or the fields of its hash.
+    /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
+    /// removal. Returns whether the key had expired.
     pub fn expire_if_due(&mut self, key: Key<'_>) -> bool {
-        // Most databases have few deadlines or none: then this costs no look-up.
+        // A database without TTLs needs no lookup.
         let due = self.keyspace.mode() == Mode::Execute
             && self.keyspace.volatile_len(self.database) > 0
             && self
@@ -256,7 +258,7 @@ impl<'a> WriteContext<'a> {
         self.keyspace.read_to_change(self.database, key)
     }
 
-    /// The same, to be changed.
+    /// Like [`Self::entry`], but mutable.
     pub(crate) fn entry_mut(&mut self, key: Key<'_>) -> Option<&mut Entry> {
         self.expire_if_due(key);
         self.keyspace.read_mut(self.database, key, Counts::AsWriter)
@@ -267,7 +269,7 @@ impl<'a> WriteContext<'a> {
         self.entry(key).map(Entry::value)
     }
 
-    /// Whether the key is there.
+    /// Whether the key exists.
     pub fn exists(&mut self, key: Key<'_>) -> bool {
         self.entry(key).is_some()
     }
@@ -275,7 +277,7 @@ impl<'a> WriteContext<'a> {
     /// The string at a key.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn string(&mut self, key: Key<'_>) -> Result<Option<StringRef<'_>>, CommandError> {
         self.value(key).map(string_of).transpose()
     }
@@ -283,18 +285,18 @@ impl<'a> WriteContext<'a> {
     /// The collection at a key.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn get<C: Collection>(&mut self, key: Key<'_>) -> Result<Option<C::Ref<'_>>, CommandError> {
         self.value(key)
             .map(|value| C::of(value).ok_or(CommandError::WrongType))
             .transpose()
     }
 
-    /// The collection at a key, to be changed. Whoever takes its last element calls
-    /// [`Self::remove_if_empty`]; whoever changes it calls [`Self::changed`].
+    /// The collection at a key, mutable. Call [`Self::changed`] after changing it, and
+    /// [`Self::remove_if_empty`] after removing elements.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn get_mut<C: Collection>(
         &mut self,
         key: Key<'_>,
@@ -304,8 +306,8 @@ impl<'a> WriteContext<'a> {
             .transpose()
     }
 
-    /// The same for commands that Redis counts among the readers although they change what they find (XACK, XCLAIM …): the lookup
-    /// is counted, and subscribers hear of a key that is missing.
+    /// Like [`Self::get_mut`], for commands whose lookup Redis counts as a read (XACK, XCLAIM). It
+    /// counts a hit or miss and emits `keymiss`.
     ///
     /// # Errors
     /// As [`Self::get_mut`].
@@ -320,11 +322,11 @@ impl<'a> WriteContext<'a> {
             .transpose()
     }
 
-    /// The collection at a key, created when there is none. The caller puts an element in, or
-    /// calls [`Self::remove_if_empty`].
+    /// The collection at a key, created if missing. The caller must add an element or call
+    /// [`Self::remove_if_empty`].
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn get_or_create<C: Collection>(
         &mut self,
         key: Key<'_>,
@@ -337,14 +339,15 @@ impl<'a> WriteContext<'a> {
         entry.collection_mut::<C>().ok_or(CommandError::WrongType)
     }
 
-    // ---- changing ------------------------------------------------------------------------------
+    // ---- writing -------------------------------------------------------------------------------
 
-    /// Puts a value in place of whatever is there.
+    /// Stores a value, replacing any existing one.
     pub fn put(&mut self, key: Key<'_>, value: Value, expiry: Expiry) {
         self.put_contents(key, Contents::Value(value), expiry);
     }
 
-    /// The same for a command that removes what is there before: its key is a new one.
+    /// Like [`Self::put`], but always emits the `new` notification, as if the old key had been
+    /// deleted.
     pub fn put_anew(&mut self, key: Key<'_>, value: Value, expiry: Expiry) {
         self.keyspace
             .put(self.database, key, Contents::Value(value), expiry);
@@ -362,7 +365,7 @@ impl<'a> WriteContext<'a> {
             .notice(self.database, NotifyClasses::NEW, "new", key.bytes);
     }
 
-    /// Puts a string, as an integer where it is the canonical text of one.
+    /// Stores a string. The canonical text of an integer is stored as an integer.
     pub fn put_string(&mut self, key: Key<'_>, bytes: &[u8], expiry: Expiry) {
         let string = StringRef::from_bytes(bytes);
         self.put_contents(key, Contents::String(string), expiry);
@@ -371,7 +374,7 @@ impl<'a> WriteContext<'a> {
     /// Changes the bytes of a string in place; an absent one starts empty.
     ///
     /// # Errors
-    /// `WRONGTYPE` when something else is there.
+    /// `WRONGTYPE` if the key holds another type.
     pub fn edit_string<R>(
         &mut self,
         key: Key<'_>,
@@ -387,19 +390,19 @@ impl<'a> WriteContext<'a> {
         Ok(result)
     }
 
-    /// Sets or removes the deadline of a key; says whether the key is there.
+    /// Sets or removes the expiry time of a key. Returns whether the key exists.
     pub fn set_deadline(&mut self, key: Key<'_>, expires_at_ms: Option<i64>) -> bool {
         self.expire_if_due(key);
         self.keyspace
             .set_deadline(self.database, key, expires_at_ms)
     }
 
-    /// Takes note of the deadlines of a hash's fields, which have changed.
+    /// Updates the expiry index after the field TTLs of a hash have changed.
     pub fn field_deadlines_changed(&mut self, key: Key<'_>) {
         self.keyspace.note_field_deadlines(self.database, key);
     }
 
-    /// Takes note of the labels of a time series, which have changed.
+    /// Updates the label index after the labels of a time series have changed.
     pub fn labels_changed(&mut self, key: Key<'_>) {
         self.keyspace.note_labels(self.database, key);
     }
@@ -411,19 +414,19 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// Removes a key; says whether it was there. Large values are freed in the background.
+    /// Removes a key and returns whether it existed. Large values are freed in the background.
     pub fn remove(&mut self, key: Key<'_>) -> bool {
         self.expire_if_due(key);
         self.keyspace.remove(self.database, key)
     }
 
-    /// Takes a key out with its value and deadline (`RENAME`, `MOVE`).
+    /// Removes a key and returns its value and expiry time (`RENAME`, `MOVE`).
     pub fn take(&mut self, key: Key<'_>) -> Option<(Value, Option<i64>)> {
         self.expire_if_due(key);
         self.keyspace.take(self.database, key)
     }
 
-    /// Removes the key if its collection has no element left, and says so to subscribers.
+    /// Removes the key if its collection is empty, and emits `del`.
     pub fn remove_if_empty<C: Collection>(&mut self, key: Key<'_>) -> bool {
         let found = self.keyspace.stored(self.database, key);
         let is_empty = found
@@ -457,33 +460,32 @@ impl<'a> WriteContext<'a> {
         result
     }
 
-    // ---- telling -------------------------------------------------------------------------------
+    // ---- notifying and logging -----------------------------------------------------------------
 
-    /// Says that a key was changed, and by what: readers of it wait for this batch, transactions
-    /// that watch it fail, blocked commands run again, subscribers are told.
+    /// Marks a key as changed by `event`. Reads of it wait for this batch to commit, transactions
+    /// that watch it fail, blocked commands run again, and subscribers are notified.
     pub fn changed(&mut self, key: Key<'_>, class: NotifyClasses, event: &'static str) {
         self.keyspace.mark_changed(self.database, key);
         self.keyspace.notice(self.database, class, event, key.bytes);
     }
 
-    /// Says that a key was changed in a way of which Redis tells its subscribers nothing.
+    /// Like [`Self::changed`], without a notification.
     pub fn changed_quietly(&mut self, key: Key<'_>) {
         self.keyspace.mark_changed(self.database, key);
     }
 
-    /// Says that something about a key was changed which is not its value to those who watch it or
-    /// wait for it: consumer groups. Readers wait for this batch; nobody else is told.
+    /// Marks a change to a key's metadata, such as consumer groups. Reads wait for this batch to
+    /// commit. Watchers, blocked commands and subscribers are not affected.
     pub fn changed_beside(&mut self, key: Key<'_>) {
         self.keyspace.mark_changed_beside(self.database, key);
     }
 
-    /// Lets the commands that wait for a key run again. The key counts as changed only if
-    /// [`Self::changed`] says so.
+    /// Reruns the commands that are blocked on a key, without marking it as changed.
     pub fn wake_waiting(&mut self, key: Key<'_>) {
         self.keyspace.wake_waiting(self.database, key);
     }
 
-    /// Tells subscribers only.
+    /// Emits a keyspace notification without marking the key as changed.
     pub fn notify(&mut self, key: Key<'_>, class: NotifyClasses, event: &'static str) {
         self.keyspace.notice(self.database, class, event, key.bytes);
     }
@@ -493,7 +495,8 @@ impl<'a> WriteContext<'a> {
         self.log(self.given);
     }
 
-    /// Marks and records what the command has changed outside of keys, if it has changed anything.
+    /// If `has_changed`, marks state outside the keys (scripts, users) as dirty and logs the
+    /// command.
     pub fn changed_beside_keys(&mut self, has_changed: bool, mark: fn(&mut DirtyTable)) {
         if has_changed {
             mark(&mut self.keyspace.dirty);
@@ -501,19 +504,20 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// Records another command that has the same effect and leaves nothing to chance.
+    /// Records a deterministic command that reproduces the change.
     pub fn log(&mut self, command: &[&[u8]]) {
         if self.keyspace.mode() == Mode::Execute {
             self.effects.push(self.database, command);
         }
     }
 
-    /// The effects of the batch so far, for the few that execute commands of their own (EXEC, SORT).
+    /// The effects of the current batch, for handlers that run other commands.
     pub fn effects(&mut self) -> &mut Effects {
         self.effects
     }
 
-    /// Blocks the session until one of the keys changes. Nothing may have been changed or replied.
+    /// Blocks the session until one of the keys changes. The handler must not have changed or
+    /// replied anything.
     pub fn block(&mut self, block: Block) {
         debug_assert!(
             self.caller.may_block,

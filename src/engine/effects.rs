@@ -1,20 +1,21 @@
-//! What replicas need of the commands that ran: plain Redis commands in RESP, back to back.
+//! Effects: the deterministic Redis commands that reproduce a write on other nodes, encoded in RESP
+//! and concatenated.
 //!
-//! The write context appends; the server's `replication` takes the bytes as the body of a batch;
-//! [`crate::replay`] reads them back. A section `@` + database (u32, little endian) stands before
-//! the first effect and wherever the database changes, so databases ride outside the commands.
+//! The write context appends them, the server takes the bytes as the body of a batch, and
+//! [`crate::replay`] reads them back. A database marker (`@` and a little-endian u32) precedes the
+//! first effect and each change of database, so the effects need no SELECT.
 
 use bytes::BytesMut;
 use holdfast_resp::{MalformedCommand, encode_command, read_command};
 
 use crate::keyspace::DatabaseIndex;
 
-/// Opens a section: the database of the effects that follow.
+/// The first byte of a database marker.
 const DATABASE_MARK: u8 = b'@';
-/// Bytes of a section's head.
+/// The size of a database marker, in bytes.
 const DATABASE_MARK_BYTES: usize = 5;
 
-/// The room of a batch larger than this is not used for the next ones.
+/// The buffer of a larger batch is not reused.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
 /// The effects of one batch while it is being filled.
@@ -23,9 +24,9 @@ pub struct Effects {
     body: BytesMut,
     database: Option<DatabaseIndex>,
     count: usize,
-    /// Where the unit begins that has not been taken.
+    /// The offset of the first effect that `take_unit` has not returned yet.
     unit_at: usize,
-    /// The database in force where it begins.
+    /// The current database at `unit_at`.
     unit_database: Option<DatabaseIndex>,
 }
 
@@ -67,35 +68,35 @@ impl Effects {
         self.count == 0
     }
 
-    /// Hands the bytes out and starts anew.
+    /// Returns the batch body and starts an empty one.
     pub fn take(&mut self) -> BytesMut {
         self.database = None;
         self.count = 0;
         self.unit_at = 0;
         self.unit_database = None;
         if self.body.len() > KEPT_BYTES_MAX {
-            // What was split off would keep the whole allocation alive for the little that is left of it.
+            // After a split, the small remainder would keep the whole allocation alive.
             return std::mem::take(&mut self.body);
         }
         self.body.split()
     }
 
-    /// What was recorded since the last call, in this batch: what one command or transaction did;
-    /// and the database that it is for up to the first section in it.
+    /// Returns the effects recorded in this batch since the last call: those of one command or
+    /// atomic block. Also returns the database that applies until their first marker.
     pub fn take_unit(&mut self) -> (Option<DatabaseIndex>, &[u8]) {
         let from = std::mem::replace(&mut self.unit_at, self.body.len());
         let database = std::mem::replace(&mut self.unit_database, self.database);
         (database, self.body.get(from..).unwrap_or_default())
     }
 
-    /// The same without looking at it.
+    /// Discards what [`Self::take_unit`] would return. The effects stay in the batch.
     pub fn skip_unit(&mut self) {
         self.unit_at = self.body.len();
         self.unit_database = self.database;
     }
 }
 
-/// What stands next in the body of a batch.
+/// One item in the body of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Piece {
     /// The effects that follow are for this database.
@@ -104,11 +105,11 @@ pub enum Piece {
     Command,
 }
 
-/// Reads what stands at the front of `body`, which is not empty; the words of a command are put
-/// behind those in `arguments`. Returns it with its length in bytes.
+/// Parses the first item of a non-empty `body` and returns it with its length in bytes. Appends a
+/// command's words to `arguments`.
 ///
 /// # Errors
-/// The bytes are not effects.
+/// The body is malformed.
 pub fn next_piece<'a>(
     body: &'a [u8],
     arguments: &mut Vec<&'a [u8]>,

@@ -1,5 +1,6 @@
-//! Runs one command: finds out what its reply depends on, removes what its reads found expired,
-//! tells of what they missed, writes the error reply. The server's dispatcher, EXEC and scripts call it.
+//! Runs one command for the dispatcher, EXEC or a script. Besides calling the handler, it computes
+//! the batch that must commit before the reply leaves, removes the expired keys and fields that the
+//! command found, emits `keymiss` notifications and writes any error reply.
 
 use holdfast_resp::Reply;
 
@@ -11,19 +12,19 @@ use crate::error::CommandError;
 use crate::keyspace::{DatabaseIndex, Keyspace, MetKey, Unseen};
 use crate::notify::NotifyClasses;
 
-/// What a command of the engine runs.
+/// The function that implements an engine command.
 #[derive(Clone, Copy, Debug)]
 pub enum Handler {
-    /// Looks only.
+    /// Only reads the keyspace.
     Read(fn(&ReadContext<'_>, &mut Args<'_>, &mut Reply) -> Result<(), CommandError>),
     /// May change the keyspace.
     Write(fn(&mut WriteContext<'_>, &mut Args<'_>, &mut Reply) -> Result<(), CommandError>),
-    /// Nothing: its subcommands do.
+    /// Has no handler of its own, only subcommands.
     Container,
 }
 
 impl Command<Handler> {
-    /// A command that looks only.
+    /// A read-only command.
     pub const fn read(
         name: &'static str,
         group: crate::command::Group,
@@ -50,17 +51,17 @@ impl Command<Handler> {
 /// How a command ended.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// The batch that the reply depends on; 0 for none.
+    /// The batch that must commit before the reply leaves; 0 for none.
     pub need: u64,
-    /// The command waits: there is no reply yet.
+    /// The command is blocked and has no reply yet.
     pub block: Option<Box<Block>>,
-    /// The reply is this error (it has been written).
+    /// The command failed. The error reply is already written.
     pub error: Option<CommandError>,
     /// Whether it recorded effects.
     pub changed: bool,
 }
 
-/// What commands run on.
+/// Runs commands on a keyspace and records their effects.
 #[derive(Debug)]
 pub struct Engine<'a> {
     /// All data.
@@ -70,7 +71,7 @@ pub struct Engine<'a> {
 }
 
 impl Engine<'_> {
-    /// Runs one handler on its arguments (`skip` of them are names) and writes its reply.
+    /// Runs one handler and writes its reply. The first `skip` arguments name the command.
     pub fn execute(
         &mut self,
         handler: Handler,
@@ -92,8 +93,8 @@ impl Engine<'_> {
                     caller,
                 };
                 let result = run(&context, &mut Args::new(arguments, skip), reply);
-                // A reader cannot remove what it must not show: that is done here, and then it
-                // reads again. Time stands still meanwhile, so this comes to an end.
+                // A read handler cannot remove expired fields. Remove them here and run it again.
+                // The clock does not advance meanwhile, so the loop ends.
                 let met = self.keyspace.observed.take_due_fields();
                 if met.is_empty() {
                     break result;
@@ -134,7 +135,7 @@ impl Engine<'_> {
         }
     }
 
-    /// Removes the fields whose time had come of the hashes that reads came across.
+    /// Removes the expired fields of the hashes that the command read.
     fn expire_fields(&mut self, met: &[MetKey]) {
         for hash in met {
             let key = self.keyspace.key(&hash.key);
@@ -143,8 +144,7 @@ impl Engine<'_> {
         }
     }
 
-    /// Removes the expired keys that reads came across, and tells subscribers of those that were
-    /// not there.
+    /// Removes the expired keys that the command found, and emits its `keymiss` notifications.
     #[inline(never)]
     fn settle_unseen(&mut self) {
         for unseen in self.keyspace.observed.take_unseen() {
@@ -152,7 +152,7 @@ impl Engine<'_> {
                 Unseen::Expired(_) if self.keyspace.hides_only => {}
                 Unseen::Expired(met) => {
                     let key = self.keyspace.key(&met.key);
-                    // The command may have put something new there since (SORT with STORE).
+                    // The command may have stored a new value there since (SORT with STORE).
                     let stored = self.keyspace.stored(met.database, key);
                     if stored.is_some_and(|entry| entry.is_expired(self.keyspace.now_ms())) {
                         self.keyspace.expire(self.effects, met.database, key);

@@ -1,17 +1,21 @@
-//! Holdfast's engine: the keyspace, the values in it, the commands on them, and the effects that
-//! replicas need. No sockets, files, threads, clocks: time and randomness are passed in.
+//! Holdfast's engine: the keyspace, its value types, the command handlers, and the effects that
+//! followers replay. It uses no sockets, files, threads or clocks. The caller passes in time and
+//! randomness.
 //!
-//! - `command`, `args`, `error` what a command is, its arguments, its errors
-//! - `commands/` the handlers, one file a family
-//! - `context`, `execute` what handlers work with, and what runs them
-//! - `effects`, `replay` what a batch holds, and its execution from the log
-//! - `batch`, `lineage` the bytes of a batch, and which batches count
-//! - `keyspace/` databases, expiry, eviction, what is dirty, who waits for what
-//! - `values/` strings, lists, hashes, sets, sorted sets, streams, Bloom filters, time series; bits, HyperLogLogs and places in them
-//! - `table/`, `packed`, `hashing` what they are made of
-//! - `notify` keyspace notifications · `number` numbers in commands · `pattern` glob patterns
-//! - `scripts` loaded scripts and function libraries · `users` ACL users
-//! - `digest` what replicas compare · `saved` values as RDB has them · `captured` keys for a snapshot
+//! | modules | job |
+//! |---|---|
+//! | `command`, `args`, `error` | command definitions, key extraction, argument parsing, errors |
+//! | `commands/` | the handlers, grouped by command family |
+//! | `context`, `execute` | the interface that handlers use, and the code that runs one |
+//! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
+//! | `batch`, `lineage` | the batch format, and the batch chain check |
+//! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
+//! | `value`, `values/` | the data types |
+//! | `table/`, `packed`, `hashing` | the hash tables and allocations behind them |
+//! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
+//! | `scripts`, `users` | replicated scripts, function libraries and ACL users |
+//! | `digest`, `comparison` | content digests, and the consistency check between nodes |
+//! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
 
 pub mod args;
 pub mod batch;

@@ -1,14 +1,16 @@
-//! Which batches of the committed log count: the rule that every node follows (RULES.md 1, 2).
+//! The batch chain check: decides which committed batches take effect (RULES.md 1, 2).
 //!
-//! Called by the server's `replication` and by the offline tool. openraft can reject batch k and accept k+1 in one term. A batch is valid if it was executed on
-//! the last valid one, and void otherwise: no effect, on any node.
+//! The server and the doctor call it for each committed entry. openraft can reject batch k and
+//! accept k+1 in the same term, although k+1 was executed on top of k. A batch is therefore valid
+//! only if its predecessor is the last valid batch. Any other batch is stale, and every node
+//! ignores it.
 
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
 
 use crate::batch::{BatchError, BatchHeader, BatchId};
 
-/// The last valid batch, and the parts of the next as far as they came.
+/// The last valid batch, and the parts of the next one received so far.
 #[derive(Debug, Default)]
 pub struct Lineage {
     last: BatchId,
@@ -21,12 +23,13 @@ struct Partial {
     body: Body,
 }
 
-/// The effects of a batch, in the parts in which they came: a leader, which has executed them, never joins them.
+/// The effects of a batch, still split into parts. The leader has already executed them and never
+/// needs to join them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Body(SmallVec<[Bytes; 1]>);
 
 impl Body {
-    /// In one piece; that is a copy if there are several parts.
+    /// The whole body. Copies it if there are several parts.
     pub fn joined(&self) -> Bytes {
         match self.0.as_slice() {
             [only] => only.clone(),
@@ -35,12 +38,12 @@ impl Body {
     }
 }
 
-/// What an entry of the log means.
+/// The result of checking one log entry.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The batch is whole and valid: its effects happen now.
+    /// The batch is complete and valid. Its effects apply now.
     Valid {
-        /// Its name.
+        /// Its id.
         id: BatchId,
         /// The leader's time at which it was executed.
         time_ms: i64,
@@ -49,12 +52,12 @@ pub enum Verdict {
     },
     /// A part of a batch that may become valid with its last part.
     Incomplete,
-    /// Nothing happens.
+    /// The batch is stale and has no effect.
     Void(BatchId),
 }
 
 impl From<BatchId> for Lineage {
-    /// The state in which this is the last valid batch.
+    /// Starts the chain after this batch.
     fn from(last: BatchId) -> Self {
         Self {
             last,
@@ -64,7 +67,7 @@ impl From<BatchId> for Lineage {
 }
 
 impl Lineage {
-    /// Whether no part of a batch has come whose other parts may still come.
+    /// Whether no batch is partly received.
     pub const fn is_between_batches(&self) -> bool {
         self.partial.is_none()
     }
@@ -74,10 +77,10 @@ impl Lineage {
         self.last
     }
 
-    /// Judges the next entry of the committed log.
+    /// Checks the next entry of the committed log.
     ///
     /// # Errors
-    /// The entry is no batch.
+    /// The entry is not a batch.
     pub fn judge(&mut self, entry: &Bytes) -> Result<Verdict, BatchError> {
         let (header, body) = BatchHeader::decode(entry)?;
         if header.prev != self.last || header.id <= self.last {

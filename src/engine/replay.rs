@@ -1,7 +1,7 @@
-//! Executes effects from the log: on followers, at start-up, after a roll-back.
+//! Applies effects from the Raft log: on followers, at startup and after a rollback.
 //!
-//! The handlers are those that clients use; ACL, memory limits, expiry and the recording of
-//! effects are off. An effect that fails here means that this node has diverged: it must stop.
+//! Replay uses the same handlers as clients do, without ACL checks, memory limits, expiry or the
+//! recording of effects. If an effect fails, this node has diverged and must stop.
 
 use bytes::Bytes;
 use holdfast_resp::{Protocol, Reply};
@@ -19,13 +19,13 @@ use crate::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE, Keyspace, Mode};
 /// Why effects could not be replayed. The keyspace must not be used any more.
 #[derive(Debug, Error)]
 pub enum ReplayError {
-    /// The bytes are not effects.
+    /// The batch body is malformed.
     #[error("the effects are malformed at byte {at}")]
     Malformed {
         /// Position in the body of the batch.
         at: usize,
     },
-    /// There is no such command here.
+    /// This version does not know the command.
     #[error("the effect `{name}` is not known to this version")]
     Unknown {
         /// Its name.
@@ -36,10 +36,10 @@ pub enum ReplayError {
         "the effect is for database {0}, and this node has fewer: raise `databases`, at least until a snapshot was taken without its keys"
     )]
     Database(u32),
-    /// This node's keys are not the leader's.
+    /// The consistency check failed.
     #[error("this node's keys differ from the leader's: {0}")]
     Differs(#[from] ComparisonError),
-    /// The command failed, so the state is not the one that it was logged for.
+    /// The command failed, so this node's state differs from the one that the leader had.
     #[error("the effect `{name}` failed: {source}")]
     Failed {
         /// Its name.
@@ -49,19 +49,19 @@ pub enum ReplayError {
     },
 }
 
-/// Why an entry could not be replayed on any keyspace.
+/// Why a log entry is invalid, whatever the state of the keyspace.
 #[derive(Debug, Error)]
 pub enum EntryError {
-    /// It is no batch.
+    /// The entry is not a batch.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// What it holds are no effects.
+    /// The batch does not hold valid effects.
     #[error(transparent)]
     Effects(#[from] ReplayError),
 }
 
-/// Reads an entry of the log as [`replay`] would, and executes nothing. Of a batch in several parts only the headers can be read
-/// by themselves.
+/// Parses a log entry as [`replay`] would, but executes nothing. For a batch in several parts it
+/// checks only the header.
 ///
 /// # Errors
 /// See [`EntryError`].
@@ -140,18 +140,18 @@ fn replay_all(
     Ok(count)
 }
 
-/// Effects that stand together and are for one database: what they will look at is fetched from memory at once.
+/// Consecutive effects on one database. Their keys are prefetched together.
 #[derive(Default)]
 struct Group<'a> {
     database: DatabaseIndex,
-    /// The words of all.
+    /// The arguments of all effects, concatenated.
     arguments: Vec<&'a [u8]>,
-    /// Where the words of each end.
+    /// The end of each effect in `arguments`.
     ends: Vec<usize>,
 }
 
 impl<'a> Group<'a> {
-    /// Reads the next ones, from this byte on, in place of those that it held. Returns where they end.
+    /// Replaces the group by the effects that start at byte `at`. Returns the offset after them.
     fn read(
         &mut self,
         body: &'a [u8],

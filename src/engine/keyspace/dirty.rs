@@ -1,21 +1,21 @@
-//! Which keys have effects that are not committed yet, and which keys somebody waits for.
+//! Tracks which keys have uncommitted changes.
 //!
-//! A read of a key depends on the last batch that changed it. A fixed table of batch numbers,
-//! indexed by a hash of database and key, tells which one that is: a collision only makes a read
-//! wait a little longer (DESIGN.md section 2, RULES.md 4).
+//! The reply to a read must wait until the last batch that changed the key has committed. A
+//! fixed-size table, indexed by a hash of database and key, stores that batch's number. A collision
+//! only makes a read wait a little longer (DESIGN.md section 2, RULES.md 4).
 
 use super::DatabaseIndex;
 
 const CELLS: usize = 1 << 20;
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The last batch that changed each key, as far as it is not committed.
+/// For each key, the last uncommitted batch that changed it.
 #[derive(Debug)]
 pub struct DirtyTable {
     /// Batch numbers relative to `base`; 0 is "clean".
     cells: Box<[u32]>,
     base: u64,
-    /// The last batch with a write that is not confined to named keys.
+    /// The last batch that changed a whole database, as FLUSHDB does.
     all: u64,
     /// The last batch that changed the loaded scripts.
     scripts: u64,
@@ -23,9 +23,9 @@ pub struct DirtyTable {
     libraries: u64,
     /// The last batch that changed ACL users.
     users: u64,
-    /// The batch that is being filled: what executes now becomes part of it.
+    /// The open batch, which receives the effects of commands that run now.
     filling: u64,
-    /// The last batch that was filled or has something in it.
+    /// The newest batch that holds a change.
     newest: u64,
     committed: u64,
 }
@@ -47,7 +47,7 @@ impl Default for DirtyTable {
 }
 
 impl DirtyTable {
-    /// Says which batch is filled from now on. Batches are numbered upwards from 1.
+    /// Opens a new batch. Batch numbers start at 1 and increase.
     pub fn fill(&mut self, batch: u64) {
         assert!(
             batch >= self.filling,
@@ -56,19 +56,20 @@ impl DirtyTable {
         );
         self.filling = batch;
         if batch - self.base > u64::from(u32::MAX) {
-            // The cells forget which keys wait for a commit, so this once all keys do.
+            // Clearing the cells loses track of the uncommitted keys, so treat all keys as dirty
+            // once.
             self.all = self.newest;
             self.cells.fill(0);
             self.base = batch - 1;
         }
     }
 
-    /// Says that all batches up to this one are committed.
+    /// Records that all batches up to this one are committed.
     pub fn commit(&mut self, batch: u64) {
         self.committed = self.committed.max(batch);
     }
 
-    /// Forgets everything: a new epoch, or a state that was replaced.
+    /// Clears all marks, for a new epoch or after the keyspace was replaced.
     pub fn clear(&mut self) {
         self.cells.fill(0);
         self.base = self.filling - 1;
@@ -90,7 +91,7 @@ impl DirtyTable {
         }
     }
 
-    /// Marks every key there is.
+    /// Marks all keys.
     pub(super) fn mark_all(&mut self) {
         self.newest = self.filling;
         self.all = self.filling;
@@ -114,7 +115,7 @@ impl DirtyTable {
         self.users = self.filling;
     }
 
-    /// The batch that whatever a user was allowed, or refused, depends on.
+    /// The batch that an ACL decision depends on.
     pub const fn need_of_users(&self) -> u64 {
         self.users
     }

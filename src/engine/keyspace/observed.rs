@@ -1,15 +1,16 @@
-//! What the reads of one command saw, noted while it runs: the batch that its reply depends on,
-//! keys that it did not find, hits and misses. Cells, because a reader has `&Keyspace`.
+//! What the reads of the running command observed: the batch that its reply depends on, expired and
+//! missing keys, and hit and miss counts. The fields are cells because a read handler only has
+//! `&Keyspace`.
 
 use std::cell::{Cell, RefCell};
 
 use super::DatabaseIndex;
 use crate::notify::NotifyClasses;
 
-/// A key that a read came across.
+/// A key that a read looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetKey {
-    /// The database that was looked at.
+    /// Its database.
     pub database: DatabaseIndex,
     /// The key.
     pub key: Box<[u8]>,
@@ -18,20 +19,20 @@ pub struct MetKey {
 /// A key that a read did not find.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unseen {
-    /// Its time had come: it is removed by a logged DEL.
+    /// The key has expired. A logged DEL removes it after the command.
     Expired(MetKey),
-    /// It is not there, and subscribers want to hear of that.
+    /// The key does not exist, and `keymiss` notifications are enabled.
     Missing(MetKey),
 }
 
-/// What reads saw since it was last taken.
+/// The observations that have not been taken yet.
 #[derive(Debug, Default)]
 pub struct Observed {
     need: Cell<u64>,
-    /// In the order in which reads looked for them.
+    /// In lookup order.
     unseen: RefCell<Vec<Unseen>>,
     any_unseen: Cell<bool>,
-    /// Hashes with fields whose time had come.
+    /// Hashes with expired fields.
     due_fields: RefCell<Vec<MetKey>>,
     any_due_fields: Cell<bool>,
     hits: Cell<u64>,
@@ -39,7 +40,7 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// The reply depends on this batch, too.
+    /// Makes the reply wait for this batch too.
     pub(super) fn depend_on(&self, batch: u64) {
         if batch > self.need.get() {
             self.need.set(batch);
@@ -64,7 +65,7 @@ impl Observed {
         });
     }
 
-    /// Counts a reader's lookup, and notes a miss where somebody may want to hear of it.
+    /// Counts a hit or a miss, and records the miss if `keymiss` notifications are enabled.
     pub(super) fn note_lookup(
         &self,
         found: bool,
@@ -80,17 +81,17 @@ impl Observed {
         }
     }
 
-    /// The batch that the reads so far depend on; starts anew.
+    /// Returns and resets the batch that the reads so far depend on.
     pub fn take_need(&self) -> u64 {
         self.need.replace(0)
     }
 
-    /// Whether there is anything to take but the need; after most commands there is not.
+    /// Whether an expired key, expired field or missing key was recorded. Usually none was.
     pub fn has_met_any(&self) -> bool {
         self.any_unseen.get() || self.any_due_fields.get()
     }
 
-    /// The keys that reads did not find; starts anew. Allocates nothing when there are none.
+    /// Takes the expired and missing keys. Does not allocate if there are none.
     pub fn take_unseen(&self) -> Vec<Unseen> {
         if self.any_unseen.replace(false) {
             self.unseen.take()
@@ -99,7 +100,7 @@ impl Observed {
         }
     }
 
-    /// Those of them that were not there at all; the others stay.
+    /// Takes the missing keys and leaves the expired ones.
     pub(super) fn take_missing(&self) -> Vec<MetKey> {
         if !self.any_unseen.get() {
             return Vec::new();
@@ -115,14 +116,14 @@ impl Observed {
         missing
     }
 
-    /// Forgets what was looked for in vain, and what was counted since `lookups` were those: the command reads again.
+    /// Drops the recorded misses and restores the counters, before a command runs again.
     pub fn forget_lookups(&self, (hits, misses): (u64, u64)) {
         self.take_missing();
         self.hits.set(hits);
         self.misses.set(misses);
     }
 
-    /// The hashes with fields whose time had come that reads met; starts anew.
+    /// Takes the hashes in which reads found expired fields.
     pub fn take_due_fields(&self) -> Vec<MetKey> {
         if self.any_due_fields.replace(false) {
             self.due_fields.take()
@@ -201,7 +202,7 @@ mod tests {
         harness.wait_ms(10);
         harness.run("GET a");
         assert_eq!(harness.heard(), "expired a, keymiss a");
-        // It reads twice, as the first time there was a field to be removed.
+        // The command runs twice, because the first run finds an expired field.
         harness.run("MGET b h");
         assert_eq!(harness.heard(), "hexpired h, del h, keymiss b, keymiss h");
     }
