@@ -136,16 +136,6 @@ pub(super) fn replaces(words: &[&[u8]]) -> bool {
     is(&"restore") && has_option(4, &["replace"]) || NAMES.iter().any(is)
 }
 
-/// The key to which SORT stores what it has sorted.
-fn stored_key<'a>(words: &[&'a [u8]]) -> Option<&'a [u8]> {
-    let is_sort = words.first()?.eq_ignore_ascii_case(b"sort");
-    let at = words
-        .iter()
-        .rposition(|word| word.eq_ignore_ascii_case(b"store"))
-        .filter(|at| is_sort && *at > 1)?;
-    words.get(at + 1).copied()
-}
-
 /// The other database that MOVE or COPY writes to, and whether it is MOVE, which has one key for both.
 #[must_use]
 pub(super) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
@@ -297,12 +287,10 @@ pub(super) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     let Some(spec) = spec(words) else {
         return keys(words);
     };
-    let written = spec.keys.iter().filter(|keys| keys.access.mode != "RO");
-    let positions = written.flat_map(|keys| keys.positions(words));
-    let word = |at: usize| words.get(at).copied();
-    positions
-        .filter_map(word)
-        .chain(stored_key(words))
+    let accesses = spec.key_accesses(words).into_iter();
+    let written = accesses.filter(|(_, access)| access.mode != "RO");
+    written
+        .filter_map(|(at, _)| words.get(at).copied())
         .collect()
 }
 
@@ -316,8 +304,8 @@ pub(super) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
             .filter_map(|at| words.get(at).copied())
     };
     if let Some(spec) = spec(words) {
-        let found = spec.keys.iter().flat_map(|keys| at(keys.positions(words)));
-        return found.chain(stored_key(words)).collect();
+        let accesses = spec.key_accesses(words).into_iter();
+        return at(accesses.map(|(position, _)| position).collect()).collect();
     }
     if [&b"eval"[..], b"evalsha", b"fcall"]
         .iter()
