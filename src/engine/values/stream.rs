@@ -23,6 +23,7 @@ use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
 
 pub use builder::StreamBuilder;
+pub(crate) use group::COUNTER_MAX;
 pub use group::{Consumer, ConsumerId, Group, Pending};
 pub use node::{Entry, Pair};
 pub use trim::{Bound, Trim};

@@ -16,7 +16,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Mode;
 use crate::number::parse_i64;
-use crate::values::stream::{ConsumerId, Group, Pending, StreamValue};
+use crate::values::stream::{COUNTER_MAX, ConsumerId, Group, Pending, StreamValue};
 
 const KEY: Argument = Argument::key("key");
 const GROUP: Argument = Argument::string("group");
@@ -119,7 +119,10 @@ impl Claim<'_> {
             let more = u64::from(!self.just_ids);
             let pending = Pending {
                 delivered_ms: self.delivered_ms,
-                deliveries: self.deliveries.unwrap_or(before.saturating_add(more)),
+                deliveries: self
+                    .deliveries
+                    .unwrap_or(before.saturating_add(more))
+                    .min(COUNTER_MAX),
                 consumer,
             };
             group.assign(id, pending);

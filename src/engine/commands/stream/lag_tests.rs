@@ -107,6 +107,24 @@ fn the_lag_is_never_negative() {
     assert_eq!(progress(&harness.keyspace), (Some(6), Some(0)));
 }
 
+/// The harness compares the follower's digest after each command.
+#[test]
+fn counters_stop_at_the_largest_value_that_an_effect_can_carry() {
+    let (mut harness, max) = (five_entries(), i64::MAX);
+    for line in [
+        &format!("XSETID s 5 ENTRIESADDED {max}"),
+        "XADD s 6 f v",
+        READ_ALL,
+        &format!("XCLAIM s g c 0 1 RETRYCOUNT {max}"),
+        "XCLAIM s g c 0 1",
+        "XAUTOCLAIM s g c 0 0",
+        "XREADGROUP GROUP g c STREAMS s 0",
+    ] {
+        assert!(harness.changes(line), "{line}");
+    }
+    assert_eq!(progress(&harness.keyspace).0, Some(max.unsigned_abs()));
+}
+
 #[test]
 fn a_capped_counter_is_logged_as_it_was_stored() {
     let mut harness = five_entries();

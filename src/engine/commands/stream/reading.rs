@@ -16,7 +16,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::values::direction::Direction;
-use crate::values::stream::{Pending, StreamValue};
+use crate::values::stream::{COUNTER_MAX, Pending, StreamValue};
 
 const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
 const BLOCK: Argument = Argument::integer("milliseconds").token("BLOCK").optional();
@@ -459,7 +459,7 @@ fn deliver_again(
         if let Some(before) = group.pending(id) {
             let again = Pending {
                 delivered_ms: now_ms,
-                deliveries: before.deliveries.saturating_add(1),
+                deliveries: before.deliveries.saturating_add(1).min(COUNTER_MAX),
                 consumer,
             };
             group.assign(id, again);

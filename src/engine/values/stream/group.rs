@@ -7,6 +7,10 @@ use holdfast_formats::rdb::StreamId;
 
 use super::id_map::IdMap;
 
+/// The largest read counter or delivery count that a command stores. Effects carry them as signed
+/// numbers, so a follower could not reproduce a larger one.
+pub(crate) const COUNTER_MAX: u64 = i64::MAX.unsigned_abs();
+
 /// A consumer of one group. It is of no use to another group, or once the consumer is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerId(u32);

@@ -7,7 +7,7 @@
 use holdfast_formats::rdb::StreamId;
 
 use super::StreamValue;
-use super::group::Group;
+use super::group::{COUNTER_MAX, Group};
 
 impl StreamValue {
     /// The number of entries ever added up to and including `id`, if it is known.
@@ -57,12 +57,12 @@ impl StreamValue {
     pub(super) fn entries_read_after(&self, group: &Group, id: StreamId) -> Option<u64> {
         // Counting on is right only if no entry after the last delivered one was trimmed or deleted.
         let skips_none = group.last_id >= self.first_id() && !self.has_deleted_from(group.last_id);
-        match group.entries_read.filter(|_| skips_none) {
-            // The log stores the counter as a signed number.
-            Some(read) => Some(read.saturating_add(1).min(i64::MAX.unsigned_abs())),
+        let read = match group.entries_read.filter(|_| skips_none) {
+            Some(read) => Some(read.saturating_add(1)),
             None if self.entries_added() > 0 => self.entries_read_at(id),
             None => group.entries_read,
-        }
+        };
+        read.map(|read| read.min(COUNTER_MAX))
     }
 
     /// Whether XDEL has removed no entry after the first one.
