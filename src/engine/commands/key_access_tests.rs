@@ -91,6 +91,21 @@ fn handlers_use_only_the_keys_that_extraction_reports() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// Shows that the generator reaches the lines that mislead a keyword search.
+#[test]
+fn key_specifications_alone_fail_the_check() {
+    let mut world = World::new();
+    for wanted in ["georadius", "georadiusbymember", "sort", "xreadgroup"] {
+        let found = all_commands().into_iter().find(|(name, _)| name == wanted);
+        let spec = Spec {
+            key_finder: None,
+            ..*found.expect("the command exists").1
+        };
+        let failure = check_command(&mut world, wanted, &spec).expect_err(wanted);
+        assert!(!failure.starts_with("no generated line"), "{failure}");
+    }
+}
+
 #[test]
 fn commands_declare_the_keys_that_they_do_not_name() {
     let named = |select: fn(&Spec) -> bool| -> BTreeSet<String> {
@@ -118,7 +133,7 @@ fn commands_declare_the_keys_that_they_do_not_name() {
 }
 
 /// Runs generated lines until enough have run and one of them has had its normal effect.
-fn check_command(world: &mut World, name: &str, spec: &'static Spec) -> Result<(), String> {
+fn check_command(world: &mut World, name: &str, spec: &Spec) -> Result<(), String> {
     let mut random = Random(SEED);
     let generator = Generator::new(name, spec, world.payload());
     let lines_min = if spec.keys_are_movable() {
