@@ -2,13 +2,12 @@
 
 use std::io::Read;
 use std::path::Path;
-use std::process::Command;
 
 use proptest::prelude::*;
 
 use super::*;
 use crate::FormatError;
-use crate::samples::{files, samples_folder};
+use crate::samples::{self, bundled_or_external, files};
 
 type Commands = Vec<Vec<Vec<u8>>>;
 
@@ -41,58 +40,55 @@ fn read_all<R: Read>(stream: R) -> (Commands, Result<AofTail, FormatError>, u64)
     }
 }
 
-/// What redis-check-aof says of a file: through where it is good.
-fn official_valid_through(file: &Path) -> Option<u64> {
-    let output = Command::new("redis-check-aof").arg(file).output().ok()?;
-    let report = String::from_utf8_lossy(&output.stdout).into_owned();
-    let (_, rest) = report.split_once("ok_up_to=")?;
-    rest.split(',').next()?.parse().ok()
+/// Asserts that the reader accepts a file exactly as far as `redis-check-aof` does.
+fn assert_valid_through(file: &Path, official: u64) {
+    let bytes = std::fs::read(file).expect("a sample");
+    let (_, end, valid_through) = read_all(&*bytes);
+    assert_eq!(valid_through, official, "{}: {end:?}", file.display());
+    let whole = usize::try_from(official) == Ok(bytes.len());
+    let is_clean = matches!(end, Ok(AofTail::Clean));
+    assert_eq!(is_clean, whole, "{}: {end:?}", file.display());
 }
 
 #[test]
+fn every_file_is_valid_as_far_as_the_official_checker_recorded() {
+    let root = samples::bundled_root();
+    let recorded = std::fs::read_to_string(root.join("valid-through.tsv")).expect("a fixture");
+    assert_eq!(recorded.lines().count(), 19);
+    for line in recorded.lines() {
+        let (file, offset) = line.split_once('\t').expect("two columns");
+        assert_valid_through(&root.join(file), offset.parse().expect("an offset"));
+    }
+}
+
+#[cfg(feature = "real-server")]
+#[test]
 fn every_file_is_valid_as_far_as_the_official_checker_says() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
     let mut compared = 0;
-    for file in [
-        files(&folder.join("aof"), ".aof"),
-        files(&folder.join("fixtures"), ".aof"),
-    ]
-    .concat()
-    {
+    let folders = bundled_or_external(&["aof"][..], &["aof", "fixtures"]);
+    for file in files(folders, ".aof") {
         let bytes = std::fs::read(&file).expect("a sample");
         // The checker takes a file that begins with an image for an image only.
         if bytes.starts_with(b"REDIS") || bytes.is_empty() {
             continue;
         }
-        let Some(official) = official_valid_through(&file) else {
-            eprintln!("SKIPPED: no redis-check-aof");
-            return;
-        };
-        let (_, end, valid_through) = read_all(&*bytes);
-        assert_eq!(valid_through, official, "{}: {end:?}", file.display());
-        let whole = usize::try_from(official) == Ok(bytes.len());
-        assert_eq!(
-            matches!(end, Ok(AofTail::Clean)),
-            whole,
-            "{}: {end:?}",
-            file.display()
-        );
+        let mut checker = std::process::Command::new("redis-check-aof");
+        let output = checker.arg(&file).output();
+        let output = output.expect("redis-check-aof is installed");
+        let report = String::from_utf8_lossy(&output.stdout);
+        let (_, rest) = report.split_once("ok_up_to=").expect("an offset");
+        let (offset, _) = rest.split_once(',').expect("an offset");
+        assert_valid_through(&file, offset.parse().expect("an offset"));
         compared += 1;
     }
-    assert!(compared > 80, "only {compared} files");
+    let compared_min = bundled_or_external(19, 81);
+    assert!(compared >= compared_min, "only {compared} files");
 }
 
 #[test]
 fn commands_follow_a_preamble() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
-    for name in ["preamble-5.0", "preamble-6.2"] {
-        let file = folder.join("aof").join(name).join("base/appendonly.aof");
+    for name in bundled_or_external(&["preamble-6.2"][..], &["preamble-5.0", "preamble-6.2"]) {
+        let file = samples::path(&format!("aof/{name}/base/appendonly.aof"));
         let bytes = std::fs::read(file).expect("a sample");
         let (commands, end, valid_through) = read_all(&*bytes);
         assert!(matches!(end, Ok(AofTail::Clean)), "{end:?}");
@@ -170,12 +166,8 @@ fn timestamps_are_told() {
 
 #[test]
 fn manifests_of_servers_are_read_and_written_alike() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
     let (mut good, mut bad) = (0, 0);
-    for file in files(&folder.join("aof"), ".manifest") {
+    for file in files(&["aof"], ".manifest") {
         let bytes = std::fs::read(&file).expect("a sample");
         let name = file.display().to_string();
         let damaged = ["manifest-cut", "manifest-typo", "manifest-empty"];
@@ -193,7 +185,8 @@ fn manifests_of_servers_are_read_and_written_alike() {
             }
         }
     }
-    assert!(good > 50 && bad > 5, "{good} good, {bad} bad");
+    let (good_min, bad_min) = bundled_or_external((16, 3), (51, 6));
+    assert!(good >= good_min && bad >= bad_min, "{good} good, {bad} bad");
 }
 
 #[test]

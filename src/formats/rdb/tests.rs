@@ -4,6 +4,7 @@
 mod hostile;
 mod model;
 mod positions;
+#[cfg(feature = "real-server")]
 mod real_server;
 mod round_trip;
 mod samples;

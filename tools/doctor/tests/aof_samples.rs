@@ -1,10 +1,10 @@
-//! Append-only files of real servers, whole and damaged, beside the truth about each. They lie outside
-//! the repository: where they are not, the tests say that they are skipped.
+//! Loads and repairs append-only files of real servers, intact and damaged, and compares the result
+//! with what those servers held.
 
+mod samples;
 mod truth;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use holdfast_doctor::aof::layout::Layout;
 use holdfast_doctor::aof::loader::start;
@@ -14,40 +14,8 @@ use holdfast_doctor::progress::Interrupt;
 use holdfast_doctor::report::KeyName;
 use holdfast_doctor::target::Target;
 
+use samples::{bundled_or_external, rows};
 use truth::Truth;
-
-/// The folder of samples, if there is one.
-fn samples() -> Option<PathBuf> {
-    let folder = match std::env::var_os("HOLDFAST_SAMPLES") {
-        Some(folder) => PathBuf::from(folder),
-        None => {
-            let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-            root.join("../shared/samples")
-        }
-    };
-    if folder.join("index.tsv").is_file() {
-        return Some(folder);
-    }
-    eprintln!("skipped: no samples; HOLDFAST_SAMPLES names their folder");
-    None
-}
-
-/// A row of the index: its columns by their names.
-type Row = BTreeMap<String, String>;
-
-fn rows(samples: &Path, class: &str) -> Vec<Row> {
-    let text = std::fs::read_to_string(samples.join("index.tsv")).expect("the index");
-    let mut lines = text.lines().map(|line| line.split('\t'));
-    let head: Vec<&str> = lines.next().expect("a head").collect();
-    let row = |line: std::str::Split<'_, char>| -> Row {
-        let cells = head.iter().zip(line);
-        cells
-            .map(|(name, cell)| ((*name).to_owned(), cell.to_owned()))
-            .collect()
-    };
-    let rows = lines.map(row).filter(|row| row["class"] == class);
-    rows.collect()
-}
 
 /// The server that is nearest to the one that wrote a sample.
 fn target_of(file: &str) -> Target {
@@ -65,11 +33,10 @@ fn target_of(file: &str) -> Target {
 
 #[test]
 fn simulated_servers_load_what_servers_load() {
-    let Some(samples) = samples() else { return };
     let (mut right, mut wrong) = (0, Vec::new());
-    for row in rows(&samples, "corrupt-aof") {
+    for row in rows(&["corrupt-aof"]) {
         let file = &row["file"];
-        let layout = Layout::of(&samples.join(file)).expect("append-only files");
+        let layout = Layout::of(&samples::path(file)).expect("append-only files");
         let started = start(
             target_of(file),
             &layout,
@@ -77,7 +44,10 @@ fn simulated_servers_load_what_servers_load() {
             &Interrupt::default(),
         )
         .expect("readable");
-        let truth = Truth::read(&samples.join(format!("{}.truth.json", row["base_for_score"])));
+        let truth = Truth::read(&samples::path(&format!(
+            "{}.truth.json",
+            row["base_for_score"]
+        )));
         let found = match &started.state {
             None => "refused".to_owned(),
             Some(state) => {
@@ -131,15 +101,17 @@ fn salvaged(folder: &Path, wish: Wish) -> Salvage {
 
 #[test]
 fn repairs_give_what_dropping_only_damaged_commands_can_give() {
-    let Some(samples) = samples() else { return };
     let (mut found, mut possible, mut wrong, mut below) = (0, 0, 0, Vec::new());
-    for row in rows(&samples, "corrupt-aof") {
+    for row in rows(&["corrupt-aof"]) {
         let file = &row["file"];
         let Ok(want) = row["aof_keys_equal_dropping_only_damaged_commands"].parse::<u64>() else {
             continue;
         };
-        let truth = Truth::read(&samples.join(format!("{}.truth.json", row["base_for_score"])));
-        let salvage = salvaged(&samples.join(file), Wish::ALL);
+        let truth = Truth::read(&samples::path(&format!(
+            "{}.truth.json",
+            row["base_for_score"]
+        )));
+        let salvage = salvaged(&samples::path(file), Wish::ALL);
         let (equal, undoubted) = equal_and_wrong(&salvage, &truth);
         found += equal;
         possible += want;
@@ -157,25 +129,26 @@ fn repairs_give_what_dropping_only_damaged_commands_can_give() {
 
 #[test]
 fn manifests_that_are_damaged_or_lost_cost_no_key() {
-    let Some(samples) = samples() else { return };
     let mut count = 0;
-    for row in rows(&samples, "corrupt-aof") {
+    for row in rows(&["corrupt-aof"]) {
         let file = &row["file"];
         if !file.contains("/manifest-") {
             continue;
         }
-        let truth = Truth::read(&samples.join(format!("{}.truth.json", row["base_for_score"])));
-        let (equal, wrong) = equal_and_wrong(&salvaged(&samples.join(file), Wish::ALL), &truth);
+        let truth = Truth::read(&samples::path(&format!(
+            "{}.truth.json",
+            row["base_for_score"]
+        )));
+        let (equal, wrong) = equal_and_wrong(&salvaged(&samples::path(file), Wish::ALL), &truth);
         assert_eq!((equal as usize, wrong), (truth.0.len(), 0), "{file}");
         count += 1;
     }
-    assert_eq!(count, 30);
+    assert_eq!(count, bundled_or_external(3, 30));
 }
 
 #[test]
 fn a_state_of_the_past_is_that_of_its_second() {
-    let Some(samples) = samples() else { return };
-    for row in rows(&samples, "aof-point-in-time") {
+    for row in rows(&["aof-point-in-time"]) {
         for truth in row["expected_json"].split(' ') {
             let seconds = truth
                 .split("truth-at-")
@@ -187,8 +160,8 @@ fn a_state_of_the_past_is_that_of_its_second() {
                 until_seconds: Some(seconds),
                 ..Wish::ALL
             };
-            let salvage = salvaged(&samples.join(&row["file"]), wish);
-            let truth = Truth::read(&samples.join(truth));
+            let salvage = salvaged(&samples::path(&row["file"]), wish);
+            let truth = Truth::read(&samples::path(truth));
             let (equal, wrong) = equal_and_wrong(&salvage, &truth);
             assert_eq!((equal as usize, wrong), (truth.0.len(), 0), "{seconds}");
         }

@@ -1,6 +1,6 @@
 //! Every healthy sample, written in every form that can be read again, holds the same keys.
 
-use std::path::{Path, PathBuf};
+mod samples;
 
 use holdfast_doctor::bound::MemoryBound;
 use holdfast_doctor::convert::Conversion;
@@ -10,39 +10,16 @@ use holdfast_doctor::diff::diff;
 use holdfast_doctor::error::DoctorError;
 use holdfast_doctor::progress::Interrupt;
 
-/// The folder of samples, if there is one.
-fn samples() -> Option<PathBuf> {
-    let folder = match std::env::var_os("HOLDFAST_SAMPLES") {
-        Some(folder) => PathBuf::from(folder),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/samples"),
-    };
-    if folder.join("index.tsv").is_file() {
-        return Some(folder);
-    }
-    eprintln!("skipped: no samples; HOLDFAST_SAMPLES names their folder");
-    None
-}
-
-/// The files of some classes of the index.
-fn files(samples: &Path, classes: &[&str]) -> Vec<PathBuf> {
-    let text = std::fs::read_to_string(samples.join("index.tsv")).expect("the index");
-    let rows = text
-        .lines()
-        .map(|line| line.split('\t').collect::<Vec<_>>());
-    let rows = rows.filter(|row| classes.contains(&row[2]));
-    rows.map(|row| samples.join(row[0])).collect()
-}
+use samples::{bundled_or_external, rows};
 
 #[test]
 fn every_form_holds_the_same_keys() {
-    let Some(samples) = samples() else { return };
     let (mut compared, mut unreadable) = (0, Vec::new());
     let folder = tempfile::tempdir().expect("a folder");
     let (interrupt, all) = (Interrupt::default(), Selection::default());
-    for (number, file) in files(&samples, &["fixture", "generated", "aof-base"])
-        .iter()
-        .enumerate()
-    {
+    let rows = rows(&["fixture", "generated", "aof-base"]);
+    for (number, row) in rows.iter().enumerate() {
+        let file = &samples::path(&row["file"]);
         for form in [
             Form::Rdb9,
             Form::Rdb10,
@@ -105,5 +82,6 @@ fn every_form_holds_the_same_keys() {
     }
     unreadable.dedup();
     eprintln!("{compared} compared; not read:\n{}", unreadable.join("\n"));
-    assert!(compared > 600, "most samples are healthy");
+    let compared_min = bundled_or_external(56, 601);
+    assert!(compared >= compared_min, "only {compared} conversions");
 }

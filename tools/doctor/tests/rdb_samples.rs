@@ -1,10 +1,11 @@
-//! Healthy files of real servers give exactly what the truth about them says, and no sample that is cut somewhere does any
-//! harm. They lie outside the repository: where they are not, the tests say that they are skipped.
+//! Intact files of real servers hold exactly what those servers held, and truncated ones are checked
+//! and repaired without a panic.
 
+mod samples;
 mod truth;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use holdfast_doctor::aof::{self, kind_of};
 use holdfast_doctor::bound::MemoryBound;
@@ -14,6 +15,7 @@ use holdfast_doctor::input::{InputKind, recognise};
 use holdfast_doctor::progress::Interrupt;
 use holdfast_doctor::rdb::{self, RepairPaths};
 
+use samples::{bundled_or_external, rows};
 use truth::Truth;
 
 /// Samples whose truth is about something else than what a server has of them.
@@ -31,23 +33,6 @@ const OF_THEIR_OWN: [(&str, &str); 4] = [
 ];
 /// Larger samples take too long without optimisation.
 const CUT_BYTES_MAX: usize = 64 << 10;
-
-/// The rows of the index of some classes, and the folder; `None` without samples.
-fn samples(classes: &[&str]) -> Option<(PathBuf, Vec<Vec<String>>)> {
-    let folder = match std::env::var_os("HOLDFAST_SAMPLES") {
-        Some(folder) => PathBuf::from(folder),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/samples"),
-    };
-    let Ok(text) = fs::read_to_string(folder.join("index.tsv")) else {
-        eprintln!("skipped: no samples; HOLDFAST_SAMPLES names their folder");
-        return None;
-    };
-    let rows = text
-        .lines()
-        .map(|line| line.split('\t').map(str::to_owned).collect::<Vec<_>>());
-    let rows = rows.filter(|row| classes.contains(&row[2].as_str()));
-    Some((folder, rows.collect()))
-}
 
 /// What differs from the truth, in words.
 fn differences(file: &Path, truth: &Truth) -> Result<Vec<String>, DoctorError> {
@@ -69,37 +54,35 @@ fn differences(file: &Path, truth: &Truth) -> Result<Vec<String>, DoctorError> {
 
 #[test]
 fn healthy_samples_hold_what_their_truth_says() {
-    let Some((folder, rows)) = samples(&["fixture", "generated", "aof-base"]) else {
-        return;
-    };
+    let rows = rows(&["fixture", "generated", "aof-base"]);
     let (mut equal, mut unread, mut different) = (0, Vec::new(), Vec::new());
     for row in rows {
-        let truth = folder.join(&row[14]);
-        let is_comparable = OF_THEIR_OWN.iter().all(|(name, _)| !row[0].ends_with(name));
-        if !is_comparable || !row[14].ends_with(".truth.json") || !truth.is_file() {
+        let truth = samples::path(&row["expected_json"]);
+        let is_comparable = OF_THEIR_OWN
+            .iter()
+            .all(|(name, _)| !row["file"].ends_with(name));
+        if !is_comparable || !row["expected_json"].ends_with(".truth.json") || !truth.is_file() {
             continue;
         }
-        match differences(&folder.join(&row[0]), &Truth::read(&truth)) {
+        match differences(&samples::path(&row["file"]), &Truth::read(&truth)) {
             Ok(wrong) if wrong.is_empty() => equal += 1,
-            Ok(wrong) => different.push(format!("{}: {wrong:?}", row[0])),
-            Err(error) => unread.push(format!("{}: {error}", row[0])),
+            Ok(wrong) => different.push(format!("{}: {wrong:?}", row["file"])),
+            Err(error) => unread.push(format!("{}: {error}", row["file"])),
         }
     }
     eprintln!("{equal} equal; not read:\n{}", unread.join("\n"));
     assert!(different.is_empty(), "{}", different.join("\n"));
-    assert!(equal >= 80, "{equal} equal");
+    assert!(equal >= bundled_or_external(8, 80), "{equal} equal");
 }
 
 #[test]
 fn samples_that_are_cut_anywhere_are_looked_at_and_repaired_without_a_panic() {
-    let Some((folder, rows)) = samples(&["fixture", "generated"]) else {
-        return;
-    };
+    let rows = rows(&["fixture", "generated"]);
     let scratch = tempfile::tempdir().expect("a folder");
     let (input, output) = (scratch.path().join("in"), scratch.path().join("out"));
     let interrupt = Interrupt::default();
     for (number, row) in rows.iter().enumerate() {
-        let bytes = fs::read(folder.join(&row[0])).expect("a sample");
+        let bytes = fs::read(samples::path(&row["file"])).expect("a sample");
         if bytes.len() > CUT_BYTES_MAX {
             continue;
         }
@@ -125,11 +108,11 @@ fn samples_that_are_cut_anywhere_are_looked_at_and_repaired_without_a_panic() {
                 error,
                 DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }
             );
-            assert!(is_said, "{} cut at {at}: {error}", row[0]);
+            assert!(is_said, "{} cut at {at}: {error}", row["file"]);
         }
         if output.exists() {
             let again = rdb::check(&output, &interrupt).expect("readable");
-            assert_eq!(again.keys.lost, 0, "{} cut at {at}", row[0]);
+            assert_eq!(again.keys.lost, 0, "{} cut at {at}", row["file"]);
             fs::remove_file(&output).expect("it is there");
         }
     }

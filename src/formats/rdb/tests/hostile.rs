@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::model::{Builder, read_file};
 use crate::crc64;
 use crate::rdb::{Part, RdbReader, Refused, RestoreError, restore};
-use crate::samples::{files, samples_folder};
+use crate::samples::{bundled_or_external, files};
 use crate::{FormatError, Listpack};
 
 /// A payload with a right trailer around any body.
@@ -201,12 +201,9 @@ fn headers_are_told_apart() {
 
 #[test]
 fn every_cut_of_a_file_is_noticed() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
     let small = |bytes: &Vec<u8>| bytes.len() < 1500;
-    for file in files(&folder.join("fixtures"), ".rdb") {
+    let mut checked = 0;
+    for file in files(&[bundled_or_external("gen", "fixtures")], ".rdb") {
         let bytes = std::fs::read(&file).expect("a sample");
         if !small(&bytes) || read_file(&bytes, true).is_err() {
             continue;
@@ -218,15 +215,13 @@ fn every_cut_of_a_file_is_noticed() {
                 file.display()
             );
         }
+        checked += 1;
     }
+    assert!(checked >= 4, "only {checked} files");
 }
 
 #[test]
 fn damage_in_samples_never_panics() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
     // A generator of our own keeps the run the same every time.
     let mut state = 0x9e37_79b9_7f4a_7c15u64;
     let mut random = |below: usize| {
@@ -235,8 +230,9 @@ fn damage_in_samples_never_panics() {
             .wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(state >> 33).expect("31 bits") % below.max(1)
     };
-    for part in ["fixtures", "gen", "corrupt"] {
-        for file in files(&folder.join(part), ".rdb") {
+    let folders = bundled_or_external(&["gen", "aof"][..], &["fixtures", "gen", "corrupt"]);
+    for folder in folders {
+        for file in files(&[folder], ".rdb") {
             let bytes = std::fs::read(&file).expect("a sample");
             let _ = read_file_leniently(&bytes);
             if bytes.len() > 120_000 || bytes.is_empty() {

@@ -8,7 +8,7 @@ use crate::Listpack;
 use crate::rdb::{
     Checksum, Completeness, Compression, KeyAttributes, RdbReader, RdbWriter, Record, SalvagedKind,
 };
-use crate::samples::{files, samples_folder};
+use crate::samples::{bundled_or_external, files};
 
 /// Where each record of a good file begins.
 fn starts(bytes: &[u8]) -> Vec<u64> {
@@ -61,11 +61,7 @@ fn put_hash(writer: &mut RdbWriter<Vec<u8>>, key: &str, hash: &Listpack) {
 #[test]
 fn lengths_alone_find_the_end_of_every_value_of_every_version() {
     let mut checked = 0;
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
-    for file in files(&folder.join("gen"), ".rdb") {
+    for file in files(&["gen"], ".rdb") {
         let bytes = std::fs::read(&file).expect("a sample");
         let starts = starts(&bytes);
         let Some((_, records)) = starts.split_last() else {
@@ -82,7 +78,10 @@ fn lengths_alone_find_the_end_of_every_value_of_every_version() {
         );
         checked += 1;
     }
-    assert!(checked > 20, "only {checked} files");
+    assert!(
+        checked >= bundled_or_external(4, 21),
+        "only {checked} files"
+    );
 }
 
 #[test]

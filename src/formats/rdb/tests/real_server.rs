@@ -1,6 +1,6 @@
 //! A real redis-server as the judge: it loads what the writer makes, and takes and gives payloads.
 //!
-//! Needs `redis-server` and `redis-check-rdb` 7.0 or newer; without them these tests say so and pass.
+//! Built only with the feature `real-server`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::model::{Builder, Keyspace, Packing, Value, dump, read_file, write_file};
 use super::samples::drop_what_version_10_lacks;
 use crate::rdb::{Compression, restore};
-use crate::samples::samples_folder;
+use crate::samples::{self, bundled_or_external};
 
 /// A port that nobody listens on.
 fn free_port() -> u16 {
@@ -25,8 +25,8 @@ struct Server {
 }
 
 impl Server {
-    /// A server that has loaded `dump.rdb` in `folder`; `None` if there is no redis-server.
-    fn start(folder: &Path) -> Option<Self> {
+    /// A server that has loaded `dump.rdb` in `folder`.
+    fn start(folder: &Path) -> Self {
         let port = free_port();
         let port_text = port.to_string();
         let mut process = Command::new("redis-server")
@@ -41,14 +41,14 @@ impl Server {
             .arg(folder)
             .stdout(Stdio::null())
             .spawn()
-            .ok()?;
+            .expect("redis-server is installed");
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)) {
                 let stream = BufReader::new(stream);
                 let mut server = Self { process, stream };
                 if server.command(&[b"PING"]) == b"+PONG" {
-                    return Some(server);
+                    return server;
                 }
                 process = {
                     let Self { process, .. } = server;
@@ -94,41 +94,45 @@ impl Server {
     }
 }
 
-/// What Redis 7.0 can load of a sample: no module values.
-fn sample(name: &str) -> Option<Keyspace> {
-    let bytes = std::fs::read(samples_folder()?.join(name)).expect("a sample");
+fn redis_7_sample() -> &'static str {
+    bundled_or_external("gen/redis-7.0-all.rdb", "gen/redis-7.0.15-all.rdb")
+}
+
+/// What Redis 7.0 can load of a sample: no module values, and no empty list elements, which it
+/// refuses as plain nodes. Servers write such nodes only for large elements.
+fn sample(name: &str) -> Keyspace {
+    let bytes = std::fs::read(samples::path(name)).expect("a sample");
     let mut keyspace = read_file(&bytes, true).expect("a good sample");
     for keys in keyspace.databases.values_mut() {
         keys.retain(|_, entry| !matches!(entry.value, Value::Module(..)));
+        for entry in keys.values_mut() {
+            if let Value::List(list) = &mut entry.value {
+                list.retain(|element| !element.is_empty());
+            }
+        }
     }
-    Some(keyspace)
+    keyspace
 }
 
 #[test]
 fn redis_loads_what_the_writer_makes() {
     let folder = tempfile::tempdir().expect("a folder");
-    for name in ["gen/redis-7.0.15-all.rdb", "gen/redis-8.6.3-all.rdb"] {
-        let Some(mut keyspace) = sample(name) else {
-            eprintln!("SKIPPED: no samples beside the repository");
-            return;
-        };
+    for name in [
+        redis_7_sample(),
+        bundled_or_external("gen/redis-8.6-all.rdb", "gen/redis-8.6.3-all.rdb"),
+    ] {
+        let mut keyspace = sample(name);
         for packing in [Packing::Packed, Packing::Plain] {
             let file = folder.path().join("dump.rdb");
             let written = write_file(&keyspace, packing, Compression::Lzf);
             std::fs::write(&file, &written).expect("a file");
             let check = Command::new("redis-check-rdb").arg(&file).output();
-            let Ok(check) = check else {
-                eprintln!("SKIPPED: no redis-check-rdb");
-                return;
-            };
+            let check = check.expect("redis-check-rdb is installed");
             let report = String::from_utf8_lossy(&check.stdout).into_owned();
             assert!(check.status.success(), "{name} {packing:?}: {report}");
             assert!(report.contains("Checksum OK"), "{report}");
 
-            let Some(mut server) = Server::start(folder.path()) else {
-                eprintln!("SKIPPED: no redis-server");
-                return;
-            };
+            let mut server = Server::start(folder.path());
             // What the server saves of it is what was meant.
             assert_eq!(server.command(&[b"SAVE"]), b"+OK");
             server.stop();
@@ -150,15 +154,9 @@ fn redis_loads_what_the_writer_makes() {
 #[test]
 fn payloads_go_both_ways() {
     let folder = tempfile::tempdir().expect("a folder");
-    let Some(mut keyspace) = sample("gen/redis-7.0.15-all.rdb") else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
+    let mut keyspace = sample(redis_7_sample());
     drop_what_version_10_lacks(&mut keyspace);
-    let Some(mut server) = Server::start(folder.path()) else {
-        eprintln!("SKIPPED: no redis-server");
-        return;
-    };
+    let mut server = Server::start(folder.path());
     for entry in keyspace.databases.values().flat_map(|keys| keys.values()) {
         if let Value::Stream(stream) = &entry.value
             && stream.meta.is_some_and(|meta| meta.counters.is_none())

@@ -1,6 +1,4 @@
 //! Files of real servers, of every version, against what those servers answered.
-//!
-//! The samples lie beside the repository, not in it: without them these tests say so and pass.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +8,7 @@ use serde_json::{Map, Value as Json, json};
 
 use super::model::{Entry, Keyspace, Packing, Stream, Value, read_file, write_file};
 use crate::rdb::{Compression, StreamId};
-use crate::samples::{files, samples_folder};
+use crate::samples::{self, bundled_or_external, files};
 use crate::{DecimalBuffer, Element};
 
 /// Files that no released server reads either, and why.
@@ -301,16 +299,12 @@ fn differences(keyspace: &Keyspace, truth: &Json) -> Vec<String> {
 
 #[test]
 fn files_of_every_version_hold_what_their_servers_said() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
     let mut problems = Vec::new();
     let mut checked = 0;
-    for part in ["fixtures", "gen", "corrupt"] {
-        for file in files(&folder.join(part), ".rdb") {
+    for &part in bundled_or_external(&["gen"][..], &["fixtures", "gen", "corrupt"]) {
+        for file in files(&[part], ".rdb") {
             let name = file
-                .strip_prefix(&folder)
+                .strip_prefix(samples::path(""))
                 .expect("below")
                 .display()
                 .to_string();
@@ -338,16 +332,15 @@ fn files_of_every_version_hold_what_their_servers_said() {
         }
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
-    assert!(checked > 100, "only {checked} files");
+    assert!(
+        checked >= bundled_or_external(4, 101),
+        "only {checked} files"
+    );
 }
 
 #[test]
 fn what_was_read_is_written_and_read_again() {
-    let Some(folder) = samples_folder() else {
-        eprintln!("SKIPPED: no samples beside the repository");
-        return;
-    };
-    for file in files(&folder.join("gen"), ".rdb") {
+    for file in files(&["gen"], ".rdb") {
         let bytes = std::fs::read(&file).expect("a sample");
         let mut keyspace = read_file(&bytes, false).expect("a good sample");
         drop_what_version_10_lacks(&mut keyspace);
