@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::{RepairPaths, check, contents, repair};
-use holdfast_doctor::report::KeyName;
-use holdfast_doctor::target::{Action, Target};
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::report::KeyName;
+use holdfast_doctor::base::target::{Action, Target};
+use holdfast_doctor::inputs::rdb::{RepairPaths, check, contents, repair};
 use serde_json::Value as Json;
 
 /// Faults whose damage lies within three adjacent bytes.

@@ -11,16 +11,16 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use holdfast_doctor::aof::item::Item;
-use holdfast_doctor::aof::layout::Layout;
-use holdfast_doctor::aof::replay::Replay;
-use holdfast_doctor::aof::salvage::{Wish, salvage};
-use holdfast_doctor::aof::scan::{Piece, Scan};
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::contents::{Key, digest};
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::report::KeyName;
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::report::KeyName;
+use holdfast_doctor::inputs::aof::item::Item;
+use holdfast_doctor::inputs::aof::layout::Layout;
+use holdfast_doctor::inputs::aof::replay::Replay;
+use holdfast_doctor::inputs::aof::salvage::{Wish, salvage};
+use holdfast_doctor::inputs::aof::scan::{Piece, Scan};
+use holdfast_doctor::model::{Key, digest};
 
 #[derive(Clone, Copy, Default)]
 struct Score {
@@ -188,7 +188,7 @@ fn put_image(image: &[u8], state: &mut Replay) {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("image.rdb");
     fs::write(&path, image).expect("a file");
-    let source = holdfast_doctor::contents::Source::open(&path).expect("an image");
+    let source = holdfast_doctor::ops::source::Source::open(&path).expect("an image");
     let put = source.for_each(&Interrupt::default(), &mut |item| {
         state.put_item(item);
         Ok(())

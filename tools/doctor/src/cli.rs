@@ -3,13 +3,23 @@
 //! Each subcommand's arguments stand beside its function, in its file below `commands`. Help, man
 //! page and completions come from these definitions.
 
-use std::process::ExitCode;
+mod check;
+mod convert;
+mod diff;
+mod inspect;
+mod man;
+mod memory;
+mod merge;
+mod next_step;
+mod repair;
+mod restore;
+mod staging;
 
 use clap::{Parser, Subcommand};
 
-use crate::commands::{check, convert, diff, inspect, man, memory, merge, repair, restore};
-use crate::error::DoctorError;
-use crate::progress::Interrupt;
+use crate::base::error::DoctorError;
+pub use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
 
 /// Looks into RDB, AOF and Holdfast files offline, and repairs them.
 ///
@@ -62,41 +72,6 @@ pub enum Command {
     Repair(repair::RepairArguments),
     /// Rebuilds a state of the past from a snapshot and Holdfast's log
     Restore(restore::RestoreArguments),
-}
-
-/// How a command ended, if it could do its work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// Everything is good, or nothing was lost.
-    Good,
-    /// Something is damaged, or was lost.
-    Damaged,
-    /// What was asked for makes no sense.
-    WrongUsage,
-    /// The input's kind or version is not supported.
-    Unsupported,
-    /// Nothing could be done.
-    NothingDone,
-}
-
-impl Outcome {
-    /// The program's exit status.
-    #[must_use]
-    pub fn status(self) -> u8 {
-        match self {
-            Self::Good => 0,
-            Self::Damaged => 1,
-            Self::WrongUsage => 2,
-            Self::Unsupported => 3,
-            Self::NothingDone => 4,
-        }
-    }
-}
-
-impl From<Outcome> for ExitCode {
-    fn from(outcome: Outcome) -> Self {
-        Self::from(outcome.status())
-    }
 }
 
 /// Runs one command.

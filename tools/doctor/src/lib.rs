@@ -21,27 +21,59 @@
 //! | `payload` | DUMP payloads, looked at as RDB files with one key |
 //! | `rdb/` | checking, showing and repairing RDB files |
 
-pub mod aof;
-pub mod bound;
-pub mod bytes;
+pub mod base;
 pub mod cli;
-mod commands;
-pub mod contents;
-pub mod convert;
-pub mod diff;
-pub mod error;
-pub mod input;
-pub mod keys;
-pub mod log;
-pub mod memory;
-pub mod output;
-pub mod output_folder;
-pub mod payload;
-pub mod progress;
-pub mod rdb;
-pub mod report;
-pub mod restore;
-pub mod standard;
-pub mod target;
+pub mod encode;
+pub mod inputs;
+pub mod model;
+pub mod ops;
 
 pub use cli::run;
+
+// The module paths of release 0.1.0. `tests/release_paths.rs` imports every item through them.
+#[doc(hidden)]
+pub use {
+    base::{
+        error, memory_bound as bound, os_memory as bytes, output_file as output, output_folder,
+        progress, report, stdio as standard, target,
+    },
+    inputs::{detect as input, log, payload},
+    model::key_stats as keys,
+    ops::diff,
+};
+
+#[doc(hidden)]
+pub mod aof {
+    pub use crate::inputs::aof::{server_behavior as server, suspect_keys as doubt, *};
+    pub use crate::inputs::detect::kind_of;
+}
+
+#[doc(hidden)]
+pub mod contents {
+    pub use crate::model::*;
+    pub use crate::ops::source::Source;
+}
+
+#[doc(hidden)]
+pub mod convert {
+    pub use crate::encode::{format as form, rdb_value as write_value, score_text, write_key};
+    pub use crate::ops::{convert::*, selection};
+}
+
+#[doc(hidden)]
+pub mod memory {
+    pub use crate::model::memory_estimate::{encoding_of, memory_of};
+    pub use crate::ops::memory::*;
+}
+
+#[doc(hidden)]
+pub mod rdb {
+    pub use crate::inputs::rdb::*;
+    pub use crate::model::Kind;
+}
+
+#[doc(hidden)]
+pub mod restore {
+    pub use crate::inputs::log::Origin;
+    pub use crate::ops::restore::*;
+}

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use holdfast_doctor::bytes::Counting;
+use holdfast_doctor::base::os_memory::Counting;
+use holdfast_doctor::base::stdio::note;
 use holdfast_doctor::cli::Cli;
-use holdfast_doctor::standard::note;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

@@ -6,13 +6,13 @@ mod truth;
 
 use std::path::Path;
 
-use holdfast_doctor::aof::layout::Layout;
-use holdfast_doctor::aof::loader::start;
-use holdfast_doctor::aof::salvage::{Salvage, Wish, salvage};
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::report::KeyName;
-use holdfast_doctor::target::Target;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::report::KeyName;
+use holdfast_doctor::base::target::Target;
+use holdfast_doctor::inputs::aof::layout::Layout;
+use holdfast_doctor::inputs::aof::loader::start;
+use holdfast_doctor::inputs::aof::salvage::{Salvage, Wish, salvage};
 
 use samples::{bundled_or_external, rows};
 use truth::Truth;

@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::{Method, RepairPaths, RepairReport, contents, repair};
-use holdfast_doctor::report::KeyName;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::report::KeyName;
+use holdfast_doctor::inputs::rdb::{Method, RepairPaths, RepairReport, contents, repair};
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::{
     BlockMark, BlockScan, Compression, KeyAttributes, MarkedBlock, RdbReader, RdbWriter, Record,

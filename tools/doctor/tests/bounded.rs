@@ -5,18 +5,19 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use holdfast_doctor::aof;
-use holdfast_doctor::aof::salvage::Wish;
-use holdfast_doctor::bound::{Bytes, MemoryBound};
-use holdfast_doctor::bytes::Counting;
-use holdfast_doctor::contents::{Item, Source, digest};
-use holdfast_doctor::convert::Conversion;
-use holdfast_doctor::convert::form::Form;
-use holdfast_doctor::convert::selection::Selection;
-use holdfast_doctor::diff::diff;
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::RepairPaths;
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::{Bytes, MemoryBound};
+use holdfast_doctor::base::os_memory::Counting;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::encode::format::Form;
+use holdfast_doctor::inputs::aof;
+use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::rdb::RepairPaths;
+use holdfast_doctor::model::{Item, digest};
+use holdfast_doctor::ops::convert::Conversion;
+use holdfast_doctor::ops::diff::diff;
+use holdfast_doctor::ops::selection::Selection;
+use holdfast_doctor::ops::source::Source;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 
 #[global_allocator]

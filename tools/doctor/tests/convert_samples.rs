@@ -2,13 +2,13 @@
 
 mod samples;
 
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::convert::Conversion;
-use holdfast_doctor::convert::form::Form;
-use holdfast_doctor::convert::selection::Selection;
-use holdfast_doctor::diff::diff;
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::progress::Interrupt;
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::encode::format::Form;
+use holdfast_doctor::ops::convert::Conversion;
+use holdfast_doctor::ops::diff::diff;
+use holdfast_doctor::ops::selection::Selection;
 
 use samples::{bundled_or_external, rows};
 

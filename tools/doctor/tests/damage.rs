@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::{Method, RepairPaths, check, contents, repair};
-use holdfast_doctor::report::KeyName;
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::report::KeyName;
+use holdfast_doctor::inputs::rdb::{Method, RepairPaths, check, contents, repair};
 use holdfast_engine::saved::FIELD_DEADLINES;
 use holdfast_formats::Listpack;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbReader, RdbWriter, Record};

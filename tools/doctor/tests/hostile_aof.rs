@@ -1,12 +1,13 @@
 //! Append-only files that are cut and changed at random places: nothing panics, and what a repair
 //! writes is whole.
 
-use holdfast_doctor::aof::repair;
-use holdfast_doctor::aof::salvage::Wish;
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::RepairPaths;
-use holdfast_doctor::{aof, error::DoctorError};
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::inputs::aof;
+use holdfast_doctor::inputs::aof::repair;
+use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::rdb::RepairPaths;
 use proptest::prelude::*;
 
 const COMMANDS: &[&str] = &[
@@ -74,7 +75,7 @@ proptest! {
         match repair(&input, &paths, wish, MemoryBound::NONE, &interrupt) {
             Ok(_) => {
                 let again = aof::check(&output, MemoryBound::NONE, &interrupt).expect("readable");
-                prop_assert_eq!(again.outcome(), holdfast_doctor::cli::Outcome::Good);
+                prop_assert_eq!(again.outcome(), holdfast_doctor::base::outcome::Outcome::Good);
             }
             Err(DoctorError::NothingDone { .. }) => prop_assert!(!output.exists()),
             Err(error) => prop_assert!(false, "{}", error),

@@ -8,8 +8,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use holdfast_doctor::log::{End, check, summary};
-use holdfast_doctor::progress::Interrupt;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::inputs::log::{End, check, summary};
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::{Entry, EntryKind, GroupId, Wal, WalOptions};

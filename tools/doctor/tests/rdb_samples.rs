@@ -7,13 +7,14 @@ mod truth;
 use std::fs;
 use std::path::Path;
 
-use holdfast_doctor::aof::{self, kind_of};
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::contents::{Item, Source, Value};
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::input::{InputKind, recognise};
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::{self, RepairPaths};
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::inputs::aof;
+use holdfast_doctor::inputs::detect::{InputKind, kind_of, recognise};
+use holdfast_doctor::inputs::rdb::{self, RepairPaths};
+use holdfast_doctor::model::{Item, Value};
+use holdfast_doctor::ops::source::Source;
 
 use samples::{bundled_or_external, rows};
 use truth::Truth;

@@ -7,8 +7,9 @@ mod program;
 
 use std::path::Path;
 
-use holdfast_doctor::contents::{Item, Source};
-use holdfast_doctor::progress::Interrupt;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::model::Item;
+use holdfast_doctor::ops::source::Source;
 use serde_json::Value as Json;
 
 use fixtures::{json_lines, unpack, words};

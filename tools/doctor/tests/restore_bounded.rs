@@ -4,13 +4,14 @@
 #[allow(dead_code, reason = "other tests look at more of it")]
 mod world;
 
-use holdfast_doctor::bound::{Bytes, MemoryBound};
-use holdfast_doctor::bytes::Counting;
-use holdfast_doctor::convert::form::Form;
-use holdfast_doctor::diff::diff;
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::restore::{OnDamage, Origin, Until, Wish, restore};
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::{Bytes, MemoryBound};
+use holdfast_doctor::base::os_memory::Counting;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::encode::format::Form;
+use holdfast_doctor::inputs::log::Origin;
+use holdfast_doctor::ops::diff::diff;
+use holdfast_doctor::ops::restore::{OnDamage, Until, Wish, restore};
 use world::{Dice, World};
 
 #[global_allocator]

@@ -10,14 +10,15 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::convert::Conversion;
-use holdfast_doctor::convert::form::Form;
-use holdfast_doctor::convert::selection::Selection;
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::log;
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::restore::{OnDamage, Origin, Until, Wish, restore};
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::encode::format::Form;
+use holdfast_doctor::inputs::log;
+use holdfast_doctor::inputs::log::Origin;
+use holdfast_doctor::ops::convert::Conversion;
+use holdfast_doctor::ops::restore::{OnDamage, Until, Wish, restore};
+use holdfast_doctor::ops::selection::Selection;
 use tempfile::TempDir;
 
 #[path = "../../tests/world/mod.rs"]

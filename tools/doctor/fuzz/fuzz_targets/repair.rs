@@ -5,13 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use holdfast_doctor::aof::{self, salvage::Wish};
-use holdfast_doctor::bound::MemoryBound;
-use holdfast_doctor::cli::Outcome;
-use holdfast_doctor::error::DoctorError;
-use holdfast_doctor::input::{InputKind, recognise};
-use holdfast_doctor::progress::Interrupt;
-use holdfast_doctor::rdb::{self, RepairPaths};
+use holdfast_doctor::base::error::DoctorError;
+use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::outcome::Outcome;
+use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::inputs::aof;
+use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::detect::{InputKind, kind_of, recognise};
+use holdfast_doctor::inputs::rdb::{self, RepairPaths};
 use tempfile::TempDir;
 
 static FOLDER: LazyLock<TempDir> = LazyLock::new(|| tempfile::tempdir().expect("a folder"));
@@ -26,7 +27,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         ..RepairPaths::default()
     };
     fs::write(&input, bytes).expect("a file");
-    let kind = recognise(&input).and_then(|kind| aof::kind_of(&input, kind));
+    let kind = recognise(&input).and_then(|kind| kind_of(&input, kind));
     let is_aof = matches!(kind, Ok(InputKind::Aof | InputKind::AofDirectory));
     let check = |path: &Path| match is_aof {
         true => aof::check(path, MemoryBound::NONE, &interrupt),

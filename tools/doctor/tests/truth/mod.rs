@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use holdfast_doctor::contents::{Key, Value, entries};
+use holdfast_doctor::model::{Key, Value, entries};
 use serde_json::Value as Json;
 
 /// The keys of a truth file by database and name.

@@ -13,6 +13,11 @@ type Layers = (&'static str, &'static [&'static str]);
 
 /// Add a row to enforce the order in another crate.
 const CRATES: &[Layers] = &[
+    // The doctor.
+    (
+        "tools/doctor/src",
+        &["base", "model", "encode", "inputs", "ops", "cli"],
+    ),
     // Raft. `simulation` starts a node on a simulated disk.
     (
         "raft/src",

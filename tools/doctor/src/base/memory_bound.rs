@@ -1,0 +1,115 @@
+//! `MemoryBound`: how much memory keys may take while append-only files and logs are executed or files compared.
+//!
+//! Always holds: what does not fit goes to temporary files, which have no name from the beginning on, so
+//! that nothing is left of them however the process ends.
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::Args;
+
+use super::error::DoctorError;
+
+/// What `--memory` is unless told otherwise.
+pub const BYTES_DEFAULT: &str = "1G";
+/// Less is not believed: a key and the tables around it must fit.
+const BYTES_MIN: u64 = 16 << 20;
+
+/// A number of bytes as people write it, such as 512M.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bytes(pub u64);
+
+impl FromStr for Bytes {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim_end_matches(['b', 'B']);
+        let unit = text.chars().last().map(|last| last.to_ascii_uppercase());
+        let shift = match unit {
+            Some('K') => 10,
+            Some('M') => 20,
+            Some('G') => 30,
+            Some('T') => 40,
+            _ => 0,
+        };
+        let digits = text.trim_end_matches(|last: char| shift > 0 && last.is_ascii_alphabetic());
+        let number: u64 = digits
+            .parse()
+            .map_err(|_| "a size is a number and K, M, G or T".to_owned())?;
+        match number.checked_mul(1 << shift) {
+            Some(bytes) if bytes >= BYTES_MIN => Ok(Self(bytes)),
+            _ => Err("the least is 16M".to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for Bytes {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let units = [(40, "T"), (30, "G"), (20, "M"), (10, "K")];
+        let whole = |(shift, _): &&(u32, &str)| self.0 > 0 && self.0.trailing_zeros() >= *shift;
+        match units.iter().find(whole) {
+            Some((shift, unit)) => write!(formatter, "{}{unit}", self.0 >> shift),
+            None => write!(formatter, "{} bytes", self.0),
+        }
+    }
+}
+
+/// A bound on the memory that keys take.
+#[derive(Args, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryBound {
+    /// How much memory keys may take when commands are executed or files compared, as in 512M;
+    /// what does not fit goes to temporary files (in TMPDIR)
+    #[arg(long = "memory", value_name = "SIZE", default_value = BYTES_DEFAULT)]
+    pub bytes_max: Bytes,
+}
+
+impl MemoryBound {
+    /// No bound: for inputs that are known to be small.
+    pub const NONE: Self = Self {
+        bytes_max: Bytes(u64::MAX),
+    };
+
+    /// The same for one of two that need memory at the same time.
+    #[must_use]
+    pub const fn half(self) -> Self {
+        Self {
+            bytes_max: Bytes(self.bytes_max.0 / 2),
+        }
+    }
+
+    /// The error for keys that must be in memory at the same time and do not fit.
+    #[must_use]
+    pub const fn exceeded(self, what: String) -> DoctorError {
+        let bytes_max = self.bytes_max;
+        DoctorError::MemoryExceeded { bytes_max, what }
+    }
+
+    /// What keys may take. The rest is for what goes through memory on its way to a file, and for what
+    /// an allocator cannot use of its pages.
+    #[must_use]
+    pub const fn keys_bytes_max(self) -> u64 {
+        self.bytes_max.0 / 8 * 5
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_read_and_shown_as_people_write_them() {
+        for (text, bytes, shown) in [
+            ("512M", 512 << 20, "512M"),
+            ("2g", 2 << 30, "2G"),
+            ("64MB", 64 << 20, "64M"),
+            ("16777217", 16_777_217, "16777217 bytes"),
+        ] {
+            let size = text.parse::<Bytes>();
+            assert_eq!(size, Ok(Bytes(bytes)), "{text}");
+            assert_eq!(Bytes(bytes).to_string(), shown);
+        }
+        for text in ["", "M", "12", "15M", "much", "99999999T", "1.5G"] {
+            assert!(text.parse::<Bytes>().is_err(), "{text}");
+        }
+    }
+}

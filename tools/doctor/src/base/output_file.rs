@@ -1,0 +1,222 @@
+//! Files that appear whole or not at all.
+//!
+//! Used by every command that writes. Always holds: bytes go to a file with a temporary name in the
+//! same directory, which is synced, then renamed, then the directory is synced; nothing that exists
+//! is replaced; a file that was not finished is removed, also when the work is interrupted.
+
+use std::fs::{File, Permissions};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+use tempfile::{NamedTempFile, TempPath};
+
+use super::error::DoctorError;
+
+const BUFFER_BYTES: usize = 256 * 1024;
+/// Outputs hold keys and password hashes, so they get the modes of the server's data files. The umask can narrow them.
+const FILE_MODE: u32 = 0o640;
+const FOLDER_MODE: u32 = 0o750;
+
+/// A file in the making.
+#[derive(Debug)]
+pub struct OutputFile {
+    writer: BufWriter<File>,
+    temporary: TempPath,
+    path: PathBuf,
+}
+
+impl OutputFile {
+    /// Begins a file that will be called `path`, with the owner and the permissions of `model`: the server that had
+    /// that file is to have this one.
+    ///
+    /// # Errors
+    /// As `create`.
+    pub fn create_like(path: &Path, model: &Path) -> Result<Self, DoctorError> {
+        let output = Self::create(path)?;
+        give_owner_of(model, output.writer.get_ref()).map_err(DoctorError::io("create", path))?;
+        Ok(output)
+    }
+
+    /// Begins a file that will be called `path`.
+    ///
+    /// # Errors
+    /// If something of that name exists, or the directory cannot be written to.
+    pub fn create(path: &Path) -> Result<Self, DoctorError> {
+        Self::create_with_mode(path, FILE_MODE)
+    }
+
+    /// Begins a file that holds no data, and that everyone may read if the umask allows it.
+    pub(crate) fn create_public(path: &Path) -> Result<Self, DoctorError> {
+        Self::create_with_mode(path, 0o666)
+    }
+
+    fn create_with_mode(path: &Path, mode: u32) -> Result<Self, DoctorError> {
+        refuse_existing(path)?;
+        let temporary = tempfile::Builder::new()
+            .prefix(".holdfast-doctor-")
+            .suffix(".unfinished")
+            .permissions(Permissions::from_mode(mode))
+            .tempfile_in(folder_of(path))
+            .map_err(DoctorError::io("create", path))?;
+        let (file, temporary) = NamedTempFile::into_parts(temporary);
+        Ok(Self {
+            writer: BufWriter::with_capacity(BUFFER_BYTES, file),
+            temporary,
+            path: path.to_path_buf(),
+        })
+    }
+
+    /// Where the bytes stand until `finish`: what was written may be read back there, after `flush`.
+    #[must_use]
+    pub fn temporary_path(&self) -> &Path {
+        &self.temporary
+    }
+
+    /// Makes the file durable and gives it its name.
+    ///
+    /// # Errors
+    /// If any step fails, or something of that name has come to be meanwhile. Nothing is left then.
+    pub fn finish(mut self) -> Result<(), DoctorError> {
+        let path = &self.path;
+        self.writer
+            .flush()
+            .map_err(DoctorError::io("write", path))?;
+        let file = self.writer.get_ref();
+        file.sync_all().map_err(DoctorError::io("sync", path))?;
+        self.temporary
+            .persist_noclobber(path)
+            .map_err(|error| DoctorError::Io {
+                doing: "rename to",
+                path: path.clone(),
+                source: error.error,
+            })?;
+        sync_folder(folder_of(path))
+    }
+}
+
+impl Write for OutputFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.writer.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.writer.flush()
+    }
+}
+
+/// Builds temporary folders that other users cannot enter.
+pub(crate) fn private_folder() -> tempfile::Builder<'static, 'static> {
+    let mut builder = tempfile::Builder::new();
+    builder.permissions(Permissions::from_mode(FOLDER_MODE));
+    builder
+}
+
+/// Gives a new file or folder the owner and the permissions of another one, and the owner may write to it. Only root can
+/// give it to somebody else.
+pub(crate) fn give_owner_of(model: &Path, file: &File) -> io::Result<()> {
+    let model = model.metadata()?;
+    match fchown(file, Some(model.uid()), Some(model.gid())) {
+        Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
+        _ => {}
+    }
+    file.set_permissions(Permissions::from_mode(model.mode() & 0o777 | 0o200))
+}
+
+/// An error if something of this name exists.
+///
+/// # Errors
+/// If it does.
+pub fn refuse_existing(path: &Path) -> Result<(), DoctorError> {
+    match path.symlink_metadata() {
+        Ok(_) => Err(DoctorError::OutputExists {
+            path: path.to_path_buf(),
+        }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(DoctorError::io("look for", path)(error)),
+    }
+}
+
+/// The directory that a file is in.
+#[must_use]
+pub fn folder_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(folder) if !folder.as_os_str().is_empty() => folder,
+        _ => Path::new("."),
+    }
+}
+
+/// Makes the names in a directory durable.
+///
+/// # Errors
+/// If the operating system refuses.
+pub fn sync_folder(folder: &Path) -> Result<(), DoctorError> {
+    File::open(folder)
+        .and_then(|folder| folder.sync_all())
+        .map_err(DoctorError::io("sync", folder))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn other_users_cannot_read_what_is_written() {
+        let folder = private_folder().tempdir().expect("a folder");
+        let path = folder.path().join("out.rdb");
+        let output = OutputFile::create(&path).expect("a file");
+        output.finish().expect("finished");
+        for path in [folder.path(), &path] {
+            assert_eq!(path.metadata().expect("there").mode() & 0o027, 0);
+        }
+    }
+
+    fn names(folder: &Path) -> Vec<String> {
+        let entries = fs::read_dir(folder).expect("a folder");
+        let name = |entry: io::Result<fs::DirEntry>| entry.expect("an entry").file_name();
+        let mut names: Vec<_> = entries
+            .map(name)
+            .map(|name| name.to_string_lossy().into_owned())
+            .collect();
+        names.sort();
+        names
+    }
+
+    #[test]
+    fn a_file_has_its_name_only_once_it_is_whole() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("out.rdb");
+        let mut output = OutputFile::create(&path).expect("a file");
+        output.write_all(b"bytes").expect("room");
+        assert!(!path.exists());
+        output.finish().expect("renamed");
+        assert_eq!(fs::read(&path).expect("whole"), b"bytes");
+        assert_eq!(names(folder.path()), ["out.rdb"]);
+    }
+
+    #[test]
+    fn what_is_not_finished_leaves_nothing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut output = OutputFile::create(&folder.path().join("out")).expect("a file");
+        output.write_all(b"half").expect("room");
+        assert_eq!(names(folder.path()).len(), 1);
+        drop(output);
+        assert_eq!(names(folder.path()), [""; 0]);
+    }
+
+    #[test]
+    fn nothing_that_exists_is_replaced() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("out");
+        let late = OutputFile::create(&path).expect("nothing there yet");
+        fs::write(&path, b"precious").expect("a file");
+        assert!(matches!(
+            OutputFile::create(&path),
+            Err(DoctorError::OutputExists { .. })
+        ));
+        assert!(late.finish().is_err());
+        assert_eq!(fs::read(&path).expect("still there"), b"precious");
+        assert_eq!(names(folder.path()), ["out"]);
+    }
+}

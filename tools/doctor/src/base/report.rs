@@ -1,0 +1,372 @@
+//! What was found in an input, in the form that is printed or written as JSON.
+//!
+//! Filled by checks and repairs of every kind of file. Always holds: a finding names its file and the
+//! bytes in question, what must stand there and what does; keys are either good, suspect or lost.
+
+use std::fmt::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use serde::{Serialize, Serializer};
+
+use super::outcome::Outcome;
+use super::target::Verdict;
+
+/// So many keys of one finding are named; more are only counted.
+pub const NAMED_KEYS_MAX: usize = 20;
+/// So many findings are kept; more are only counted.
+pub const FINDINGS_MAX: usize = 10_000;
+
+/// How bad a finding is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Worth knowing; costs nothing.
+    Note,
+    /// Costs nothing by itself, but no writer makes it.
+    Warning,
+    /// Something is damaged.
+    Damage,
+}
+
+/// What is known of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Trust {
+    /// Nothing speaks against it.
+    Good,
+    /// Part of it is missing or guessed, or something speaks against it.
+    Suspect,
+    /// Nothing of it can be given back.
+    Lost,
+}
+
+/// A key, with its database.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub struct KeyName {
+    /// The database's number.
+    pub database: u64,
+    /// Its name; in JSON each byte is one character.
+    #[serde(serialize_with = "bytes_as_characters")]
+    pub key: Vec<u8>,
+}
+
+/// Bytes one to one as the characters U+0000 to U+00FF, which JSON can hold without loss.
+#[must_use]
+pub fn characters(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| char::from(*byte)).collect()
+}
+
+fn bytes_as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&characters(bytes))
+}
+
+/// Bytes for people: printable ASCII as it is, all else as `\x00`.
+#[must_use]
+pub fn printable(bytes: &[u8]) -> String {
+    Printable(bytes).to_string()
+}
+
+/// As `printable`, without a text of its own.
+#[derive(Clone, Copy, Debug)]
+pub struct Printable<'b>(pub &'b [u8]);
+
+impl fmt::Display for Printable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && *byte != b'\\';
+        for piece in self.0.chunk_by(|one, next| is_plain(one) && is_plain(next)) {
+            match piece {
+                b"\\" => f.write_str("\\\\")?,
+                [byte] if !is_plain(byte) => write!(f, "\\x{byte:02x}")?,
+                plain => f.write_str(std::str::from_utf8(plain).unwrap_or_default())?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// So many bytes of one word of a command are shown, and so many words.
+const SHOWN_WORD_BYTES_MAX: usize = 80;
+const SHOWN_WORDS_MAX: usize = 40;
+
+/// A command for people.
+#[must_use]
+pub fn words_text<'w>(words: impl Iterator<Item = &'w [u8]>) -> String {
+    let mut text = String::new();
+    for (index, word) in words.enumerate() {
+        if index == SHOWN_WORDS_MAX {
+            text.push_str(" …");
+            break;
+        }
+        if index > 0 {
+            text.push(' ');
+        }
+        match word.is_empty() {
+            true => text.push_str("''"),
+            false => text += &shown(word),
+        }
+    }
+    text
+}
+
+/// Bytes for people, of many only the first.
+fn shown(word: &[u8]) -> String {
+    match word.get(..SHOWN_WORD_BYTES_MAX) {
+        Some(first) if first.len() < word.len() => {
+            format!("{}…({} bytes)", printable(first), word.len())
+        }
+        _ => printable(word),
+    }
+}
+
+/// The bytes that `printable` shows so. Other text stands for itself.
+#[must_use]
+pub fn unprintable(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.as_bytes();
+    while let Some((first, behind)) = rest.split_first() {
+        let digits = behind.strip_prefix(b"x").and_then(|rest| rest.get(..2));
+        let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
+        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        match (first, behind.first(), byte) {
+            (b'\\', Some(b'\\'), _) => {
+                bytes.push(b'\\');
+                rest = behind.get(1..).unwrap_or_default();
+            }
+            (b'\\', _, Some(byte)) => {
+                bytes.push(byte);
+                rest = behind.get(3..).unwrap_or_default();
+            }
+            _ => {
+                bytes.push(*first);
+                rest = behind;
+            }
+        }
+    }
+    bytes
+}
+
+/// Lines that name suspect keys; `count` is how many there are, named or not.
+#[must_use]
+pub fn suspects_text(named: &[KeyName], count: u64) -> String {
+    let first = named.iter().take(NAMED_KEYS_MAX);
+    let mut text = String::new();
+    let mut left = count;
+    for key in first {
+        let name = shown(&key.key);
+        let _ = writeln!(text, "suspect: key {name} of database {}", key.database);
+        left = left.saturating_sub(1);
+    }
+    if left > 0 {
+        let _ = writeln!(text, "suspect: {left} more; --report FILE names them");
+    }
+    text
+}
+
+/// One thing that was found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    /// The file.
+    #[serde(serialize_with = "path_as_text")]
+    pub file: PathBuf,
+    /// Its first byte.
+    pub offset: u64,
+    /// The first byte behind it, where that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
+    /// How bad it is.
+    pub severity: Severity,
+    /// What must stand there.
+    pub expected: String,
+    /// What stands there.
+    pub found: String,
+    /// The keys that it touches; the first of them, where there are many.
+    pub keys: Vec<KeyName>,
+}
+
+fn path_as_text<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&path.to_string_lossy())
+}
+
+/// How many keys are known to be what.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct KeyCounts {
+    /// Nothing speaks against them.
+    pub good: u64,
+    /// Something does.
+    pub suspect: u64,
+    /// Nothing of them can be given back, as far as they are known to have been there.
+    pub lost: u64,
+}
+
+/// Everything that was found in an input.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    /// The input.
+    #[serde(serialize_with = "path_as_text")]
+    pub input: PathBuf,
+    /// What it is.
+    pub kind: String,
+    /// The findings, in the order of the file.
+    pub findings: Vec<Finding>,
+    /// How many more there were.
+    pub findings_left_out: u64,
+    /// The keys.
+    pub keys: KeyCounts,
+    /// Whether anything was looked at that has keys.
+    #[serde(skip)]
+    pub counts_keys: bool,
+    /// What each server would do with the input.
+    pub verdicts: Vec<Verdict>,
+}
+
+impl Report {
+    /// A report without findings.
+    #[must_use]
+    pub fn new(input: &Path, kind: impl Into<String>) -> Self {
+        Self {
+            input: input.to_path_buf(),
+            kind: kind.into(),
+            findings: Vec::new(),
+            findings_left_out: 0,
+            keys: KeyCounts::default(),
+            counts_keys: true,
+            verdicts: Vec::new(),
+        }
+    }
+
+    /// Adds a finding, or counts it.
+    pub fn add(&mut self, finding: Finding) {
+        if self.findings.len() < FINDINGS_MAX {
+            self.findings.push(finding);
+        } else {
+            self.findings_left_out += 1;
+        }
+    }
+
+    /// What the program's exit status is to say.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        let damaged = self
+            .findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Damage);
+        if damaged || self.keys.lost > 0 || self.keys.suspect > 0 {
+            Outcome::Damaged
+        } else {
+            Outcome::Good
+        }
+    }
+
+    /// The report for people.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let mut text = format!("{}: {}\n", shown_path(&self.input), self.kind);
+        let KeyCounts {
+            good,
+            suspect,
+            lost,
+        } = self.keys;
+        if self.counts_keys {
+            let _ = writeln!(text, "keys: {good} good, {suspect} suspect, {lost} lost");
+        }
+        for finding in &self.findings {
+            put_finding(&mut text, finding);
+        }
+        if self.findings_left_out > 0 {
+            let _ = writeln!(text, "… and {} more findings", self.findings_left_out);
+        }
+        if !self.verdicts.is_empty() {
+            text.push_str("what servers would do with it:\n");
+        }
+        for verdict in &self.verdicts {
+            let _ = writeln!(text, "  {}", without_controls(&verdict.to_string()));
+        }
+        text
+    }
+}
+
+/// A path for people: what a terminal would act on is escaped, so that a name is never taken for a line of its own.
+pub(crate) fn shown_path(path: &Path) -> String {
+    without_controls(&path.display().to_string())
+}
+
+fn without_controls(text: &str) -> String {
+    let shown = |character: char| match character.is_control() {
+        true => character.escape_default().to_string(),
+        false => character.to_string(),
+    };
+    text.chars().map(shown).collect()
+}
+
+fn put_finding(text: &mut String, finding: &Finding) {
+    let severity = match finding.severity {
+        Severity::Note => "note",
+        Severity::Warning => "warning",
+        Severity::Damage => "damage",
+    };
+    let end = finding
+        .end
+        .map_or_else(String::new, |end| format!("..{end}"));
+    let _ = writeln!(
+        text,
+        "{severity} at byte {}{end} of {}: expected {}, found {}",
+        finding.offset,
+        shown_path(&finding.file),
+        finding.expected,
+        finding.found
+    );
+    for key in finding.keys.iter().take(NAMED_KEYS_MAX) {
+        let _ = writeln!(
+            text,
+            "    key {} of database {}",
+            shown(&key.key),
+            key.database
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_shown_can_be_given_back() {
+        for bytes in [&b"a:1"[..], b"\0\xff\\x41", b"\\", "n\u{e4}m".as_bytes()] {
+            assert_eq!(unprintable(&printable(bytes)), bytes);
+        }
+        assert_eq!(unprintable(r"c:\dir"), br"c:\dir");
+        let words = [&b"SET"[..], b"", &[b'x'; 100]];
+        let text = words_text(words.into_iter());
+        assert!(
+            text.starts_with("SET '' xx") && text.ends_with("…(100 bytes)"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn a_report_says_the_same_as_text_and_as_json() {
+        let mut report = Report::new("a.rdb".as_ref(), "an RDB file");
+        assert_eq!(report.outcome(), Outcome::Good);
+        report.keys.good = 3;
+        report.add(Finding {
+            file: "a.rdb".into(),
+            offset: 17,
+            end: Some(19),
+            severity: Severity::Damage,
+            expected: "a length".into(),
+            found: "ff".into(),
+            keys: vec![KeyName {
+                database: 2,
+                key: b"k\xe9y".to_vec(),
+            }],
+        });
+        assert_eq!(report.outcome(), Outcome::Damaged);
+        let text = report.to_text();
+        assert!(text.contains("damage at byte 17..19 of a.rdb: expected a length, found ff"));
+        assert!(text.contains("key k\\xe9y of database 2"));
+        let json = serde_json::to_value(&report).expect("no maps with odd keys");
+        assert_eq!(json["findings"][0]["keys"][0]["key"], "k\u{e9}y");
+        assert_eq!(json["findings"][0]["severity"], "damage");
+        assert_eq!(json["keys"]["good"], 3);
+    }
+}

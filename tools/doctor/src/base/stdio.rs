@@ -1,0 +1,36 @@
+//! Standard output and error, as far as a program may rely on them: whoever read them may have gone.
+//!
+//! Always holds: nothing here panics. A reader that has gone wants no more, which is no failure; a disk that is full
+//! behind standard output is one.
+
+use std::io::{self, ErrorKind, Write as _};
+
+use super::error::DoctorError;
+
+/// What errors call standard output.
+pub(crate) const OUTPUT: &str = "standard output";
+
+/// Prints a report.
+///
+/// # Errors
+/// If it cannot be written, unless nobody reads it any more.
+pub(crate) fn print(text: &str) -> Result<(), DoctorError> {
+    let mut out = io::stdout().lock();
+    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    match written {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(DoctorError::io("write to", OUTPUT.as_ref())(error))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Says something on standard error, if anyone listens.
+pub fn note(text: &str) {
+    drop(writeln!(io::stderr(), "{text}"));
+}
+
+/// Whether an error says that whoever read the output has gone.
+pub(crate) fn has_reader_gone(error: &DoctorError) -> bool {
+    matches!(error, DoctorError::Io { source, .. } if source.kind() == ErrorKind::BrokenPipe)
+}

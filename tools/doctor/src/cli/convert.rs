@@ -1,0 +1,101 @@
+//! `convert`, `filter`: the keys of a file, all or some, in another form.
+
+use std::io::{self, BufWriter};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::stdio::note;
+use crate::encode::format::Form;
+use crate::ops::convert::{Conversion, Converted};
+use crate::ops::selection::{Selection, is_standard_output};
+
+const EXAMPLES: &str = "\
+What the form cannot hold is listed, and then the status is 1. In JSON each byte is the character of its number, U+0000
+to U+00FF: a name in UTF-8 has one character for each of its bytes. Values of modules stay in RDB files, which servers
+load only with the module.
+
+Examples:
+  holdfast-doctor convert dump.rdb --to rdb9 --output for-all.rdb
+  holdfast-doctor convert appendonlydir --to rdb10 --output dump.rdb
+  holdfast-doctor convert dump.rdb --to resp --output - | redis-cli --pipe
+  holdfast-doctor convert dump.rdb --to json --output - --type hash --pattern 'user:*'";
+
+/// Arguments of `convert` and `filter`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct ConvertArguments {
+    /// The file or directory to read
+    pub input: PathBuf,
+    /// The form to write
+    #[arg(long, value_enum, default_value_t = Form::Rdb9)]
+    pub to: Form,
+    /// The file to write; `-` is standard output
+    #[arg(long, value_name = "PATH")]
+    pub output: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub selection: Selection,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+pub(crate) fn run(
+    arguments: &ConvertArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    write(
+        &[&arguments.input],
+        &arguments.selection,
+        arguments.to,
+        &arguments.output,
+        arguments.bound,
+        interrupt,
+    )
+}
+
+/// Writes keys to a file or to standard output, and says what was written and lost.
+pub(super) fn write(
+    inputs: &[&Path],
+    selection: &Selection,
+    form: Form,
+    output: &Path,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let conversion = Conversion {
+        inputs,
+        selection,
+        form,
+        bound,
+        interrupt,
+    };
+    let converted = if is_standard_output(output) {
+        let stream = BufWriter::new(io::stdout().lock());
+        let name = Path::new("standard output");
+        conversion.to_stream(stream, name)?.1
+    } else {
+        conversion.to_file(output)?
+    };
+    Ok(say(&converted))
+}
+
+/// Says on standard error what was written and what was lost.
+pub(super) fn say(converted: &Converted) -> Outcome {
+    note(&format!("{} keys written", converted.keys));
+    for (what, lost) in &converted.losses {
+        note(&format!("lost: {what} ({})", lost.count));
+        for key in &lost.keys {
+            note(&format!("  of key {key}"));
+        }
+    }
+    match converted.losses.is_empty() {
+        true => Outcome::Good,
+        false => Outcome::Damaged,
+    }
+}

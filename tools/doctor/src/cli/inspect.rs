@@ -1,0 +1,340 @@
+//! `inspect`: what is in a file?
+
+use std::io::{self, BufWriter, Write, stdout};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, printable, unprintable};
+use crate::base::stdio::{OUTPUT, has_reader_gone, note};
+use crate::encode::write_key;
+use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::inputs::payload::{AsImage, Undone};
+use crate::inputs::rdb::{self, Summary};
+use crate::inputs::{aof, log};
+use crate::model::key_stats::{Expiry, Form, KeyFilter, Overview, Seen, put_key};
+use crate::model::{Item, Key, Kind};
+use crate::ops::convert;
+use crate::ops::selection::slot_range;
+use crate::ops::source::Source;
+
+const EXAMPLES: &str = "\
+Names of keys are given as they are shown: \\x00 stands for a byte. Sizes and encodings are those in the file; of keys
+that stand in it as commands or text, those in the memory of Redis 7.
+
+Examples:
+  holdfast-doctor inspect dump.rdb
+  holdfast-doctor inspect dump.rdb --keys --pattern 'user:*' --type hash --persistent
+  holdfast-doctor inspect appendonlydir --key user:42 --database 3
+  holdfast-doctor inspect dump.rdb --offset 31337
+  holdfast-doctor inspect /var/lib/holdfast --commands | grep FLUSHALL";
+
+/// Arguments of `inspect`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct InspectArguments {
+    /// The file or directory to look into
+    pub input: PathBuf,
+    /// Lists keys
+    #[arg(long, conflicts_with_all = ["key", "offset", "commands"])]
+    pub keys: bool,
+    /// Shows this key in full
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["offset", "commands"])]
+    pub key: Option<String>,
+    /// Shows the bytes around this offset, and what they are, field by field
+    #[arg(long, value_name = "BYTE", conflicts_with = "commands")]
+    pub offset: Option<u64>,
+    /// Of append-only files and logs, lists the commands with their places
+    #[arg(long, conflicts_with = "json")]
+    pub commands: bool,
+    /// Prints JSON; of lists, one key a line
+    #[arg(long, conflicts_with = "offset")]
+    pub json: bool,
+    /// Only keys that this pattern matches, as in KEYS
+    #[arg(long, value_name = "GLOB", requires = "keys")]
+    pub pattern: Option<String>,
+    /// Only values of this type
+    #[arg(long = "type", value_name = "TYPE", requires = "keys")]
+    pub kind: Option<Kind>,
+    /// Only this database
+    #[arg(long, visible_alias = "db", value_name = "NUMBER")]
+    pub database: Option<u64>,
+    /// Only keys of these hash slots, as in 0-8191
+    #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", requires = "keys", value_parser = slot_range)]
+    pub slots: Option<(u16, u16)>,
+    /// Only keys of at least so many bytes: in an RDB file, else in memory
+    #[arg(long, value_name = "BYTES", default_value_t = 0, requires = "keys")]
+    pub min_bytes: u64,
+    /// Only keys that expire
+    #[arg(long, requires = "keys", conflicts_with = "persistent")]
+    pub expiring: bool,
+    /// Only keys that never expire
+    #[arg(long, requires = "keys")]
+    pub persistent: bool,
+    /// Only keys that expire within so many seconds from now
+    #[arg(long, value_name = "SECONDS", requires = "keys")]
+    pub max_ttl: Option<u32>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+pub(crate) fn run(
+    arguments: &InspectArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let path = &place_of(&arguments.input)?;
+    let kind = kind_of(path, recognise(path)?)?;
+    let mut out = BufWriter::new(stdout().lock());
+    let shown = show(arguments, path, kind, interrupt, &mut out).and_then(|outcome| {
+        let flushed = out.flush();
+        flushed.map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
+        Ok(outcome)
+    });
+    match shown {
+        Err(error) if has_reader_gone(&error) => Ok(Outcome::Good),
+        shown => shown,
+    }
+}
+
+fn show(
+    arguments: &InspectArguments,
+    path: &Path,
+    kind: InputKind,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let is_rdb = matches!(
+        kind,
+        InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Empty
+    );
+    let unsupported = |what: &str| DoctorError::Unsupported {
+        path: path.to_path_buf(),
+        what: format!("{} {what}", kind.name()),
+    };
+    if arguments.commands {
+        return match (kind.is_append_only(), kind.is_of_log()) {
+            (true, _) => aof::list_commands(path, interrupt, out),
+            (_, true) => log::list_commands(path, interrupt, out),
+            _ => Err(unsupported("holds no commands")),
+        };
+    }
+    if let Some(offset) = arguments.offset {
+        return match kind {
+            InputKind::Aof => aof::show_offset(path, offset, out),
+            _ if is_rdb => rdb::show_offset(path, offset, out),
+            _ => Err(unsupported(
+                "has no offsets to look at: name an RDB file or one append-only file",
+            )),
+        };
+    }
+    if let Some(name) = &arguments.key {
+        return show_key(arguments, path, &unprintable(name), interrupt, out);
+    }
+    if arguments.keys {
+        return match is_rdb {
+            true => rdb::list_keys(
+                path,
+                &filter_of(arguments),
+                form_of(arguments),
+                interrupt,
+                out,
+            ),
+            false => list_in_memory(arguments, path, interrupt, out),
+        };
+    }
+    show_summary(arguments, path, kind, interrupt, out)
+}
+
+fn show_summary(
+    arguments: &InspectArguments,
+    path: &Path,
+    kind: InputKind,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    if let Some(undone) = Undone::of_kind(path, kind)? {
+        let Finding { offset, found, .. } = undone.finding(path);
+        note(&format!(
+            "a DUMP payload, damaged at byte {offset}: {found}; shown as it was"
+        ));
+        let image = AsImage::of_undone(path, &undone)?;
+        summarise_value(arguments, &image, interrupt, out)?;
+        return Ok(Outcome::Damaged);
+    }
+    if kind == InputKind::RdbWithoutHeader {
+        return Err(DoctorError::NothingDone {
+            path: path.to_path_buf(),
+            what: "its header is lost; repair it first".to_owned(),
+        });
+    }
+    let (text, json, outcome) = match kind {
+        InputKind::DumpPayload => {
+            let image = AsImage::of(path)?;
+            return summarise_value(arguments, &image, interrupt, out);
+        }
+        InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Empty => {
+            return put_summary(arguments, &rdb::summarise(path, interrupt)?, out);
+        }
+        _ if kind.is_append_only() => {
+            let summary = aof::summary(path, arguments.bound, interrupt)?;
+            let json = serde_json::to_string_pretty(&summary);
+            (summary.to_text(), json, summary.outcome())
+        }
+        _ if kind.is_of_log() => {
+            let summary = match kind {
+                InputKind::Archive => log::summary_of_archive(path, interrupt)?,
+                _ => log::summary(path, interrupt)?,
+            };
+            let json = serde_json::to_string_pretty(&summary);
+            (summary.to_text(), json, summary.outcome())
+        }
+        _ => {
+            let mut overview = Overview::new(now_ms());
+            for_each_key(arguments, path, interrupt, &mut |key| {
+                overview.add_in_memory(key);
+                Ok(())
+            })?;
+            overview.finish();
+            let json = serde_json::to_string_pretty(&overview);
+            (overview.to_text_in_memory(), json, Outcome::Good)
+        }
+    };
+    let text = match arguments.json {
+        true => json.expect("a summary has no odd keys") + "\n",
+        false => text,
+    };
+    out.write_all(text.as_bytes()).map_err(not_taken())?;
+    Ok(outcome)
+}
+
+/// Why something could not be printed.
+fn not_taken() -> impl FnOnce(io::Error) -> DoctorError {
+    DoctorError::io("write to", OUTPUT.as_ref())
+}
+
+/// Hands over the keys of an input that is no RDB file, and says what it cannot hand over.
+fn for_each_key(
+    arguments: &InspectArguments,
+    path: &Path,
+    interrupt: &Interrupt,
+    each: &mut dyn FnMut(&Key) -> Result<(), DoctorError>,
+) -> Result<(), DoctorError> {
+    let source = Source::open(path)?.within(arguments.bound);
+    source.for_each(interrupt, &mut |item| match item {
+        Item::Key(key) => each(&key),
+        Item::Note(what) => {
+            note(&format!("left out: {what}"));
+            Ok(())
+        }
+        Item::Function(_) | Item::Beside(_) => Ok(()),
+    })
+}
+
+/// Lists keys that do not stand in the file as they are: with what they take in memory.
+fn list_in_memory(
+    arguments: &InspectArguments,
+    path: &Path,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let (filter, form) = (filter_of(arguments), form_of(arguments));
+    for_each_key(arguments, path, interrupt, &mut |key| {
+        let seen = Seen::in_memory(key);
+        match filter.takes(&seen) {
+            true => put_key(out, form, &seen).map_err(not_taken()),
+            false => Ok(()),
+        }
+    })?;
+    Ok(Outcome::Good)
+}
+
+fn show_key(
+    arguments: &InspectArguments,
+    path: &Path,
+    name: &[u8],
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let database = arguments.database.unwrap_or(0);
+    let mut found = None;
+    let source = Source::open(path)?.within(arguments.bound);
+    let read = source.for_each(interrupt, &mut |item| match item {
+        Item::Key(key) if key.database == database && key.name == name => {
+            found = Some(key);
+            // Nothing else is of interest.
+            Err(DoctorError::Interrupted)
+        }
+        _ => Ok(()),
+    });
+    let Some(key) = found else {
+        read?;
+        return Err(DoctorError::NothingDone {
+            path: path.to_path_buf(),
+            what: format!("no key {} in database {database}", printable(name)),
+        });
+    };
+    let written = match arguments.json {
+        true => out.write_all(&convert::json_of(&key)),
+        false => write_key(&key, out),
+    };
+    written.map_err(not_taken())?;
+    Ok(Outcome::Good)
+}
+
+fn filter_of(arguments: &InspectArguments) -> KeyFilter {
+    KeyFilter {
+        pattern: arguments
+            .pattern
+            .as_deref()
+            .map(|text| text.as_bytes().to_vec()),
+        kind: arguments.kind,
+        database: arguments.database,
+        slots: arguments.slots,
+        bytes_min: arguments.min_bytes,
+        expiry: match (arguments.expiring, arguments.persistent) {
+            (true, _) => Some(Expiry::Set),
+            (_, true) => Some(Expiry::Never),
+            _ => None,
+        },
+        expires_within: arguments.max_ttl,
+    }
+}
+
+/// Sums up the one value of a payload: its version and its encoding are the payload's own.
+fn summarise_value(
+    arguments: &InspectArguments,
+    image: &AsImage,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let summary = rdb::summarise(image.path(), interrupt)?;
+    put_summary(arguments, &summary.of_value(), out)
+}
+
+fn put_summary(
+    arguments: &InspectArguments,
+    summary: &Summary,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let written = match form_of(arguments) {
+        Form::Json => serde_json::to_writer_pretty(&mut *out, summary)
+            .map_err(Into::into)
+            .and_then(|()| writeln!(out)),
+        Form::Text => summary.write(out),
+    };
+    written.map_err(not_taken())?;
+    Ok(summary.outcome())
+}
+
+const fn form_of(arguments: &InspectArguments) -> Form {
+    match arguments.json {
+        true => Form::Json,
+        false => Form::Text,
+    }
+}

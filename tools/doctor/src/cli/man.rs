@@ -1,0 +1,80 @@
+//! `man`, `completions`: made from the definitions of the command line, so that they say the same.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+
+use clap::{Args, CommandFactory as _};
+use clap_complete::Shell;
+
+use super::Cli;
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::{OutputFile, refuse_existing};
+use crate::base::stdio::print;
+
+const NAME: &str = "holdfast-doctor";
+
+const MAN_EXAMPLES: &str = "\
+Examples:
+  holdfast-doctor man /usr/share/man/man1
+  holdfast-doctor man pages && man pages/holdfast-doctor-repair.1";
+
+const COMPLETIONS_EXAMPLES: &str = "\
+Examples:
+  holdfast-doctor completions bash > /usr/share/bash-completion/completions/holdfast-doctor
+  holdfast-doctor completions zsh > /usr/share/zsh/site-functions/_holdfast-doctor
+  holdfast-doctor completions fish > ~/.config/fish/completions/holdfast-doctor.fish";
+
+/// Arguments of `man`.
+#[derive(Args, Debug)]
+#[command(after_help = MAN_EXAMPLES)]
+pub struct ManArguments {
+    /// The folder to write the pages to, one for each subcommand; those that are there are not replaced
+    pub output: PathBuf,
+}
+
+/// Arguments of `completions`.
+#[derive(Args, Debug)]
+#[command(after_help = COMPLETIONS_EXAMPLES)]
+pub struct CompletionsArguments {
+    /// The shell
+    #[arg(value_enum)]
+    pub shell: Shell,
+}
+
+pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
+    let folder = &arguments.output;
+    let made = tempfile::tempdir().map_err(DoctorError::io("write pages for", folder))?;
+    clap_mangen::generate_to(Cli::command(), made.path())
+        .map_err(DoctorError::io("write pages for", folder))?;
+    let pages = fs::read_dir(made.path())
+        .and_then(|pages| {
+            pages
+                .map(|page| page.map(|page| page.path()))
+                .collect::<io::Result<Vec<PathBuf>>>()
+        })
+        .map_err(DoctorError::io("list", made.path()))?;
+    let place = |page: &PathBuf| folder.join(page.file_name().unwrap_or_default());
+    // All or none of them: a folder for manual pages holds those of other programs, too.
+    pages
+        .iter()
+        .try_for_each(|page| refuse_existing(&place(page)))?;
+    fs::create_dir_all(folder).map_err(DoctorError::io("create", folder))?;
+    for page in &pages {
+        let text = fs::read(page).map_err(DoctorError::io("read", page))?;
+        let output = place(page);
+        let mut file = OutputFile::create_public(&output)?;
+        file.write_all(&text)
+            .map_err(DoctorError::io("write", &output))?;
+        file.finish()?;
+    }
+    Ok(Outcome::Good)
+}
+
+pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<Outcome, DoctorError> {
+    let mut text = Vec::new();
+    clap_complete::generate(arguments.shell, &mut Cli::command(), NAME, &mut text);
+    print(&String::from_utf8_lossy(&text))?;
+    Ok(Outcome::Good)
+}

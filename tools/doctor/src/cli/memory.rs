@@ -1,0 +1,103 @@
+//! `memory`: what would take how much memory in a server?
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::{Args, ValueEnum};
+
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Interrupt;
+use crate::base::stdio::print;
+use crate::ops::memory::{Settings, tally, to_csv, to_html, to_text};
+use crate::ops::selection::Selection;
+
+const EXAMPLES: &str = "\
+Examples:
+  holdfast-doctor memory dump.rdb
+  holdfast-doctor memory dump.rdb --as html --output memory.html
+  holdfast-doctor memory appendonlydir --depth 2 --type hash --as csv";
+
+/// How to write a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// For people
+    Text,
+    /// Comma-separated values
+    Csv,
+    /// JSON
+    Json,
+    /// One page with charts, which needs no network
+    Html,
+}
+
+/// Arguments of `memory`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct MemoryArguments {
+    /// The file or directory to read
+    pub input: PathBuf,
+    /// How to write the report
+    #[arg(long = "as", value_enum, default_value_t = Format::Text)]
+    pub format: Format,
+    /// The file to write it to, instead of standard output
+    #[arg(long, value_name = "PATH")]
+    pub output: Option<PathBuf>,
+    /// What ends a prefix in the names of keys
+    #[arg(long, default_value = ":")]
+    pub delimiter: String,
+    /// How many parts a prefix has
+    #[arg(long, default_value_t = 1)]
+    pub depth: usize,
+    /// How many of the largest keys to name
+    #[arg(long, default_value_t = 20)]
+    pub largest: usize,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub selection: Selection,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+pub(crate) fn run(
+    arguments: &MemoryArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+    let now_ms = since_1970.map_or(0, |since| since.as_millis());
+    let settings = Settings {
+        delimiter: arguments.delimiter.clone(),
+        depth: arguments.depth,
+        largest: arguments.largest,
+        now_ms: i64::try_from(now_ms).unwrap_or(i64::MAX),
+    };
+    let report = tally(
+        &arguments.input,
+        &arguments.selection,
+        &settings,
+        arguments.bound,
+        interrupt,
+    )?;
+    let text = match arguments.format {
+        Format::Text => to_text(&report),
+        Format::Csv => to_csv(&report),
+        Format::Json => {
+            serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n"
+        }
+        Format::Html => to_html(&report, &arguments.input.display().to_string()),
+    };
+    match &arguments.output {
+        None => print(&text)?,
+        Some(path) => {
+            let mut file = OutputFile::create(path)?;
+            file.write_all(text.as_bytes())
+                .map_err(DoctorError::io("write", path))?;
+            file.finish()?;
+        }
+    }
+    Ok(Outcome::Good)
+}

@@ -1,0 +1,125 @@
+//! `merge`, `split`: one file of several, and several of one.
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args};
+
+use super::convert::{say, write};
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
+use crate::base::stdio::note;
+use crate::encode::format::Form;
+use crate::ops::convert::{self, Division};
+use crate::ops::selection::Selection;
+
+const MERGE_EXAMPLES: &str = "\
+A key that several inputs have is taken from the first of them, and counted as lost from the others.
+
+Examples:
+  holdfast-doctor merge shard-1.rdb shard-2.rdb --output all.rdb --to rdb10";
+
+const SPLIT_EXAMPLES: &str = "\
+The files are PREFIX-0.rdb, PREFIX-1.rdb and so on, PREFIX-rest.rdb for what no pattern matches, and PREFIX-hash.rdb
+and so on for types.
+
+Examples:
+  holdfast-doctor split dump.rdb --parts 3 --output-prefix shard --to rdb10
+  holdfast-doctor split dump.rdb --by-type --output-prefix only
+  holdfast-doctor split dump.rdb --by-pattern 'user:*' --by-pattern 'cart:*' --output-prefix service";
+
+/// Arguments of `merge`.
+#[derive(Args, Debug)]
+#[command(after_help = MERGE_EXAMPLES)]
+pub struct MergeArguments {
+    /// The files or directories to read
+    #[arg(required = true)]
+    pub inputs: Vec<PathBuf>,
+    /// The form to write
+    #[arg(long, value_enum, default_value_t = Form::Rdb9)]
+    pub to: Form,
+    /// The file to write; `-` is standard output
+    #[arg(long, value_name = "PATH")]
+    pub output: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub selection: Selection,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+/// Arguments of `split`.
+#[derive(Args, Debug)]
+#[command(after_help = SPLIT_EXAMPLES)]
+#[command(group = ArgGroup::new("division").required(true).args(["parts", "by_type", "by_pattern"]))]
+pub struct SplitArguments {
+    /// The file or directory to read
+    pub input: PathBuf,
+    /// Into so many files, each with an even share of the hash slots
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub parts: Option<u16>,
+    /// Into a file for each type that occurs
+    #[arg(long)]
+    pub by_type: bool,
+    /// Into a file for the keys that this pattern matches, as in KEYS, and one for the others; may be given several times
+    #[arg(long, value_name = "GLOB")]
+    pub by_pattern: Vec<String>,
+    /// The form to write
+    #[arg(long, value_enum, default_value_t = Form::Rdb9)]
+    pub to: Form,
+    /// What the files' names begin with
+    #[arg(long, value_name = "PATH")]
+    pub output_prefix: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub selection: Selection,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+pub(crate) fn merge(
+    arguments: &MergeArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let inputs: Vec<&Path> = arguments.inputs.iter().map(PathBuf::as_path).collect();
+    write(
+        &inputs,
+        &arguments.selection,
+        arguments.to,
+        &arguments.output,
+        arguments.bound,
+        interrupt,
+    )
+}
+
+pub(crate) fn split(
+    arguments: &SplitArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let division = match arguments.parts {
+        Some(count) => Division::Slots(count),
+        None if arguments.by_type => Division::Types,
+        None => Division::Patterns(arguments.by_pattern.clone()),
+    };
+    let written = convert::split(
+        &arguments.input,
+        &arguments.selection,
+        &division,
+        arguments.to,
+        &arguments.output_prefix,
+        arguments.bound,
+        interrupt,
+    )?;
+    let mut outcome = Outcome::Good;
+    for (output, converted) in &written {
+        note(&format!("{}:", shown_path(output)));
+        if say(converted) == Outcome::Damaged {
+            outcome = Outcome::Damaged;
+        }
+    }
+    Ok(outcome)
+}

@@ -1,0 +1,276 @@
+//! `repair`: writes what can be saved of a damaged file into a new one.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use super::next_step;
+use super::staging::Staged;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::{OutputFile, refuse_existing};
+use crate::base::progress::Interrupt;
+use crate::base::report::suspects_text;
+use crate::base::stdio::print;
+use crate::encode::format::Form;
+use crate::inputs::aof;
+use crate::inputs::aof::salvage::Wish;
+use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::inputs::log::Origin;
+use crate::inputs::payload::Undone;
+use crate::inputs::rdb::{self, Method, RepairPaths, RepairReport};
+use crate::ops::restore::{self, OnDamage, Until};
+use serde::Serialize;
+
+const EXAMPLES: &str = "\
+Without --output, --suspects and --report nothing is written; what a repair would do is printed.
+
+Examples:
+  holdfast-doctor repair dump.rdb
+  holdfast-doctor repair dump.rdb --output saved.rdb --suspects suspects.rdb --report loss.json
+  holdfast-doctor repair dump.rdb --output saved.rdb --to rdb9
+  holdfast-doctor repair appendonlydir --output repaired
+  holdfast-doctor repair appendonlydir --output repaired --past-damage
+  holdfast-doctor repair appendonlydir --output before --before-flush
+  holdfast-doctor repair /var/lib/holdfast --output saved.rdb";
+
+/// Arguments of `repair`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct RepairArguments {
+    /// The damaged file; it is only read
+    pub input: PathBuf,
+    /// The file to write the good keys to
+    #[arg(long, value_name = "PATH")]
+    pub output: Option<PathBuf>,
+    /// The file to write the suspect keys to
+    #[arg(long, value_name = "PATH")]
+    pub suspects: Option<PathBuf>,
+    /// The file to write the loss report to, as JSON
+    #[arg(long, value_name = "FILE")]
+    pub report: Option<PathBuf>,
+    /// The form to write, where the server that is to load it is another than the one that wrote the input
+    #[arg(long, value_enum)]
+    pub to: Option<Form>,
+    /// Of Holdfast's data directories, the directory of archives (log-archive-dir)
+    #[arg(long, value_name = "DIRECTORY")]
+    pub archive: Option<PathBuf>,
+    /// Of append-only files, keeps what stands behind damage too, and drops the damaged commands only
+    #[arg(long)]
+    pub past_damage: bool,
+    /// Of append-only files, ends before the last FLUSHALL or FLUSHDB
+    #[arg(long)]
+    pub before_flush: bool,
+    /// Of append-only files with timestamps, ends after this Unix second
+    #[arg(long, value_name = "SECONDS")]
+    pub until: Option<i64>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub bound: MemoryBound,
+}
+
+pub(crate) fn run(
+    arguments: &RepairArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let path = &place_of(&arguments.input)?;
+    let kind = kind_of(path, recognise(path)?)?;
+    refuse_outputs(arguments)?;
+    refuse_options(arguments, path, kind)?;
+    if let Some(undone) = Undone::of_kind(path, kind)? {
+        return repair_payload(path, &undone, arguments);
+    }
+    let repair = match kind {
+        InputKind::Aof | InputKind::AofDirectory => repair_aof,
+        InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Unknown => repair_rdb,
+        InputKind::Segment | InputKind::Log | InputKind::Archive | InputKind::DataDirectory => {
+            return repair_log(arguments, interrupt);
+        }
+        InputKind::Empty => {
+            return Err(DoctorError::NothingDone {
+                path: path.clone(),
+                what: "it is empty: there is nothing in it to save, look for a copy".to_owned(),
+            });
+        }
+        _ => {
+            return Err(DoctorError::Unsupported {
+                path: path.clone(),
+                what: format!("{} cannot be repaired", kind.name()),
+            });
+        }
+    };
+    let wanted = RepairPaths {
+        output: arguments.output.clone(),
+        suspects: arguments.suspects.clone(),
+        ..RepairPaths::default()
+    };
+    let staged = match arguments.to {
+        Some(form) => Staged::create(form, &wanted)?,
+        None => None,
+    };
+    let Some(staged) = staged else {
+        let (outcome, next) = repair(path, arguments, &wanted, interrupt)?;
+        print(&next)?;
+        return Ok(outcome);
+    };
+    // What comes next depends on the server that is to have it.
+    let (repaired, _) = repair(path, arguments, &staged.paths(), interrupt)?;
+    let converted = staged.finish(arguments.bound, interrupt)?;
+    Ok(match repaired {
+        Outcome::Good => converted,
+        damaged => damaged,
+    })
+}
+
+/// Outputs that exist, or are the same file, are refused before any work is done.
+fn refuse_outputs(arguments: &RepairArguments) -> Result<(), DoctorError> {
+    let outputs = [&arguments.output, &arguments.suspects, &arguments.report];
+    let mut seen = Vec::new();
+    for path in outputs.into_iter().flatten() {
+        refuse_existing(path)?;
+        if seen.contains(&path) {
+            return Err(DoctorError::SameOutput { path: path.clone() });
+        }
+        seen.push(path);
+    }
+    Ok(())
+}
+
+/// An option that does not fit the input is no wish that could be left unheard.
+fn refuse_options(
+    arguments: &RepairArguments,
+    path: &Path,
+    kind: InputKind,
+) -> Result<(), DoctorError> {
+    let (is_aof, is_log) = (kind.is_append_only(), kind.is_of_log());
+    let given = [
+        ("--past-damage", arguments.past_damage, is_aof),
+        ("--before-flush", arguments.before_flush, is_aof),
+        ("--until", arguments.until.is_some(), is_aof),
+        ("--archive", arguments.archive.is_some(), is_log),
+        ("--suspects", arguments.suspects.is_some(), !is_log),
+    ];
+    for (option, is_given, fits) in given {
+        if is_given && !fits {
+            return Err(DoctorError::WrongOption {
+                option,
+                path: path.to_path_buf(),
+                kind: kind.name(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// A payload whose checksum tells what was changed is written as it was.
+fn repair_payload(
+    path: &Path,
+    undone: &Undone,
+    arguments: &RepairArguments,
+) -> Result<Outcome, DoctorError> {
+    let report = undone.report(path);
+    if let Some(output) = &arguments.output {
+        undone.write(output)?;
+    }
+    if let Some(path) = &arguments.report {
+        write_report(path, &report)?;
+    }
+    print(&report.to_text())?;
+    Ok(Outcome::Good)
+}
+
+/// Repairs an RDB file and prints the report. Returns what to do next, too.
+fn repair_rdb(
+    path: &Path,
+    arguments: &RepairArguments,
+    paths: &RepairPaths,
+    interrupt: &Interrupt,
+) -> Result<(Outcome, String), DoctorError> {
+    let report = rdb::repair(path, paths, interrupt)?;
+    if let Some(path) = &arguments.report {
+        write_report(path, &report)?;
+    }
+    print(&text_of(&report))?;
+    let next = match report.method {
+        Method::Copied => String::new(),
+        _ => next_step::after_rdb_repair(path, &report, paths),
+    };
+    Ok((report.outcome(), next))
+}
+
+/// The same of append-only files.
+fn repair_aof(
+    _: &Path,
+    arguments: &RepairArguments,
+    paths: &RepairPaths,
+    interrupt: &Interrupt,
+) -> Result<(Outcome, String), DoctorError> {
+    let wish = Wish {
+        past_damage: arguments.past_damage,
+        before_flush: arguments.before_flush,
+        until_seconds: arguments.until,
+    };
+    for output in [&paths.output, &paths.suspects].into_iter().flatten() {
+        refuse_existing(output)?;
+    }
+    let repair = aof::repair(&arguments.input, paths, wish, arguments.bound, interrupt)?;
+    if let Some(path) = &arguments.report {
+        write_report(path, &repair)?;
+    }
+    print(&repair.to_text())?;
+    let next = match &paths.output {
+        Some(output) => next_step::after_repair(&aof::place_of(&arguments.input)?, output),
+        None => String::new(),
+    };
+    Ok((repair.outcome(), next))
+}
+
+/// Of Holdfast's own files: an RDB file of the state before the first damage.
+fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    let path = &arguments.input;
+    let origin = Origin::open(path, arguments.archive.as_deref(), &[])?;
+    let wish = restore::Wish {
+        until: Until::End,
+        on_damage: OnDamage::KeepWhatIsBefore,
+        output: arguments.output.clone(),
+        form: arguments.to.unwrap_or(Form::Rdb12),
+        bound: arguments.bound,
+    };
+    let restored = restore::restore(&origin, &wish, interrupt)?;
+    if let Some(path) = &arguments.report {
+        write_report(path, &restored)?;
+    }
+    let mut text = restored.to_text();
+    if let Some(output) = &arguments.output {
+        text += &next_step::after_rebuild(output);
+    }
+    print(&text)?;
+    Ok(restored.outcome())
+}
+
+fn text_of(report: &RepairReport) -> String {
+    let method = match report.method {
+        Method::Copied => "nothing is damaged",
+        Method::Undone => "the checksum shows what was changed: it is undone, nothing is lost",
+        Method::Collected => "whole records are collected around the damage",
+    };
+    let doubt = match &report.doubt {
+        Some(doubt) => format!("all keys are suspect: {doubt}\n"),
+        None if report.is_unvouched => {
+            "no checksum vouches for the other keys: a value may be wrong where nothing shows it\n"
+                .to_owned()
+        }
+        None => suspects_text(&report.suspects, report.report.keys.suspect),
+    };
+    format!("{}{doubt}{method}\n", report.report.to_text())
+}
+
+fn write_report(path: &Path, report: &impl Serialize) -> Result<(), DoctorError> {
+    let json = serde_json::to_vec_pretty(report).expect("a report has no odd keys");
+    let mut file = OutputFile::create(path)?;
+    file.write_all(&json)
+        .map_err(DoctorError::io("write", path))?;
+    file.finish()
+}

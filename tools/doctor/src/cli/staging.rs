@@ -1,0 +1,91 @@
+//! What a repair saved, on its way into the form of another server.
+//!
+//! Always holds: until the converted file has its name, all stands in a hidden folder beside it, which is gone
+//! afterwards.
+
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use super::convert::write;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::{folder_of, refuse_existing};
+use crate::base::progress::Interrupt;
+use crate::encode::format::Form;
+use crate::inputs::rdb::RepairPaths;
+use crate::ops::selection::Selection;
+
+/// Repaired files that are to be converted.
+pub(super) struct Staged {
+    folder: TempDir,
+    form: Form,
+    wanted: RepairPaths,
+}
+
+impl Staged {
+    /// Makes the folder for a repair whose results are to have a form. `None` if it writes nothing.
+    ///
+    /// # Errors
+    /// If an output exists, or the folder cannot be made.
+    pub(super) fn create(form: Form, wanted: &RepairPaths) -> Result<Option<Self>, DoctorError> {
+        for output in [&wanted.output, &wanted.suspects].into_iter().flatten() {
+            refuse_existing(output)?;
+        }
+        let Some(beside) = wanted.output.as_ref().or(wanted.suspects.as_ref()) else {
+            return Ok(None);
+        };
+        let folder = crate::base::output_file::private_folder()
+            .prefix(".holdfast-doctor-")
+            .suffix(".unfinished")
+            .tempdir_in(folder_of(beside))
+            .map_err(DoctorError::io("create a folder beside", beside))?;
+        Ok(Some(Self {
+            folder,
+            form,
+            wanted: wanted.clone(),
+        }))
+    }
+
+    /// Where the repair is to write.
+    pub(super) fn paths(&self) -> RepairPaths {
+        let place =
+            |wanted: &Option<_>, name| wanted.as_ref().map(|_| self.folder.path().join(name));
+        RepairPaths {
+            output: place(&self.wanted.output, "output"),
+            suspects: place(&self.wanted.suspects, "suspects"),
+            ..self.wanted
+        }
+    }
+
+    /// Converts what the repair has written.
+    ///
+    /// # Errors
+    /// If something cannot be read or written.
+    pub(super) fn finish(
+        self,
+        bound: MemoryBound,
+        interrupt: &Interrupt,
+    ) -> Result<Outcome, DoctorError> {
+        let repaired = self.paths();
+        let mut outcome = Outcome::Good;
+        for (from, to) in [
+            (&repaired.output, &self.wanted.output),
+            (&repaired.suspects, &self.wanted.suspects),
+        ] {
+            let (Some(from), Some(to)) = (from, to) else {
+                continue;
+            };
+            // Where there was nothing to write, nothing was written.
+            if !Path::exists(from) {
+                continue;
+            }
+            let all = Selection::default();
+            if write(&[from], &all, self.form, to, bound, interrupt)? != Outcome::Good {
+                outcome = Outcome::Damaged;
+            }
+        }
+        Ok(outcome)
+    }
+}

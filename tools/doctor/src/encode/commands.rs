@@ -1,0 +1,199 @@
+//! The commands that make a key what it is, as a server writes them that rewrites its append-only file.
+
+use std::io;
+
+use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
+
+use super::rdb_value;
+use crate::model::{Field, Group, Key, Stream, Value, entries};
+
+/// So many elements go into one command.
+const ELEMENTS_MAX: usize = 64;
+
+/// Where commands go.
+type Sink<'s> = &'s mut dyn FnMut(&[&[u8]]) -> io::Result<()>;
+
+/// Hands over the commands that make a key.
+///
+/// # Errors
+/// What `sink` says.
+pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
+    let name = key.name.as_slice();
+    match &key.value {
+        Value::String(bytes) => sink(&[b"SET", name, bytes])?,
+        Value::List(elements) => in_groups(b"RPUSH", name, elements, &|one| vec![one], sink)?,
+        Value::Set(members) => in_groups(b"SADD", name, members, &|one| vec![one], sink)?,
+        Value::Hash(fields) => hash(name, fields, sink)?,
+        Value::Zset(members) => {
+            let scored: Vec<(Vec<u8>, &[u8])> = members
+                .iter()
+                .map(|(member, score)| (score_text(*score).into_bytes(), member.as_slice()))
+                .collect();
+            let words = |one: &'_ (Vec<u8>, &[u8])| vec![one.0.clone(), one.1.to_vec()];
+            owned_in_groups(b"ZADD", name, &scored, &words, sink)?;
+        }
+        Value::Stream(stream) => stream_commands(name, stream, sink)?,
+        Value::Module { .. } => {
+            let mut payload = DumpWriter::new(Compression::Lzf);
+            rdb_value::native(&key.value, payload.value());
+            sink(&[b"RESTORE", name, b"0", &payload.finish()])?;
+        }
+    }
+    match key.expires_at_ms {
+        Some(at) => sink(&[b"PEXPIREAT", name, at.to_string().as_bytes()]),
+        None => Ok(()),
+    }
+}
+
+/// A score as commands have it, without loss.
+#[must_use]
+pub fn score_text(score: f64) -> String {
+    match score {
+        f64::INFINITY => "inf".to_owned(),
+        f64::NEG_INFINITY => "-inf".to_owned(),
+        score => score.to_string(),
+    }
+}
+
+fn in_groups<T>(
+    command: &[u8],
+    name: &[u8],
+    elements: &[T],
+    words: &dyn for<'t> Fn(&'t T) -> Vec<&'t Vec<u8>>,
+    sink: Sink<'_>,
+) -> io::Result<()> {
+    for group in elements.chunks(ELEMENTS_MAX) {
+        let mut line = vec![command, name];
+        let all = group.iter().flat_map(words);
+        line.extend(all.map(Vec::as_slice));
+        sink(&line)?;
+    }
+    Ok(())
+}
+
+fn owned_in_groups<T>(
+    command: &[u8],
+    name: &[u8],
+    elements: &[T],
+    words: &dyn Fn(&T) -> Vec<Vec<u8>>,
+    sink: Sink<'_>,
+) -> io::Result<()> {
+    for group in elements.chunks(ELEMENTS_MAX) {
+        let all: Vec<Vec<u8>> = group.iter().flat_map(words).collect();
+        let mut line = vec![command, name];
+        line.extend(all.iter().map(Vec::as_slice));
+        sink(&line)?;
+    }
+    Ok(())
+}
+
+fn hash(name: &[u8], fields: &[Field], sink: Sink<'_>) -> io::Result<()> {
+    let words =
+        |field: &'_ Field| -> Vec<Vec<u8>> { vec![field.name.clone(), field.value.clone()] };
+    owned_in_groups(b"HSET", name, fields, &words, sink)?;
+    for field in fields {
+        if let Some(at) = field.expires_at_ms {
+            let at = at.to_string();
+            sink(&[
+                b"HPEXPIREAT",
+                name,
+                at.as_bytes(),
+                b"FIELDS",
+                b"1",
+                &field.name,
+            ])?;
+        }
+    }
+    Ok(())
+}
+
+fn id_text(id: StreamId) -> String {
+    format!("{}-{}", id.ms, id.sequence)
+}
+
+fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<()> {
+    let last = id_text(stream.meta.last_id);
+    for entry in entries(stream) {
+        let id = id_text(entry.id);
+        let mut line = vec![&b"XADD"[..], name, id.as_bytes()];
+        for (field, value) in &entry.pairs {
+            line.extend([field.as_slice(), value]);
+        }
+        sink(&line)?;
+    }
+    if stream.meta.length == 0 {
+        // An entry that is trimmed at once leaves the stream; 0-0 is no id of an entry.
+        let id = match stream.meta.last_id {
+            StreamId { ms: 0, sequence: 0 } => "0-1".to_owned(),
+            _ => last.clone(),
+        };
+        sink(&[b"XADD", name, b"MAXLEN", b"0", id.as_bytes(), b"x", b"y"])?;
+    }
+    match stream.meta.counters {
+        Some(counters) => {
+            let added = counters.entries_added.to_string();
+            let deleted = id_text(counters.max_deleted_id);
+            sink(&[
+                b"XSETID",
+                name,
+                last.as_bytes(),
+                b"ENTRIESADDED",
+                added.as_bytes(),
+                b"MAXDELETEDID",
+                deleted.as_bytes(),
+            ])?;
+        }
+        None => sink(&[b"XSETID", name, last.as_bytes()])?,
+    }
+    stream
+        .groups
+        .iter()
+        .try_for_each(|group| group_commands(name, group, sink))
+}
+
+fn group_commands(name: &[u8], group: &Group, sink: Sink<'_>) -> io::Result<()> {
+    let last = id_text(group.last_id);
+    let read = group.entries_read.map(|read| read.to_string());
+    let mut line = vec![
+        &b"XGROUP"[..],
+        b"CREATE",
+        name,
+        &group.name,
+        last.as_bytes(),
+    ];
+    if let Some(read) = &read {
+        line.extend([&b"ENTRIESREAD"[..], read.as_bytes()]);
+    }
+    sink(&line)?;
+    for consumer in &group.consumers {
+        sink(&[
+            b"XGROUP",
+            b"CREATECONSUMER",
+            name,
+            &group.name,
+            &consumer.name,
+        ])?;
+    }
+    for pending in &group.pending {
+        let Some(consumer) = group.consumers.get(pending.consumer) else {
+            continue;
+        };
+        let (id, time) = (id_text(pending.id), pending.delivered_ms.to_string());
+        let count = pending.deliveries.to_string();
+        sink(&[
+            b"XCLAIM",
+            name,
+            &group.name,
+            &consumer.name,
+            b"0",
+            id.as_bytes(),
+            b"TIME",
+            time.as_bytes(),
+            b"RETRYCOUNT",
+            count.as_bytes(),
+            b"JUSTID",
+            b"FORCE",
+        ])?;
+    }
+    Ok(())
+}

@@ -1,0 +1,266 @@
+//! The forms that keys can be written in, and the one writer for all of them.
+//!
+//! Always holds: what a form cannot hold is counted as a loss with a few of the keys that it
+//! concerns, never dropped silently.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use clap::ValueEnum;
+use holdfast_formats::aof::AofWriter;
+use holdfast_formats::rdb::{Compression, FileVersion, KeyAttributes, RdbWriter, module_version};
+use serde::Serialize;
+
+use super::commands::commands_of;
+use super::{csv, json, rdb_value};
+use crate::base::report::printable;
+use crate::model::{Beside, Item, Key, Value};
+
+/// So many keys of one loss are named.
+const NAMED_KEYS_MAX: usize = 10;
+
+/// A form to write keys in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Form {
+    /// An RDB file that every server since Redis 5.0 and every Valkey loads (REDIS0009)
+    Rdb9,
+    /// An RDB file for Redis 7.0 and newer
+    Rdb10,
+    /// An RDB file for Redis 7.2, Valkey 7.2 and newer
+    Rdb11,
+    /// An RDB file for Redis 7.4 and newer, which keeps the deadlines of hash fields; with vector sets, for Redis 8
+    Rdb12,
+    /// An RDB file for Valkey 9, which keeps the deadlines of hash fields
+    Valkey80,
+    /// An append-only file of commands
+    Aof,
+    /// Commands for `redis-cli --pipe`
+    Resp,
+    /// One JSON object a line
+    Json,
+    /// Comma-separated values, one element a line
+    Csv,
+}
+
+impl Form {
+    /// What the names of such files end in.
+    #[must_use]
+    pub const fn ending(self) -> &'static str {
+        match self {
+            Self::Aof => "aof",
+            Self::Resp => "resp",
+            Self::Json => "json",
+            Self::Csv => "csv",
+            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Rdb12 | Self::Valkey80 => "rdb",
+        }
+    }
+
+    /// The version of the file, if it is an RDB file.
+    #[must_use]
+    pub const fn version(self) -> Option<FileVersion> {
+        match self {
+            Self::Rdb9 => Some(FileVersion::Redis(9)),
+            Self::Rdb10 => Some(FileVersion::Redis(10)),
+            Self::Rdb11 => Some(FileVersion::Redis(11)),
+            Self::Rdb12 => Some(FileVersion::Redis(12)),
+            Self::Valkey80 => Some(FileVersion::Valkey80),
+            Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
+        }
+    }
+
+    /// Whether the servers that the form is for know a value's type. A file with one that they do not know is
+    /// refused as a whole.
+    fn takes(self, value: &Value) -> bool {
+        let is_for_others = matches!(
+            self,
+            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Valkey80
+        );
+        // Part of Redis 8: there is no module that other servers could load for it.
+        let is_vector_set = matches!(value, Value::Module { id, .. } if module_version(*id, *b"vectorset").is_some());
+        !(is_for_others && is_vector_set)
+    }
+}
+
+/// Something that was lost on the way.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Lost {
+    /// How many keys, or other things, it concerns.
+    pub count: u64,
+    /// The first of them.
+    pub keys: Vec<String>,
+}
+
+/// All that was lost, by what it is.
+pub type Losses = BTreeMap<String, Lost>;
+
+/// Writes keys in one form.
+pub struct FormWriter<W: Write> {
+    stream: Stream<W>,
+    form: Form,
+    database: Option<u64>,
+    keys: u64,
+    losses: Losses,
+    /// The memory of a line on its way out, used again.
+    line: Vec<u8>,
+}
+
+enum Stream<W: Write> {
+    Rdb(RdbWriter<W>, FileVersion),
+    Commands(AofWriter<W>),
+    Text(W),
+}
+
+impl<W: Write> FormWriter<W> {
+    /// Begins to write.
+    ///
+    /// # Errors
+    /// Here and in every method: what the stream says.
+    pub fn new(mut stream: W, form: Form) -> io::Result<Self> {
+        let stream = match (form.version(), form) {
+            (Some(version), _) => {
+                let mut writer = RdbWriter::for_version(stream, Compression::Lzf, version)?;
+                // Servers show it, and nothing depends on it.
+                writer.aux(b"created-by", b"holdfast-doctor")?;
+                Stream::Rdb(writer, version)
+            }
+            (None, Form::Aof | Form::Resp) => Stream::Commands(AofWriter::new(stream)),
+            (None, form) => {
+                if form == Form::Csv {
+                    stream.write_all(csv::HEAD)?;
+                }
+                Stream::Text(stream)
+            }
+        };
+        Ok(Self {
+            stream,
+            form,
+            database: None,
+            keys: 0,
+            losses: Losses::new(),
+            line: Vec::new(),
+        })
+    }
+
+    /// Counts a key that is left out as another of its name was written.
+    pub fn leave_out(&mut self, key: &Key) {
+        self.lose("values of keys that came before", Some(&key.name));
+    }
+
+    /// Counts a library or user that is left out as another of its name was written.
+    pub fn leave_out_named(&mut self) {
+        self.lose("libraries or users of a name that came before", None);
+    }
+
+    /// Writes what a source handed over.
+    ///
+    /// # Errors
+    /// As `new`.
+    pub fn item(&mut self, item: &Item) -> io::Result<()> {
+        match item {
+            Item::Key(key) => self.key(key),
+            Item::Function(source) => self.function(source),
+            Item::Beside(beside) => self.beside(beside),
+            Item::Note(what) => {
+                self.lose(what, None);
+                Ok(())
+            }
+        }
+    }
+
+    fn key(&mut self, key: &Key) -> io::Result<()> {
+        if !self.form.takes(&key.value) {
+            self.lose("vector sets, which only Redis 8 has", Some(&key.name));
+            return Ok(());
+        }
+        self.keys += 1;
+        let is_new = self.database.replace(key.database) != Some(key.database);
+        let mut lost = Vec::new();
+        match &mut self.stream {
+            Stream::Rdb(writer, version) => {
+                if is_new {
+                    writer.select_db(key.database)?;
+                }
+                let attributes = KeyAttributes {
+                    expires_at_ms: key.expires_at_ms,
+                    idle_seconds: key.idle_seconds,
+                    frequency: key.frequency,
+                };
+                let value = writer.key(&key.name, attributes)?;
+                lost = rdb_value::write(&key.value, *version, value)?;
+            }
+            Stream::Commands(writer) => {
+                if is_new {
+                    writer.command(&[b"SELECT", key.database.to_string().as_bytes()])?;
+                }
+                commands_of(key, &mut |words| writer.command(words))?;
+            }
+            Stream::Text(stream) if self.form == Form::Json => {
+                self.line.clear();
+                json::line(key, &mut self.line);
+                stream.write_all(&self.line)?;
+            }
+            Stream::Text(stream) => csv::lines(key, stream)?,
+        }
+        for loss in lost {
+            self.lose(loss.name(), Some(&key.name));
+        }
+        if matches!(key.value, Value::Stream(_)) && self.form == Form::Csv {
+            self.lose("consumer groups and counters of streams", Some(&key.name));
+        }
+        for what in key.only_of_newest() {
+            self.lose(what, Some(&key.name));
+        }
+        Ok(())
+    }
+
+    fn function(&mut self, source: &[u8]) -> io::Result<()> {
+        match &mut self.stream {
+            // Servers before 7.0 end at a function: a file for them does without.
+            Stream::Rdb(writer, version) if *version > FileVersion::Redis(9) => {
+                writer.function(source)
+            }
+            Stream::Commands(writer) => {
+                writer.command::<&[u8]>(&[b"FUNCTION", b"LOAD", b"REPLACE", source])
+            }
+            _ => {
+                self.lose("a library of functions", None);
+                Ok(())
+            }
+        }
+    }
+
+    /// Redis passes over fields that it does not know, and knows the one of scripts.
+    fn beside(&mut self, beside: &Beside) -> io::Result<()> {
+        if let Stream::Rdb(writer, _) = &mut self.stream {
+            return writer.aux(&beside.name, &beside.value);
+        }
+        self.lose(beside.what(), None);
+        Ok(())
+    }
+
+    fn lose(&mut self, what: &str, key: Option<&[u8]>) {
+        let lost = self.losses.entry(what.to_owned()).or_default();
+        lost.count += 1;
+        if let Some(key) = key
+            && lost.keys.len() < NAMED_KEYS_MAX
+        {
+            lost.keys.push(printable(key));
+        }
+    }
+
+    /// Ends the file. Returns the stream, how many keys there are, and what was lost.
+    ///
+    /// # Errors
+    /// As `new`.
+    pub fn finish(self) -> io::Result<(W, u64, Losses)> {
+        let stream = match self.stream {
+            Stream::Rdb(writer, _) => writer.finish()?,
+            Stream::Commands(writer) => writer.finish()?,
+            Stream::Text(mut stream) => {
+                stream.flush()?;
+                stream
+            }
+        };
+        Ok((stream, self.keys, self.losses))
+    }
+}

@@ -1,0 +1,182 @@
+//! Values in the type codes of an RDB version, and what that version cannot hold of them.
+//!
+//! Always holds: plain codes are written, which every server from the version on loads and packs as
+//! it likes; what is lost is said.
+
+use std::io::{self, Write};
+
+use holdfast_formats::rdb::{FileVersion, StreamCounters, StreamId, StreamLayout, ValueWriter};
+
+use crate::model::{Field, Stream, Value, entries};
+
+/// The version that the engine reads all of.
+const NATIVE: FileVersion = FileVersion::Redis(12);
+
+/// Something of a value that a version cannot hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Loss {
+    /// When fields of a hash expire.
+    FieldDeadlines,
+    /// How many entries a stream ever had, its largest deleted id, and how much its groups have read.
+    StreamCounters,
+    /// When consumers last read something.
+    ConsumerActivity,
+}
+
+impl Loss {
+    /// What to call it in a sentence.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::FieldDeadlines => "when fields of hashes expire",
+            Self::StreamCounters => "counters of streams and their groups, which servers estimate",
+            Self::ConsumerActivity => "when consumers of streams last read something",
+        }
+    }
+}
+
+/// Writes a value to memory, with everything that it has.
+///
+/// # Panics
+/// Never: memory takes every write.
+pub fn native(value: &Value, writer: ValueWriter<'_, io::Empty>) {
+    write(value, NATIVE, writer).expect("memory takes every write");
+}
+
+/// Writes a value, and returns what is lost of it.
+///
+/// # Errors
+/// What the stream under the writer says.
+pub fn write<W: Write>(
+    value: &Value,
+    version: FileVersion,
+    mut writer: ValueWriter<'_, W>,
+) -> io::Result<Vec<Loss>> {
+    let mut losses = Vec::new();
+    match value {
+        Value::String(bytes) => writer.string(bytes)?,
+        Value::List(elements) => {
+            writer.list_elements(elements.len())?;
+            elements
+                .iter()
+                .try_for_each(|element| writer.element(element))?;
+        }
+        Value::Set(members) => {
+            writer.set_members(members.len())?;
+            members
+                .iter()
+                .try_for_each(|member| writer.member(member))?;
+        }
+        Value::Hash(fields) => losses = write_hash(fields, version, &mut writer)?,
+        Value::Zset(members) => {
+            writer.zset_pairs(members.len())?;
+            let mut scored = members.iter().rev();
+            scored.try_for_each(|(member, score)| writer.scored(member, *score))?;
+        }
+        Value::Stream(stream) => return write_stream(stream, version, writer),
+        Value::Module { id, payload } => writer.module(*id, payload)?,
+    }
+    writer.finish();
+    Ok(losses)
+}
+
+fn write_hash<W: Write>(
+    fields: &[Field],
+    version: FileVersion,
+    writer: &mut ValueWriter<'_, W>,
+) -> io::Result<Vec<Loss>> {
+    let Some(first_ms) = fields.iter().filter_map(deadline).min() else {
+        writer.hash_pairs(fields.len())?;
+        fields
+            .iter()
+            .try_for_each(|field| writer.pair(&field.name, &field.value))?;
+        return Ok(Vec::new());
+    };
+    match version {
+        FileVersion::Redis(12..) => writer.expiring_pairs(fields.len(), first_ms)?,
+        FileVersion::Valkey80 => writer.expiring_pairs_of_valkey(fields.len())?,
+        FileVersion::Redis(_) => {
+            writer.hash_pairs(fields.len())?;
+            fields
+                .iter()
+                .try_for_each(|field| writer.pair(&field.name, &field.value))?;
+            return Ok(vec![Loss::FieldDeadlines]);
+        }
+    }
+    fields
+        .iter()
+        .try_for_each(|field| writer.expiring_pair(&field.name, &field.value, deadline(field)))?;
+    Ok(Vec::new())
+}
+
+/// When a field expires, as writers have it.
+fn deadline(field: &Field) -> Option<i64> {
+    let at = field.expires_at_ms?;
+    Some(i64::try_from(at).unwrap_or(i64::MAX))
+}
+
+fn write_stream<W: Write>(
+    stream: &Stream,
+    version: FileVersion,
+    writer: ValueWriter<'_, W>,
+) -> io::Result<Vec<Loss>> {
+    let layout = match version {
+        FileVersion::Redis(..10) => StreamLayout::One,
+        FileVersion::Redis(10) => StreamLayout::Two,
+        _ => StreamLayout::Three,
+    };
+    let mut writer = writer.stream_as(layout, stream.nodes.len())?;
+    for (master, block) in &stream.nodes {
+        writer.node(*master, block)?;
+    }
+    let counters = stream
+        .meta
+        .counters
+        .unwrap_or_else(|| estimated_counters(stream));
+    let groups = stream.groups.len();
+    writer.meta(stream.meta.length, stream.meta.last_id, counters, groups)?;
+    for group in &stream.groups {
+        let pending = group.pending.len();
+        writer.group(&group.name, group.last_id, group.entries_read, pending)?;
+        for one in &group.pending {
+            writer.pending(one.id, one.delivered_ms, one.deliveries)?;
+        }
+        writer.consumers(group.consumers.len())?;
+        for (number, consumer) in group.consumers.iter().enumerate() {
+            let owned = group.pending.iter().filter(|one| one.consumer == number);
+            let active_ms = consumer.active_ms.unwrap_or(consumer.seen_ms);
+            let count = owned.clone().count();
+            writer.consumer_active(&consumer.name, consumer.seen_ms, active_ms, count)?;
+            owned
+                .map(|one| one.id)
+                .try_for_each(|id| writer.owned(id))?;
+        }
+    }
+    writer.finish();
+    Ok(losses_of(stream, layout))
+}
+
+/// What a stream has that a layout has no place for.
+fn losses_of(stream: &Stream, layout: StreamLayout) -> Vec<Loss> {
+    let mut consumers = stream.groups.iter().flat_map(|group| &group.consumers);
+    let has_activity = consumers.any(|consumer| consumer.active_ms.is_some());
+    let mut losses = Vec::new();
+    if layout == StreamLayout::One && stream.meta.counters.is_some() {
+        losses.push(Loss::StreamCounters);
+    }
+    if layout != StreamLayout::Three && has_activity {
+        losses.push(Loss::ConsumerActivity);
+    }
+    losses
+}
+
+/// What servers take for the counters of a stream that comes without.
+fn estimated_counters(stream: &Stream) -> StreamCounters {
+    StreamCounters {
+        first_id: entries(stream)
+            .next()
+            .map_or(StreamId::default(), |entry| entry.id),
+        max_deleted_id: StreamId::default(),
+        entries_added: stream.meta.length,
+    }
+}

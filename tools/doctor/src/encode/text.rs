@@ -1,0 +1,101 @@
+//! One key for people, with its whole value.
+
+use std::io::{self, Write};
+
+use holdfast_engine::values::time_series::TimeSeries;
+
+use super::commands::score_text;
+use super::time_series::series_of;
+use crate::base::report::printable;
+use crate::model::{Group, Key, Stream, Value, entries};
+
+/// Writes a key.
+///
+/// # Errors
+/// What `out` says.
+pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
+    let (name, database) = (printable(&key.name), key.database);
+    let kind = key.value.type_name();
+    write!(out, "key {name} of database {database}: {kind}")?;
+    if let Some(at) = key.expires_at_ms {
+        write!(out, ", expires at {at} ms")?;
+    }
+    if let Some(seconds) = key.idle_seconds {
+        write!(out, ", idle for {seconds} s")?;
+    }
+    if let Some(frequency) = key.frequency {
+        write!(out, ", used at frequency {frequency}")?;
+    }
+    writeln!(out)?;
+    match &key.value {
+        Value::String(bytes) => writeln!(out, "  {}", printable(bytes)),
+        Value::List(elements) | Value::Set(elements) => elements
+            .iter()
+            .try_for_each(|element| writeln!(out, "  {}", printable(element))),
+        Value::Hash(fields) => fields.iter().try_for_each(|field| {
+            let expires = field.expires_at_ms;
+            let expires = expires.map_or_else(String::new, |at| format!(" (until {at} ms)"));
+            let (name, value) = (printable(&field.name), printable(&field.value));
+            writeln!(out, "  {name}: {value}{expires}")
+        }),
+        Value::Zset(members) => members.iter().try_for_each(|(member, score)| {
+            writeln!(out, "  {}: {}", printable(member), score_text(*score))
+        }),
+        Value::Stream(stream) => write_stream(stream, out),
+        Value::Module { payload, .. } => match series_of(&key.value) {
+            Some(series) => write_series(&series, out),
+            None => writeln!(out, "  {}", printable(payload)),
+        },
+    }
+}
+
+fn write_series(series: &TimeSeries, out: &mut dyn Write) -> io::Result<()> {
+    for (name, value) in &series.labels {
+        writeln!(out, "  label {}: {}", printable(name), printable(value))?;
+    }
+    for rule in series.rules() {
+        let (name, duration_ms) = (rule.aggregator.name(), rule.buckets.duration_ms);
+        let destination = printable(&rule.destination);
+        writeln!(out, "  makes {destination}: {name} of {duration_ms} ms")?;
+    }
+    let mut samples = series.range(0, u64::MAX);
+    samples.try_for_each(|sample| writeln!(out, "  {}: {}", sample.ms, score_text(sample.value)))
+}
+
+fn write_stream(stream: &Stream, out: &mut dyn Write) -> io::Result<()> {
+    for entry in entries(stream) {
+        writeln!(out, "  {}-{}", entry.id.ms, entry.id.sequence)?;
+        for (field, value) in &entry.pairs {
+            writeln!(out, "    {}: {}", printable(field), printable(value))?;
+        }
+    }
+    let last = stream.meta.last_id;
+    writeln!(out, "  last id {}-{}", last.ms, last.sequence)?;
+    stream
+        .groups
+        .iter()
+        .try_for_each(|group| write_group(group, out))
+}
+
+fn write_group(group: &Group, out: &mut dyn Write) -> io::Result<()> {
+    let last = group.last_id;
+    let name = printable(&group.name);
+    writeln!(
+        out,
+        "  group {name}, delivered up to {}-{}",
+        last.ms, last.sequence
+    )?;
+    for (index, consumer) in group.consumers.iter().enumerate() {
+        let (name, seen_ms) = (printable(&consumer.name), consumer.seen_ms);
+        writeln!(out, "    consumer {name}, seen at {seen_ms} ms")?;
+        for one in group.pending.iter().filter(|one| one.consumer == index) {
+            let (id, count, at) = (one.id, one.deliveries, one.delivered_ms);
+            let (ms, sequence) = (id.ms, id.sequence);
+            writeln!(
+                out,
+                "      has {ms}-{sequence}, delivered {count} times, last at {at} ms"
+            )?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! `check` of append-only files: every byte of them, what they hold, and what each server would do.
+
+use std::path::Path;
+
+use super::layout::{Layout, ManifestState};
+use super::loader::{Started, start};
+use super::plan::{Plan, Reason};
+use super::salvage::{Salvaged, Wish, salvage};
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, Report, Severity};
+use crate::base::target::{Target, Verdict};
+
+/// So many bytes of what was found are shown.
+const SHOWN_BYTES_MAX: usize = 32;
+
+/// Checks append-only files: one, or a folder with its manifest.
+///
+/// # Errors
+/// If something cannot be read.
+pub fn check(
+    path: &Path,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Report, DoctorError> {
+    let layout = Layout::of(path)?;
+    let kind = match layout.is_multi_part() {
+        true => "a directory of append-only files",
+        false => "an append-only file",
+    };
+    let mut report = Report::new(path, kind);
+    for finding in layout_findings(&layout) {
+        report.add(finding);
+    }
+    let salvage = salvage(&layout, Wish::ALL, bound, interrupt)?;
+    for file in &salvage.files {
+        for finding in file_findings(&layout, file) {
+            report.add(finding);
+        }
+    }
+    report.keys = salvage.summary()?.counts;
+    // Its keys leave memory before others come.
+    drop(salvage);
+    let mut starts: Vec<Started> = Vec::new();
+    for target in Target::ALL {
+        interrupt.check()?;
+        let known = starts.iter().find(|started| started.holds_for(target));
+        let action = match known {
+            Some(started) => started.action.clone(),
+            None => {
+                let mut started = start(target, &layout, bound, interrupt)?;
+                started.state = None;
+                let action = started.action.clone();
+                starts.push(started);
+                action
+            }
+        };
+        report.verdicts.push(Verdict { target, action });
+    }
+    Ok(report)
+}
+
+/// What is wrong with the manifest and with which files there are.
+pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
+    let manifest = layout.manifest_path();
+    let mut findings = Vec::new();
+    let mut add = |file: &Path, severity, expected: &str, found: String| {
+        findings.push(Finding {
+            file: file.to_path_buf(),
+            offset: 0,
+            end: None,
+            severity,
+            expected: expected.to_owned(),
+            found,
+            keys: Vec::new(),
+        });
+    };
+    match &layout.manifest {
+        ManifestState::Missing => add(
+            &manifest,
+            Severity::Damage,
+            "a manifest",
+            "none: servers would start empty".to_owned(),
+        ),
+        ManifestState::Damaged(error) => add(
+            &manifest,
+            Severity::Damage,
+            "a manifest that servers take",
+            error.to_string(),
+        ),
+        ManifestState::None | ManifestState::Whole => {}
+    }
+    for part in &layout.parts {
+        let path = layout.path(part);
+        let is_believed = part.is_named || layout.is_left_out(part);
+        match part.bytes {
+            None => add(
+                &path,
+                Severity::Damage,
+                "the file that the manifest names",
+                "nothing; how many keys it had, nobody can tell".to_owned(),
+            ),
+            _ if layout.is_emptied(part) && is_believed => add(
+                &path,
+                Severity::Damage,
+                "the base of all that follows",
+                "an empty file, which servers take for an empty base; how many keys it had, nobody can tell"
+                    .to_owned(),
+            ),
+            Some(_) if layout.is_left_out(part) && layout.manifest == ManifestState::Whole => {
+                add(
+                    &path,
+                    Severity::Damage,
+                    "a line for it in the manifest",
+                    "none: servers would not read it".to_owned(),
+                );
+            }
+            Some(bytes) if !is_believed => add(
+                &path,
+                Severity::Note,
+                "a file that the manifest names",
+                format!("{bytes} bytes that are older than what it names"),
+            ),
+            _ => {}
+        }
+    }
+    findings
+}
+
+/// What is wrong with one file.
+pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
+    let path = layout.path(&file.part);
+    let of_image = file.image_damage.iter().flat_map(|damage| &damage.findings);
+    let mut findings: Vec<Finding> = of_image.cloned().collect();
+    findings.extend(plan_findings(&path, &file.bytes, &file.plan));
+    findings
+}
+
+/// What is wrong with files of which servers would load half without a word, if anything is.
+pub(crate) fn first_layout_damage(layout: &Layout) -> Option<Finding> {
+    let mut findings = layout_findings(layout).into_iter();
+    findings.find(|finding| finding.severity == Severity::Damage)
+}
+
+/// What a plan says of a file.
+fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
+    let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
+    let mut findings: Vec<Finding> = plan
+        .dropped
+        .iter()
+        .map(|one| Finding {
+            file: path.to_path_buf(),
+            offset: of_size(one.range.start),
+            end: Some(of_size(one.range.end)),
+            severity: Severity::Damage,
+            expected: one.reason.expected().to_owned(),
+            found: found_text(bytes, &one.reason, one.range.start),
+            keys: one.keys.clone(),
+        })
+        .collect();
+    for at in &plan.flushes {
+        findings.push(Finding {
+            file: path.to_path_buf(),
+            offset: of_size(*at),
+            end: None,
+            severity: Severity::Note,
+            expected: "keys that stay".to_owned(),
+            found: "a FLUSHALL or FLUSHDB; `repair --before-flush` gives what was there".to_owned(),
+            keys: Vec::new(),
+        });
+    }
+    findings
+}
+
+fn found_text(bytes: &[u8], reason: &Reason, start: usize) -> String {
+    match reason {
+        Reason::Damaged(fault) | Reason::Cut(fault) => {
+            let rest = bytes.get(fault.at..).unwrap_or_default();
+            let shown = rest.get(..SHOWN_BYTES_MAX).unwrap_or(rest);
+            match shown.is_empty() {
+                true => "the end of the file".to_owned(),
+                false => {
+                    let text = crate::base::report::printable(shown);
+                    format!("{text} at byte {}", fault.at)
+                }
+            }
+        }
+        Reason::Unknown(name) => format!("`{}`", crate::base::report::printable(name)),
+        Reason::HalfTransaction => format!("the end of the file; its MULTI is at byte {start}"),
+        Reason::LoneExec => "another command".to_owned(),
+    }
+}

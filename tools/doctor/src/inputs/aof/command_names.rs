@@ -1,0 +1,421 @@
+//! The names of commands that append-only files hold, and since when each server knows them. What the
+//! engine executes says so itself; here are only the others.
+
+use std::sync::LazyLock;
+
+use holdfast_engine::command::{KeySpec, Spec};
+use holdfast_engine::commands::CommandTable;
+use holdfast_formats::parse_i64;
+
+use crate::base::target::Target;
+
+/// Since which version of a server a command exists; `None`: never.
+type Since = Option<(u8, u8)>;
+
+/// Commands that the engine does not execute: name, since when in Redis, since when in Valkey, which
+/// began as Redis 7.2.
+const OTHERS: &[(&str, Since, Since)] = &[
+    ("client", Some((2, 4)), Some((7, 2))),
+    ("cluster", Some((3, 0)), Some((7, 2))),
+    ("debug", Some((1, 0)), Some((7, 2))),
+    ("delex", Some((8, 4)), None),
+    ("delifeq", None, Some((9, 0))),
+    ("eval", Some((2, 6)), Some((7, 2))),
+    ("evalsha", Some((2, 6)), Some((7, 2))),
+    ("exec", Some((1, 2)), Some((7, 2))),
+    ("fcall", Some((7, 0)), Some((7, 2))),
+    ("function", Some((7, 0)), Some((7, 2))),
+    ("hexpire", Some((7, 4)), Some((9, 0))),
+    ("hexpireat", Some((7, 4)), Some((9, 0))),
+    ("hgetdel", Some((8, 0)), None),
+    ("hgetex", Some((8, 0)), Some((9, 0))),
+    ("hpersist", Some((7, 4)), Some((9, 0))),
+    ("hpexpire", Some((7, 4)), Some((9, 0))),
+    ("hpexpireat", Some((7, 4)), Some((9, 0))),
+    ("hsetex", Some((8, 0)), Some((9, 0))),
+    ("msetex", Some((8, 4)), None),
+    ("multi", Some((1, 2)), Some((7, 2))),
+    ("ping", Some((1, 0)), Some((7, 2))),
+    ("publish", Some((2, 0)), Some((7, 2))),
+    ("replconf", Some((2, 8)), Some((7, 2))),
+    ("script", Some((2, 6)), Some((7, 2))),
+    ("select", Some((1, 0)), Some((7, 2))),
+    ("spublish", Some((7, 0)), Some((7, 2))),
+    ("vadd", Some((8, 0)), None),
+    ("vrem", Some((8, 0)), None),
+    ("vsetattr", Some((8, 0)), None),
+    ("xackdel", Some((8, 2)), None),
+    ("xcfgset", Some((8, 6)), None),
+    ("xdelex", Some((8, 2)), None),
+    ("xidmprecord", Some((8, 6)), None),
+];
+
+/// How payloads with the value of a module begin.
+const MODULE: u8 = 6;
+const MODULE_2: u8 = 7;
+
+static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
+
+/// Whether any server has a command of this name.
+#[must_use]
+pub(super) fn is_known(name: &[u8]) -> bool {
+    other(name).is_some() || TABLE.command(name).is_some()
+}
+
+/// Whether it looks like a command of a module, such as `JSON.SET`: its server must have the module.
+#[must_use]
+pub(super) fn is_of_module(name: &[u8]) -> bool {
+    let parts = name.iter().position(|byte| *byte == b'.');
+    let is_word = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_alphanumeric);
+    parts.is_some_and(|dot| {
+        let (module, command) = name.split_at(dot);
+        is_word(module) && is_word(command.strip_prefix(b".").unwrap_or_default())
+    })
+}
+
+/// Whether a server has a command of this name of its own, without modules.
+#[must_use]
+pub(super) fn is_known_to(target: Target, name: &[u8]) -> bool {
+    let since = match other(name) {
+        Some((_, redis, valkey)) => match target {
+            Target::Valkey8 | Target::Valkey9 => *valkey,
+            _ => *redis,
+        },
+        // Valkey has all that Redis 7.2 had, which is all that the engine documents so.
+        None => TABLE
+            .command(name)
+            .and_then(|command| version_of(command.spec.docs.since)),
+    };
+    since.is_some_and(|since| since <= version(target))
+}
+
+/// The newest release that a target stands for.
+const fn version(target: Target) -> (u8, u8) {
+    match target {
+        Target::Redis6_2 => (6, 2),
+        Target::Redis7_0 => (7, 0),
+        Target::Redis7_2 => (7, 2),
+        Target::Redis8 => (8, 6),
+        Target::Valkey8 => (8, 1),
+        Target::Valkey9 => (9, 1),
+    }
+}
+
+/// Whether a command is about the connection or the server, and leaves all keys as they are.
+#[must_use]
+pub(super) fn changes_nothing(name: &[u8]) -> bool {
+    const NAMES: [&str; 8] = [
+        "client", "cluster", "debug", "ping", "publish", "replconf", "spublish", "wait",
+    ];
+    NAMES
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+}
+
+/// Whether a command puts a new value for its keys or none, whatever was there.
+#[must_use]
+pub(super) fn replaces(words: &[&[u8]]) -> bool {
+    const NAMES: [&str; 6] = ["del", "unlink", "mset", "setex", "psetex", "getdel"];
+    let name = words.first().copied().unwrap_or_default();
+    let is = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
+    let has_option = |from: usize, options: &[&str]| {
+        let given = words.get(from..).unwrap_or_default();
+        let is_one = |word: &&[u8]| {
+            let is = |option: &&str| word.eq_ignore_ascii_case(option.as_bytes());
+            options.iter().any(is)
+        };
+        given.iter().any(is_one)
+    };
+    if is(&"set") {
+        // These look at what is there.
+        return !has_option(
+            3,
+            &["nx", "xx", "keepttl", "ifeq", "ifne", "ifdeq", "ifdne"],
+        );
+    }
+    is(&"restore") && has_option(4, &["replace"]) || NAMES.iter().any(is)
+}
+
+/// The other database that MOVE or COPY writes to, and whether it is MOVE, which has one key for both.
+#[must_use]
+pub(super) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
+    let (name, arguments) = words.split_first()?;
+    let is_move = name.eq_ignore_ascii_case(b"move");
+    let number = if is_move {
+        arguments.get(1)
+    } else if name.eq_ignore_ascii_case(b"copy") {
+        let at = arguments
+            .iter()
+            .skip(2)
+            .position(|word| word.eq_ignore_ascii_case(b"db"))?;
+        arguments.get(at + 3)
+    } else {
+        None
+    };
+    let number = u64::try_from(parse_i64(number?)?).ok()?;
+    Some((number, is_move))
+}
+
+/// The databases that SWAPDB exchanges.
+#[must_use]
+pub(super) fn swapped(words: &[&[u8]]) -> Option<(u64, u64)> {
+    let [name, one, other] = words else {
+        return None;
+    };
+    let number = |word: &[u8]| u64::try_from(parse_i64(word)?).ok();
+    name.eq_ignore_ascii_case(b"swapdb")
+        .then(|| Some((number(one)?, number(other)?)))?
+}
+
+/// The one command whose name differs from this one in a single byte: what a damaged name was.
+#[must_use]
+pub(super) fn undamaged(name: &[u8]) -> Option<&'static str> {
+    let differs_once = |known: &&str| {
+        let pairs = known.bytes().zip(name);
+        let differing = pairs.filter(|(one, other)| !one.eq_ignore_ascii_case(other));
+        known.len() == name.len() && differing.count() == 1
+    };
+    let mut found = TABLE.names().filter(differs_once);
+    let first = found.next();
+    first.filter(|_| found.next().is_none())
+}
+
+/// The database that a SELECT names.
+#[must_use]
+pub(super) fn selected(words: &[&[u8]]) -> Option<u64> {
+    let (name, arguments) = words.split_first()?;
+    let number = name
+        .eq_ignore_ascii_case(b"select")
+        .then(|| arguments.first());
+    let number = number.flatten().and_then(|word| parse_i64(word))?;
+    u64::try_from(number).ok()
+}
+
+/// Whether a command moves its first key's value to another key.
+#[must_use]
+pub(super) fn renames(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"rename") || name.eq_ignore_ascii_case(b"renamenx")
+}
+
+/// Whether a command empties databases.
+#[must_use]
+pub(super) fn is_flush(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"flushall") || name.eq_ignore_ascii_case(b"flushdb")
+}
+
+/// Whether a command may read or write keys that it does not name.
+#[must_use]
+pub(super) fn reads_any_key(name: &[u8]) -> bool {
+    [&b"eval"[..], b"evalsha", b"sort"]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// The highest number below `end` among the words of a command that may be for another database.
+#[must_use]
+pub(super) fn database(words: &[&[u8]], end: u32) -> Option<u32> {
+    let (name, arguments) = words.split_first()?;
+    let is_one = [&b"move"[..], b"swapdb", b"copy"]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known));
+    let number = |word: &&[u8]| parse_i64(word).and_then(|number| u32::try_from(number).ok());
+    let numbers = arguments.iter().filter(|_| is_one).filter_map(number);
+    numbers.filter(|number| *number < end).max()
+}
+
+/// Whether a command without keys is about all of them, or about what other commands need.
+#[must_use]
+pub(super) fn is_for_all(name: &[u8]) -> bool {
+    let others = [&b"swapdb"[..], b"function", b"script", b"acl"];
+    is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// Whether a command may be about a time series: its compaction rules write to keys that nobody names.
+#[must_use]
+pub(super) fn is_of_series(words: &[&[u8]]) -> bool {
+    let name = words.first().copied().unwrap_or_default();
+    let is_command = name
+        .get(..3)
+        .is_some_and(|start| start.eq_ignore_ascii_case(b"ts."));
+    let is_module = |payload: &&[u8]| matches!(payload.first(), Some(&(MODULE | MODULE_2)));
+    is_command || name.eq_ignore_ascii_case(b"restore") && words.get(3).is_some_and(is_module)
+}
+
+/// How long a string a command may make of whatever is there; 0 if it is longer than engines allow, who refuse that.
+#[must_use]
+pub(super) fn reach_bytes(words: &[&[u8]]) -> u64 {
+    const STRING_BYTES_MAX: u64 = 512 << 20;
+    let wanted = wanted_bytes(words);
+    if wanted > STRING_BYTES_MAX { 0 } else { wanted }
+}
+
+fn wanted_bytes(words: &[&[u8]]) -> u64 {
+    let name = words.first().copied().unwrap_or_default();
+    let number = |word: &[u8]| parse_i64(word).and_then(|number| u64::try_from(number).ok());
+    let at = |at: usize| words.get(at).copied().unwrap_or_default();
+    if name.eq_ignore_ascii_case(b"setbit") {
+        number(at(2)).unwrap_or(0) / 8
+    } else if name.eq_ignore_ascii_case(b"setrange") {
+        let bytes = u64::try_from(at(3).len()).unwrap_or(u64::MAX);
+        number(at(2)).unwrap_or(0).saturating_add(bytes)
+    } else if name.eq_ignore_ascii_case(b"bitfield") {
+        // SET or INCRBY, a type, a place; `#n` is that of the nth number, which has 64 bits at most.
+        let place = |three: &[&[u8]]| {
+            let [name, _, place] = three else { return None };
+            let writes = name.eq_ignore_ascii_case(b"set") || name.eq_ignore_ascii_case(b"incrby");
+            match place.strip_prefix(b"#").filter(|_| writes) {
+                Some(index) => number(index).map(|index| index.saturating_mul(8)),
+                None => number(place).filter(|_| writes).map(|bit| bit / 8),
+            }
+        };
+        let pieces = words.get(2..).unwrap_or_default().windows(3);
+        pieces.filter_map(place).max().unwrap_or(0)
+    } else {
+        0
+    }
+}
+
+/// Whether so many words are enough, and not too many, for a command that the engine has.
+#[must_use]
+pub(super) fn accepts(words: &[&[u8]]) -> bool {
+    spec(words).is_none_or(|spec| spec.arity.accepts(words.len()))
+}
+
+/// The keys that a command writes to: of those that the engine does not execute, all that it names.
+#[must_use]
+pub(super) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let Some(spec) = spec(words) else {
+        return keys(words);
+    };
+    let accesses = spec.key_accesses(words).into_iter();
+    let written = accesses.filter(|(_, access)| access.mode != "RO");
+    written
+        .filter_map(|(at, _)| words.get(at).copied())
+        .collect()
+}
+
+/// The keys that a command names.
+#[must_use]
+pub(super) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let name = words.first().copied().unwrap_or_default();
+    let at = |positions: Vec<usize>| {
+        positions
+            .into_iter()
+            .filter_map(|at| words.get(at).copied())
+    };
+    if let Some(spec) = spec(words) {
+        let accesses = spec.key_accesses(words).into_iter();
+        return at(accesses.map(|(position, _)| position).collect()).collect();
+    }
+    if [&b"eval"[..], b"evalsha", b"fcall"]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known))
+    {
+        return at(KeySpec::UPDATE.index(2).counted().positions(words)).collect();
+    }
+    // All else that files hold has its one key first, or none.
+    let keyless = changes_nothing(name)
+        || [
+            &b"select"[..],
+            b"multi",
+            b"exec",
+            b"function",
+            b"script",
+            b"msetex",
+        ]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known));
+    match keyless {
+        true => Vec::new(),
+        false => words.get(1).copied().into_iter().collect(),
+    }
+}
+
+fn spec(words: &[&[u8]]) -> Option<&'static Spec> {
+    let command = TABLE.command(words.first()?)?;
+    let sub = words.get(1).and_then(|word| {
+        command
+            .subcommands
+            .iter()
+            .find(|sub| word.eq_ignore_ascii_case(sub.spec.name.as_bytes()))
+    });
+    Some(&sub.unwrap_or(command).spec)
+}
+
+fn other(name: &[u8]) -> Option<&'static (&'static str, Since, Since)> {
+    OTHERS
+        .iter()
+        .find(|(known, ..)| name.eq_ignore_ascii_case(known.as_bytes()))
+}
+
+/// The version that a command's documentation names; those that replay alone knows name none.
+fn version_of(since: &str) -> Since {
+    let mut parts = since.split('.').map(str::parse);
+    match (parts.next(), parts.next()) {
+        (Some(Ok(major)), Some(Ok(minor))) => Some((major, minor)),
+        _ => Some((1, 0)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_server_knows_its_own_commands() {
+        for (name, want) in [
+            ("SET", [true; 6]),
+            ("FUNCTION", [false, true, true, true, true, true]),
+            ("hpexpireat", [false, false, false, true, false, true]),
+            ("delifeq", [false, false, false, false, false, true]),
+            ("BOGUS", [false; 6]),
+        ] {
+            let found = Target::ALL.map(|target| is_known_to(target, name.as_bytes()));
+            assert_eq!(found, want, "{name}");
+        }
+    }
+
+    #[test]
+    fn keys_are_where_each_command_has_them() {
+        for (line, want) in [
+            ("SET a 1", &["a"][..]),
+            ("MSET a 1 b 2", &["a", "b"]),
+            ("XGROUP CREATE s g 0", &["s"]),
+            ("EVAL text 2 a b c", &["a", "b"]),
+            ("HPEXPIREAT h 5 FIELDS 1 f", &["h"]),
+            ("SELECT 3", &[]),
+            ("FLUSHALL", &[]),
+        ] {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let want: Vec<&[u8]> = want.iter().map(|key| key.as_bytes()).collect();
+            assert_eq!(keys(&words), want, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_places_make_a_string_long() {
+        for (line, want) in [
+            ("SETBIT k 4294967295 1", 536_870_911),
+            ("SETBIT k 99999999999 1", 0),
+            ("SETRANGE k 100 abc", 103),
+            ("BITFIELD k SET i64 0 4000000000 INCRBY u8 800 1", 100),
+            ("BITFIELD k SET u8 #100 4000000000", 800),
+            ("SET k 4000000000", 0),
+        ] {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            assert_eq!(reach_bytes(&words), want, "{line}");
+        }
+    }
+
+    #[test]
+    fn commands_of_modules_have_a_dot() {
+        for (name, want) in [
+            ("JSON.SET", true),
+            ("SET", false),
+            (".SET", false),
+            ("A.", false),
+        ] {
+            assert_eq!(is_of_module(name.as_bytes()), want, "{name}");
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! `inspect` of append-only files: their files, commands, times, and the keys that they build up.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::check::layout_findings;
+use super::item::Item;
+use super::layout::Layout;
+use super::salvage::{Salvaged, Wish, salvage};
+use super::scan::{Piece, Scan};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Severity, characters};
+use crate::model::key_stats::Overview;
+
+/// What append-only files hold.
+#[derive(Clone, Debug, Serialize)]
+pub struct AofSummary {
+    /// The files, in the order in which they count.
+    pub files: Vec<FileSummary>,
+    /// How often each command is there.
+    pub commands: BTreeMap<String, u64>,
+    /// The first and the last Unix second that a timestamp names.
+    pub seconds: Option<(i64, i64)>,
+    /// The keys that there are in the end, as Redis 7 holds them.
+    #[serde(flatten)]
+    pub(crate) overview: Overview,
+    /// How many places are damaged, or lack a file.
+    pub damaged: u64,
+}
+
+/// One of the files.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct FileSummary {
+    /// Its name.
+    pub name: String,
+    /// How long it is.
+    pub bytes: u64,
+    /// How much of it is its RDB image.
+    pub image_bytes: u64,
+    /// How many commands it has.
+    pub commands: u64,
+}
+
+/// Looks through append-only files.
+///
+/// # Errors
+/// If they cannot be read.
+pub fn summary(
+    path: &Path,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<AofSummary, DoctorError> {
+    let layout = Layout::of(path)?;
+    let missing = layout_findings(&layout)
+        .into_iter()
+        .filter(|finding| finding.severity == Severity::Damage);
+    let salvage = salvage(&layout, Wish::ALL, bound, interrupt)?;
+    let mut summary = AofSummary {
+        files: Vec::new(),
+        commands: BTreeMap::new(),
+        seconds: None,
+        overview: Overview::new(now_ms()),
+        damaged: missing.map(|_| 1).sum(),
+    };
+    for file in &salvage.files {
+        summary.add(file);
+    }
+    salvage.state.for_each_key(&mut |key| {
+        summary.overview.add_in_memory(&key);
+        Ok(())
+    })?;
+    summary.overview.finish();
+    Ok(summary)
+}
+
+impl AofSummary {
+    fn add(&mut self, file: &Salvaged) {
+        let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
+        self.damaged += of_size(file.plan.dropped.len()) + u64::from(file.image_damage.is_some());
+        let mut commands = 0;
+        let mut scan = Scan::new(&file.bytes, file.at);
+        while let Some(piece) = scan.next_piece() {
+            if let Piece::Item(Item::Command, range) = piece {
+                file.bytes.passed(range.end);
+                let name = scan.words().next().unwrap_or_default();
+                let name = characters(&name.to_ascii_uppercase());
+                *self.commands.entry(name).or_default() += 1;
+                commands += 1;
+            }
+        }
+        for (seconds, _) in &file.plan.timestamps {
+            let first = self.seconds.map_or(*seconds, |(first, _)| first);
+            self.seconds = Some((first, *seconds));
+        }
+        self.files.push(FileSummary {
+            name: characters(&file.part.name),
+            bytes: of_size(file.bytes.len()),
+            image_bytes: of_size(file.at),
+            commands,
+        });
+    }
+
+    /// Whether all of it is whole.
+    #[must_use]
+    pub const fn outcome(&self) -> Outcome {
+        match self.damaged {
+            0 => Outcome::Good,
+            _ => Outcome::Damaged,
+        }
+    }
+
+    /// The summary for people.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let mut text = String::new();
+        for file in &self.files {
+            let _ = writeln!(
+                text,
+                "{}: {} bytes, {} of them an RDB image, {} commands",
+                file.name, file.bytes, file.image_bytes, file.commands
+            );
+        }
+        for (name, count) in &self.commands {
+            let _ = writeln!(text, "command {name}: {count}");
+        }
+        if let Some((first, last)) = self.seconds {
+            let _ = writeln!(text, "timestamps: {first} to {last} (Unix seconds)");
+        }
+        text += &self.overview.to_text_in_memory();
+        if self.damaged > 0 {
+            let _ = writeln!(text, "{} places are damaged; see `check`", self.damaged);
+        }
+        text
+    }
+}

@@ -1,0 +1,467 @@
+//! A simulated server start on append-only files: what is loaded, and what it does to the files.
+//!
+//! It reads as servers do, which is not strictly: lengths are taken as the digits that are there, the
+//! line end behind a word is not looked at, and a file that ends too early is cut after its last whole
+//! command. Sources: the loaders of Redis 6.2 to 8.6 and Valkey 8 and 9, and trials of each kind of
+//! damage. Always holds: the files themselves are only read.
+
+use std::ops::Range;
+
+use holdfast_formats::rdb::{Content, RdbReader, Record};
+
+use super::build::{Build, Built};
+use super::layout::{Layout, ManifestState, Part};
+use super::scan::{Piece, Scan};
+use super::server_behavior::{Answers, Question, version_question};
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::os_memory::FileBytes;
+use crate::base::progress::Interrupt;
+use crate::base::target::{Action, Target};
+use crate::model::{Item, Key, ValueBuilder};
+
+/// The longest line that servers read at once.
+const LINE_BYTES_MAX: usize = 127;
+/// A longer word makes servers give up for want of memory.
+const WORD_BYTES_MAX: u64 = 1 << 40;
+
+/// How a simulated start ended.
+#[derive(Debug)]
+pub struct Started {
+    /// What the server would do.
+    pub action: Action,
+    /// What it serves, if it starts.
+    pub state: Option<Built>,
+    answers: Answers,
+}
+
+impl Started {
+    /// Whether another server would do just the same.
+    #[must_use]
+    pub fn holds_for(&self, target: Target) -> bool {
+        self.answers.are_those_of(target)
+    }
+}
+
+/// Starts a server on the files of a layout.
+///
+/// # Errors
+/// If a file cannot be read, and as `Build::begin_file`.
+pub fn start(
+    target: Target,
+    layout: &Layout,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Started, DoctorError> {
+    let mut loader = Loader {
+        answers: Answers::of(target),
+        build: Build::new(bound, interrupt),
+        interrupt: interrupt.clone(),
+        missing: Vec::new(),
+        destroyed: Vec::new(),
+    };
+    let result = loader.load(layout)?;
+    let state = loader.build.finish()?;
+    let mut keys = 0u64;
+    if result.is_ok() {
+        state.for_each_part(&mut |part| {
+            keys = keys.saturating_add(part.len());
+            Ok(())
+        })?;
+    }
+    let (action, is_started) = match result {
+        Err(reason) => match loader.destroyed.is_empty() {
+            true => (Action::Refuses { reason }, false),
+            false => {
+                let what = format!(
+                    "{}; then does not start: {reason}",
+                    loader.destroyed.join("; ")
+                );
+                (Action::Destroys { what }, false)
+            }
+        },
+        Ok(()) if !loader.destroyed.is_empty() => {
+            let what = format!("starts with {keys} keys; {}", loader.destroyed.join("; "));
+            (Action::Destroys { what }, true)
+        }
+        Ok(()) if !loader.missing.is_empty() => {
+            let what = loader.missing.join("; ");
+            (Action::Loses { keys, what }, true)
+        }
+        Ok(()) => {
+            let (expired, empty) = (0, 0);
+            (
+                Action::Loads {
+                    keys,
+                    expired,
+                    empty,
+                },
+                true,
+            )
+        }
+    };
+    Ok(Started {
+        action,
+        state: is_started.then_some(state),
+        answers: loader.answers,
+    })
+}
+
+struct Loader {
+    answers: Answers,
+    build: Build,
+    interrupt: Interrupt,
+    /// What is left out without a word.
+    missing: Vec<String>,
+    /// What is done to the files.
+    destroyed: Vec<String>,
+}
+
+/// Why a server does not start, in words.
+type Refusal = String;
+
+/// Why a simulated start ends early.
+enum Stop {
+    Refused(Refusal),
+    /// It is the simulation that cannot go on.
+    Failed(DoctorError),
+}
+
+impl From<Refusal> for Stop {
+    fn from(reason: Refusal) -> Self {
+        Self::Refused(reason)
+    }
+}
+
+impl From<DoctorError> for Stop {
+    fn from(error: DoctorError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// What a server finds at some place.
+enum Step {
+    Command(usize),
+    Annotation(usize),
+    End,
+    /// The file ends too early.
+    Short,
+    Refused(Refusal),
+}
+
+impl Loader {
+    fn load(&mut self, layout: &Layout) -> Result<Result<(), Refusal>, DoctorError> {
+        if layout.is_multi_part() && !self.answers.takes(Question::Folder) {
+            self.missing
+                .push("everything: it does not know such folders, and leaves them alone".into());
+            return Ok(Ok(()));
+        }
+        match &layout.manifest {
+            ManifestState::Damaged(error) => return Ok(Err(error.to_string())),
+            ManifestState::Missing => {
+                self.begin_anew(layout);
+                return Ok(Ok(()));
+            }
+            ManifestState::None | ManifestState::Whole => {}
+        }
+        let left_out = layout.parts.iter().filter(|part| layout.is_left_out(part));
+        for part in left_out {
+            let name = String::from_utf8_lossy(&part.name);
+            self.missing
+                .push(format!("{name}, which the manifest does not name"));
+        }
+        let named: Vec<_> = layout.parts.iter().filter(|part| part.is_named).collect();
+        for part in &named {
+            if part.bytes.is_none() {
+                let name = String::from_utf8_lossy(&part.name);
+                return Ok(Err(format!("{name} is missing, and the manifest names it")));
+            }
+        }
+        for (number, part) in named.iter().enumerate() {
+            let name = String::from_utf8_lossy(&part.name).into_owned();
+            if layout.is_emptied(part) {
+                self.missing.push(format!("all of {name}, which is empty"));
+            }
+            let bytes = FileBytes::open(&layout.path(part))?;
+            let is_last = number + 1 == named.len();
+            match self.load_file(&name, &bytes, is_last) {
+                Ok(()) => {}
+                Err(Stop::Refused(reason)) => return Ok(Err(format!("{name}: {reason}"))),
+                Err(Stop::Failed(error)) => return Err(error),
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Without a manifest servers begin with nothing, and with files number 1; each rewrite takes the next number.
+    fn begin_anew(&mut self, layout: &Layout) {
+        let filled = layout.parts.iter().filter(|part| part.bytes > Some(0));
+        let (at_once, later): (Vec<&Part>, Vec<&Part>) =
+            filled.partition(|part| part.sequence == 1);
+        let names = |parts: &[&Part]| {
+            let names = parts.iter().map(|part| String::from_utf8_lossy(&part.name));
+            names.collect::<Vec<_>>().join(", ")
+        };
+        if at_once.is_empty() && later.is_empty() {
+            self.missing
+                .push("everything: without a manifest it starts empty".into());
+        }
+        if !at_once.is_empty() {
+            let names = names(&at_once);
+            self.destroyed
+                .push(format!("everything is left out and {names} overwritten"));
+        }
+        if !later.is_empty() {
+            let names = names(&later);
+            self.destroyed.push(format!(
+                "everything is left out; its rewrites will overwrite {names}"
+            ));
+        }
+    }
+
+    fn load_file(&mut self, name: &str, bytes: &FileBytes, is_last: bool) -> Result<(), Stop> {
+        self.build.begin_file()?;
+        let mut at = 0;
+        if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+            at = self.load_image(bytes)?;
+        }
+        let mut cut = Cut::default();
+        let mut words = Vec::new();
+        loop {
+            match self.step(bytes, at, &mut words) {
+                Step::End if !self.build.in_transaction() => return Ok(()),
+                Step::End => {
+                    cut.whole = cut.before_transaction;
+                    break;
+                }
+                Step::Short => {
+                    // A transaction that never ended was queued, not executed.
+                    if self.build.in_transaction() {
+                        cut.whole = cut.before_transaction;
+                    }
+                    break;
+                }
+                Step::Refused(reason) => return Err(reason.into()),
+                Step::Annotation(end) => at = end,
+                Step::Command(end) => {
+                    self.execute(bytes, at, &words, &mut cut)?;
+                    at = end;
+                    cut.whole = end;
+                    bytes.passed(end);
+                    self.interrupt.check()?;
+                }
+            }
+        }
+        self.build.begin_file()?;
+        self.cut(name, bytes, cut.whole);
+        if is_last {
+            return Ok(());
+        }
+        Err("it ends too early, and it is not the last file"
+            .to_owned()
+            .into())
+    }
+
+    fn execute(
+        &mut self,
+        bytes: &[u8],
+        at: usize,
+        words: &[Range<usize>],
+        cut: &mut Cut,
+    ) -> Result<(), Stop> {
+        let words: Vec<&[u8]> = words
+            .iter()
+            .map(|word| bytes.get(word.clone()).unwrap_or_default())
+            .collect();
+        let name = words.first().copied().unwrap_or_default();
+        if !self
+            .answers
+            .takes(Question::Command(name.to_ascii_lowercase()))
+        {
+            let name = crate::base::report::printable(name);
+            return Err(format!("unknown command `{name}` at byte {at}").into());
+        }
+        if name.eq_ignore_ascii_case(b"multi") {
+            cut.before_transaction = cut.whole;
+        }
+        Ok(self.build.execute(&words)?)
+    }
+
+    /// What the server cuts off a file, if anything.
+    fn cut(&mut self, name: &str, bytes: &[u8], whole: usize) {
+        if whole >= bytes.len() {
+            return;
+        }
+        let size = bytes.len();
+        let lost = size.saturating_sub(whole);
+        let change = format!("{name} is cut from {size} to {whole} bytes");
+        let has_preamble = bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY");
+        if whole == 0 && has_preamble {
+            self.destroyed
+                .push(format!("{change}, and with it its whole RDB image"));
+            return;
+        }
+        match whole_commands_behind(bytes, whole) {
+            0 => self.missing.push(format!(
+                "an unfinished command or transaction of {lost} bytes: {change}"
+            )),
+            count => self
+                .destroyed
+                .push(format!("{change}, and with it {count} whole commands")),
+        }
+    }
+
+    fn load_image(&mut self, bytes: &FileBytes) -> Result<usize, Stop> {
+        let size = u64::try_from(bytes.len()).ok();
+        let mut reader = RdbReader::new(&**bytes, size).map_err(|error| error.to_string())?;
+        let (dialect, version) = (reader.dialect(), reader.version());
+        let is_valkey = matches!(version_question(dialect, version), Question::ValkeyVersion);
+        if !self.answers.takes(version_question(dialect, version)) {
+            return Err(format!("it does not know RDB version {version}").into());
+        }
+        let mut database = 0;
+        loop {
+            self.interrupt.check()?;
+            bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
+            match reader.next_record().map_err(|error| error.to_string())? {
+                None => break,
+                Some(Record::SelectDb(number)) => database = number,
+                Some(Record::Function(source)) => {
+                    if !self.answers.takes(Question::Function) {
+                        return Err("it does not know functions".to_owned().into());
+                    }
+                    self.build.put_item(Item::Function(source))?;
+                }
+                Some(Record::Key(record)) => {
+                    let code = record.type_code;
+                    if !self.answers.takes(Question::TypeCode { is_valkey, code }) {
+                        return Err(format!("it does not know type code {code}").into());
+                    }
+                    let mut builder = ValueBuilder::default();
+                    let content = reader
+                        .read_value(&mut builder)
+                        .map_err(|error| error.to_string())?;
+                    if let (Content::Some, Some(value)) = (content, builder.finish()) {
+                        self.build.put_item(Item::Key(Key {
+                            database,
+                            name: record.key,
+                            expires_at_ms: record.expires_at_ms,
+                            idle_seconds: record.idle_seconds,
+                            frequency: record.frequency,
+                            metadata: record.metadata,
+                            value,
+                        }))?;
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(usize::try_from(reader.position()).unwrap_or(bytes.len()))
+    }
+
+    /// Reads one command as servers do.
+    fn step(&mut self, bytes: &[u8], at: usize, words: &mut Vec<Range<usize>>) -> Step {
+        words.clear();
+        let Some(line) = line_at(bytes, at) else {
+            return Step::End;
+        };
+        let refused = |at: usize| Step::Refused(format!("bad file format at byte {at}"));
+        match line.first() {
+            Some(b'#') if self.answers.takes(Question::Annotation) => {
+                let rest = bytes.get(at..).unwrap_or_default();
+                return match memchr::memchr(b'\n', rest) {
+                    Some(end) => Step::Annotation(at.saturating_add(end).saturating_add(1)),
+                    None => Step::Short,
+                };
+            }
+            Some(b'*') if line.len() == 1 => return Step::Short,
+            Some(b'*') => {}
+            _ => return refused(at),
+        }
+        let count = leading_number(line);
+        if count < 1 {
+            return refused(at);
+        }
+        let mut at = at.saturating_add(line.len());
+        for _ in 0..count {
+            let Some(line) = line_at(bytes, at) else {
+                return Step::Short;
+            };
+            if line.first() != Some(&b'$') {
+                return refused(at);
+            }
+            let length = leading_number(line);
+            let Some(length) = u64::try_from(length)
+                .ok()
+                .filter(|length| *length < WORD_BYTES_MAX)
+            else {
+                return Step::Refused(format!("no memory for the word at byte {at}"));
+            };
+            let start = at.saturating_add(line.len());
+            let length = usize::try_from(length).unwrap_or(usize::MAX);
+            let end = start.saturating_add(length);
+            // The line end behind the word is read, but not looked at.
+            at = end.saturating_add(2);
+            if at > bytes.len() {
+                return Step::Short;
+            }
+            words.push(start..end);
+        }
+        Step::Command(at)
+    }
+}
+
+/// Where a file would be cut.
+#[derive(Default)]
+struct Cut {
+    /// After the last command. Servers do not count the image here: so they may cut it off.
+    whole: usize,
+    before_transaction: usize,
+}
+
+/// A line as servers read it: up to its end, or as much as fits.
+fn line_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
+    let rest = bytes.get(at..).filter(|rest| !rest.is_empty())?;
+    let rest = rest.get(..LINE_BYTES_MAX).unwrap_or(rest);
+    let end = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end.saturating_add(1));
+    rest.get(..end)
+}
+
+/// The number behind a line's mark as C reads it: blanks, a sign, the digits that are there.
+fn leading_number(line: &[u8]) -> i64 {
+    let text = line.get(1..).unwrap_or_default().trim_ascii_start();
+    let (sign, digits) = match text.split_first() {
+        Some((b'-', digits)) => (-1, digits),
+        Some((b'+', digits)) => (1, digits),
+        _ => (1, text),
+    };
+    digits
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .fold(0i64, |number, digit| {
+            let digit = i64::from(digit.wrapping_sub(b'0'));
+            number.saturating_mul(10).saturating_add(digit)
+        })
+        .saturating_mul(sign)
+}
+
+/// How many commands behind a place are whole and were not within an unfinished transaction.
+fn whole_commands_behind(bytes: &[u8], at: usize) -> u64 {
+    let mut scan = Scan::new(bytes, at);
+    let (mut count, mut queued) = (0u64, None::<u64>);
+    while let Some(piece) = scan.next_piece() {
+        if let Piece::Item(super::item::Item::Command, _) = piece {
+            let name = scan.words().next().unwrap_or_default();
+            if name.eq_ignore_ascii_case(b"multi") {
+                queued = Some(0);
+            } else if name.eq_ignore_ascii_case(b"exec") {
+                count = count.saturating_add(queued.take().unwrap_or(0));
+            } else if let Some(queued) = &mut queued {
+                *queued += 1;
+            } else {
+                count += 1;
+            }
+        }
+    }
+    count
+}

@@ -1,0 +1,400 @@
+//! What of one append-only file is kept and what is dropped, and which keys that touches.
+//!
+//! Checks report it, repairs carry it out. Always holds: only what no server can execute is dropped,
+//! and transactions that were never ended, whole; everything else stays byte by byte, in its order.
+//! An EXEC that was lost in damage is put back, as what stands behind it shows that it was written.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::command_names;
+use super::item::{Fault, FaultKind, Item};
+use super::scan::{Damage, Piece, Scan};
+use super::suspect_keys::Doubt;
+use crate::base::error::DoctorError;
+use crate::base::report::KeyName;
+
+/// What EXEC looks like in a file.
+pub const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+
+/// What shows that bytes were wiped: names and numbers have no such row.
+const WIPED: &[u8] = &[0; 4];
+
+/// Why a stretch is dropped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// It is damaged.
+    Damaged(Fault),
+    /// The file ends within a command.
+    Cut(Fault),
+    /// No server has such a command.
+    Unknown(Vec<u8>),
+    /// A transaction without its EXEC.
+    HalfTransaction,
+    /// An EXEC without its MULTI.
+    LoneExec,
+}
+
+impl Reason {
+    /// What should have stood there.
+    #[must_use]
+    pub const fn expected(&self) -> &'static str {
+        match self {
+            Self::Damaged(fault) | Self::Cut(fault) => fault.kind.expected(),
+            Self::Unknown(_) => "a command that a server has",
+            Self::HalfTransaction => "the EXEC of this transaction",
+            Self::LoneExec => "the MULTI of this EXEC",
+        }
+    }
+
+    /// Whether a crash alone may leave it, at the end of a file.
+    #[must_use]
+    pub const fn is_of_crash(&self) -> bool {
+        matches!(self, Self::Cut(_) | Self::HalfTransaction)
+    }
+}
+
+/// A stretch that is dropped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dropped {
+    /// Which bytes.
+    pub range: Range<usize>,
+    /// Why.
+    pub reason: Reason,
+    /// The keys that its commands name, as far as they can be read.
+    pub keys: Vec<KeyName>,
+    /// Whether EXEC takes its place.
+    pub is_exec: bool,
+}
+
+/// What is to be done with one file.
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// What is dropped, in the order of the file.
+    pub dropped: Vec<Dropped>,
+    /// What is known of keys at the end of the file.
+    pub doubt: Doubt,
+    /// How many commands are kept.
+    pub commands: u64,
+    /// Where each FLUSHALL and FLUSHDB stands.
+    pub flushes: Vec<usize>,
+    /// Each timestamp, with the place of its line.
+    pub timestamps: Vec<(i64, usize)>,
+    /// Whether damage may have taken away which database commands are for.
+    pub is_database_in_doubt: bool,
+}
+
+impl Plan {
+    /// Plans for the commands of a file from `at` on; `doubt` is what the files before and the file's image left,
+    /// and `step` is told how far the walk has come.
+    ///
+    /// # Errors
+    /// What `step` says.
+    pub fn of(
+        bytes: &[u8],
+        at: usize,
+        doubt: Doubt,
+        step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
+    ) -> Result<Self, DoctorError> {
+        let mut planner = Planner {
+            bytes,
+            plan: Self {
+                doubt,
+                ..Self::default()
+            },
+            database: 0,
+            in_doubt: false,
+            open: None,
+        };
+        let mut scan = Scan::new(bytes, at);
+        while let Some(piece) = scan.next_piece() {
+            match piece {
+                Piece::Damage(damage) => planner.damage(&damage),
+                Piece::Item(Item::Command, range) => {
+                    let words: Vec<&[u8]> = scan.words().collect();
+                    let end = range.end;
+                    planner.command(&words, range);
+                    step(end)?;
+                }
+                Piece::Item(Item::Timestamp(seconds), range) => {
+                    planner.plan.timestamps.push((seconds, range.start));
+                }
+                Piece::Item(Item::Annotation, _) => {}
+            }
+        }
+        Ok(planner.end())
+    }
+
+    /// What is left of a file from `at` on.
+    pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
+        let starts = std::iter::once(at).chain(self.dropped.iter().map(|one| one.range.end));
+        let ends = self
+            .dropped
+            .iter()
+            .map(|one| (one.range.start, one.is_exec));
+        let ends = ends.chain(std::iter::once((bytes.len(), false)));
+        starts.zip(ends).flat_map(move |(start, (end, is_exec))| {
+            let kept = bytes.get(start..end).unwrap_or_default();
+            let exec = if is_exec { EXEC } else { &[] };
+            [kept, exec]
+        })
+    }
+
+    /// Whether the file ends within a command, so that nobody knows what else it held.
+    #[must_use]
+    pub fn is_cut(&self) -> bool {
+        let last = self.dropped.last();
+        last.is_some_and(|one| one.reason.is_of_crash())
+    }
+
+    /// Cuts everything from `at` on, which must not be inside of a transaction.
+    pub fn cut_at(&mut self, at: usize, bytes: &[u8], reason: Reason) {
+        self.dropped.retain(|one| one.range.end <= at);
+        self.dropped.push(Dropped {
+            range: at..bytes.len(),
+            reason,
+            keys: Vec::new(),
+            is_exec: false,
+        });
+    }
+}
+
+/// A transaction whose EXEC has not come.
+struct Open {
+    start: usize,
+    keys: BTreeSet<KeyName>,
+    /// Which of the dropped stretches was the last inside of it.
+    damage: Option<usize>,
+    commands: u64,
+}
+
+struct Planner<'a> {
+    bytes: &'a [u8],
+    plan: Plan,
+    database: u64,
+    /// Whether a SELECT may have been lost since the last one.
+    in_doubt: bool,
+    open: Option<Open>,
+}
+
+impl Planner<'_> {
+    fn command(&mut self, words: &[&[u8]], range: Range<usize>) {
+        let name = words.first().copied().unwrap_or_default();
+        let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+        if is(b"multi") {
+            // Its predecessor's EXEC was lost, or nothing makes sense.
+            self.close_by_damage();
+            self.open = Some(Open {
+                start: range.start,
+                keys: BTreeSet::new(),
+                damage: None,
+                commands: 0,
+            });
+        } else if is(b"exec") {
+            match self.open.take() {
+                None => {
+                    self.drop_one(range, Reason::LoneExec, Vec::new());
+                    return;
+                }
+                Some(open) if open.damage.is_some() => self.plan.doubt.suspects.extend(open.keys),
+                Some(_) => {}
+            }
+        } else if !command_names::is_known(name) && !command_names::is_of_module(name) {
+            let mut likely = words.to_vec();
+            if let (Some(first), Some(name)) = (likely.first_mut(), command_names::undamaged(name))
+            {
+                *first = name.as_bytes();
+            }
+            let keys = self.named(&likely);
+            self.drop_one(range, Reason::Unknown(name.to_vec()), keys);
+            return;
+        } else {
+            self.note(words, range.start);
+        }
+        self.plan.commands += 1;
+        if let Some(open) = &mut self.open {
+            open.commands += 1;
+        }
+    }
+
+    /// Notes what a command does to what is known of keys.
+    fn note(&mut self, words: &[&[u8]], at: usize) {
+        let name = words.first().copied().unwrap_or_default();
+        if name.eq_ignore_ascii_case(b"select") {
+            self.database = command_names::selected(words).unwrap_or(self.database);
+            self.in_doubt = false;
+            return;
+        }
+        if command_names::is_flush(name) {
+            self.plan.flushes.push(at);
+            let is_all = name.eq_ignore_ascii_case(b"flushall");
+            self.plan.doubt.empty((!is_all).then_some(self.database));
+            return;
+        }
+        if let Some((one, other)) = command_names::swapped(words) {
+            self.plan.doubt.swap(one, other);
+            return;
+        }
+        let keys = self.named(words);
+        if self.in_doubt {
+            self.plan.is_database_in_doubt = true;
+            self.plan.doubt.suspects.extend(keys.iter().cloned());
+        } else if command_names::replaces(words) {
+            self.plan.doubt.set_anew(&keys);
+        } else {
+            let written = self.written(words);
+            self.plan.doubt.build_on(&keys, written);
+            if command_names::renames(name) {
+                self.plan.doubt.set_anew(keys.get(..1).unwrap_or_default());
+            }
+        }
+        if let Some(open) = &mut self.open {
+            open.keys.extend(keys);
+        }
+    }
+
+    fn damage(&mut self, damage: &Damage) {
+        let text = self.bytes.get(damage.range.clone()).unwrap_or_default();
+        let commands = commands_in(text);
+        let mut keys = Vec::new();
+        let mut is_exec = false;
+        for words in &commands {
+            let name = words.first().copied().unwrap_or_default();
+            is_exec |= name.eq_ignore_ascii_case(b"exec");
+            let is_readable =
+                command_names::is_known(name) && !name.eq_ignore_ascii_case(b"select");
+            if is_readable {
+                keys.extend(self.named(words));
+            } else {
+                self.in_doubt = true;
+            }
+        }
+        let is_cut = damage.is_cut_tail(self.bytes);
+        self.in_doubt |= commands.is_empty() && !is_cut;
+        let reason = match is_cut {
+            true => Reason::Cut(damage.fault),
+            false => Reason::Damaged(damage.fault),
+        };
+        self.drop_one(damage.range.clone(), reason, keys);
+        if is_exec {
+            self.close_by_damage();
+        }
+    }
+
+    fn drop_one(&mut self, range: Range<usize>, reason: Reason, keys: Vec<KeyName>) {
+        self.plan.doubt.suspects.extend(keys.iter().cloned());
+        if let Some(open) = &mut self.open
+            && !matches!(reason, Reason::Cut(_))
+        {
+            open.damage = Some(self.plan.dropped.len());
+            self.plan.doubt.suspects.extend(open.keys.iter().cloned());
+        }
+        self.plan.dropped.push(Dropped {
+            range,
+            reason,
+            keys,
+            is_exec: false,
+        });
+    }
+
+    /// Puts the EXEC of the open transaction where the last damage is, if there is one.
+    fn close_by_damage(&mut self) {
+        let damage = self.open.as_ref().and_then(|open| open.damage);
+        if let Some(dropped) = damage.and_then(|number| self.plan.dropped.get_mut(number)) {
+            dropped.is_exec = true;
+            self.open = None;
+        }
+    }
+
+    fn end(mut self) -> Plan {
+        self.close_by_damage();
+        if let Some(open) = self.open.take() {
+            // It was never executed: neither it nor what stands in it counts.
+            self.plan.commands = self.plan.commands.saturating_sub(open.commands);
+            self.plan.dropped.retain(|one| one.range.start < open.start);
+            self.plan.dropped.push(Dropped {
+                range: open.start..self.bytes.len(),
+                reason: Reason::HalfTransaction,
+                keys: open.keys.into_iter().collect(),
+                is_exec: false,
+            });
+        }
+        self.plan
+    }
+
+    fn named(&self, words: &[&[u8]]) -> Vec<KeyName> {
+        self.with_database(command_names::keys(words), words)
+    }
+
+    fn written(&self, words: &[&[u8]]) -> Vec<KeyName> {
+        self.with_database(command_names::written_keys(words), words)
+    }
+
+    /// The keys of a command with their databases: the last one of MOVE and COPY may be in another.
+    fn with_database(&self, keys: Vec<&[u8]>, words: &[&[u8]]) -> Vec<KeyName> {
+        let name = |key: &[u8]| KeyName {
+            database: self.database,
+            key: key.to_vec(),
+        };
+        let mut keys: Vec<KeyName> = keys.into_iter().map(name).collect();
+        if let Some((database, is_move)) = command_names::other_database(words)
+            && let Some(mut last) = keys.pop()
+        {
+            if is_move {
+                keys.push(last.clone());
+            }
+            last.database = database;
+            keys.push(last);
+        }
+        keys
+    }
+}
+
+/// The words that can be read in a damaged stretch, command by command: of its lines every other one, as
+/// a header stands before each word. What was wiped ends a command.
+fn commands_in(text: &[u8]) -> Vec<Vec<&[u8]>> {
+    let mut commands: Vec<Vec<&[u8]>> = vec![Vec::new()];
+    let (mut from, mut is_word, mut is_wiped) = (0, false, false);
+    let ends = memchr::memmem::find_iter(text, b"\r\n").chain(std::iter::once(text.len()));
+    for end in ends {
+        let line = text.get(from..end).unwrap_or_default();
+        // A stretch begins with the header of a command, whatever has become of it.
+        let is_start = from == 0;
+        from = end.saturating_add(2);
+        if is_start && !line.iter().all(u8::is_ascii_alphabetic) {
+            continue;
+        }
+        match line.split_first() {
+            Some((b'*', digits)) if is_number(digits) => {
+                commands.push(Vec::new());
+                (is_word, is_wiped) = (false, false);
+            }
+            _ if !is_word && !is_start => is_word = true,
+            _ => {
+                is_word = false;
+                is_wiped |= line.is_empty() || memchr::memmem::find(line, WIPED).is_some();
+                if let Some(words) = commands.last_mut().filter(|_| !is_wiped) {
+                    words.push(line);
+                }
+            }
+        }
+    }
+    commands.retain(|words| !words.is_empty());
+    commands
+}
+
+fn is_number(digits: &[u8]) -> bool {
+    !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
+}
+
+/// The fault of a file that is cut where it is whole.
+#[must_use]
+pub const fn cut_fault(at: usize) -> Fault {
+    Fault {
+        at,
+        kind: FaultKind::Cut,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,485 @@
+//! Executes what append-only files hold, as a server does that loads them: on the engine, without
+//! sockets, files or a clock.
+//!
+//! Always holds: nothing expires; a transaction is executed at its EXEC or not at all; what the engine
+//! cannot hold or execute (values of modules, some scripts) is kept beside it or counted, never passed over
+//! in silence.
+
+mod commands;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_engine::commands::CommandTable;
+use holdfast_engine::digest::{self, Digest};
+use holdfast_engine::effects::{Effects, Piece, next_piece};
+use holdfast_engine::hashing::HashSeed;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::replay::{ReplayError, replay};
+use holdfast_engine::scripts::ScriptSha;
+use holdfast_engine::values::encodings::Encodings;
+use holdfast_engine::{Caller, Engine, Keyspace};
+use holdfast_formats::parse_i64;
+use holdfast_formats::rdb::restore;
+use holdfast_resp::{Protocol, Reply};
+
+use super::command_names;
+use super::scripts::{self, Ended};
+use crate::model::{Beside, Item, Key, Value, ValueBuilder};
+
+/// More databases than any server is set up with; a number beyond is damage.
+pub(super) const DATABASES: u32 = 1024;
+/// So many are there from the beginning, as in servers: each takes memory, even without a key.
+const DATABASES_AT_FIRST: u32 = 16;
+
+/// What became of a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ran {
+    /// It was executed, or waits for its EXEC.
+    Done,
+    /// It answers an error, which servers ignore while they load.
+    Failed(String),
+    /// It is one that only a server can execute: a script, or a module's.
+    NotExecuted,
+}
+
+/// A key by its database and name.
+type Place = (u64, Vec<u8>);
+
+/// The state that commands build up.
+#[derive(Debug)]
+pub struct Replay {
+    keyspace: Keyspace,
+    table: CommandTable,
+    effects: Effects,
+    reply: Reply,
+    database: u32,
+    transaction: Option<Vec<Vec<Vec<u8>>>>,
+    /// Keys whose values the engine does not hold.
+    beside: BTreeMap<Place, Key>,
+    /// Keys that commands changed which were not executed.
+    not_executed: BTreeSet<Place>,
+    not_executed_count: u64,
+    /// Whether a script had to be stopped: no other one is run then, so that all of them end in time.
+    is_script_stopped: bool,
+    /// Of a part: the first of its commands that did not work.
+    first_failure: Option<String>,
+}
+
+impl Default for Replay {
+    fn default() -> Self {
+        Self::with_seed(HashSeed::default())
+    }
+}
+
+impl Replay {
+    /// An empty state whose tables have this seed, which is part of what a log was written for.
+    #[must_use]
+    pub fn with_seed(seed: HashSeed) -> Self {
+        Self {
+            keyspace: keyspace(seed, DATABASES_AT_FIRST),
+            table: CommandTable::default(),
+            effects: Effects::default(),
+            reply: Reply::new(Protocol::Resp2),
+            database: 0,
+            transaction: None,
+            beside: BTreeMap::new(),
+            not_executed: BTreeSet::new(),
+            not_executed_count: 0,
+            is_script_stopped: false,
+            first_failure: None,
+        }
+    }
+
+    /// Executes the effects of a batch of Holdfast's log, made at this time. Returns how many there were.
+    ///
+    /// # Errors
+    /// The state is not the one that the batch was logged for; it is of no further use then.
+    pub fn execute_batch(&mut self, body: &[u8], time_ms: i64) -> Result<usize, ReplayError> {
+        let (mut at, mut words) = (0, Vec::new());
+        while let Some(rest) = body.get(at..).filter(|rest| !rest.is_empty()) {
+            words.clear();
+            // What is malformed is told below.
+            let Ok((piece, length)) = next_piece(rest, &mut words) else {
+                break;
+            };
+            at = at.saturating_add(length);
+            let wanted = match piece {
+                Piece::Database(index) => Some(index.0).filter(|number| *number < DATABASES),
+                Piece::Command => command_names::database(&words, DATABASES),
+            };
+            if let Some(number) = wanted {
+                self.make_database(number);
+            }
+        }
+        let count = replay(&mut self.keyspace, &self.table, body, time_ms)?;
+        self.keyspace.discarded.clear();
+        Ok(count)
+    }
+
+    /// Begins a new file: its first commands are for database 0, and a transaction that the last
+    /// one left open never happened.
+    pub fn begin_file(&mut self) {
+        self.database = 0;
+        self.transaction = None;
+    }
+
+    /// Whether a transaction waits for its EXEC.
+    #[must_use]
+    pub const fn in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
+    /// The database of the commands that come next.
+    #[must_use]
+    pub fn database(&self) -> u64 {
+        self.database.into()
+    }
+
+    /// Puts what an RDB image holds.
+    pub fn put_item(&mut self, item: Item) {
+        match item {
+            Item::Key(key) => self.put(key),
+            Item::Function(source) => self.put_function(&source),
+            Item::Beside(field) => field.put(&mut self.keyspace),
+            Item::Note(_) => {}
+        }
+    }
+
+    /// Puts a key of an RDB image.
+    pub fn put(&mut self, key: Key) {
+        let database = u32::try_from(key.database).ok();
+        let Some(database) = database.filter(|number| *number < DATABASES) else {
+            self.keep_beside(key);
+            return;
+        };
+        self.make_database(database);
+        let before = std::mem::replace(&mut self.database, database);
+        let restored = Self::restore_of(&key, &mut |_, words| match self.run(words) {
+            Ran::Done => Ok(()),
+            ran => Err(ran),
+        });
+        if restored.is_err() {
+            self.keep_beside(key);
+        }
+        self.database = before;
+    }
+
+    /// Puts the source of a function library.
+    pub fn put_function(&mut self, source: &[u8]) {
+        let _is_one = self.run(&[b"FUNCTION", b"LOAD", b"REPLACE", source]);
+    }
+
+    fn keep_beside(&mut self, key: Key) {
+        self.beside.insert((key.database, key.name.clone()), key);
+    }
+
+    /// Executes one command of a file.
+    pub fn execute(&mut self, words: &[&[u8]]) -> Ran {
+        let name = words.first().copied().unwrap_or_default();
+        let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+        if is(b"multi") {
+            self.transaction = Some(Vec::new());
+        } else if is(b"exec") {
+            return self.end_transaction();
+        } else if let Some(queued) = &mut self.transaction {
+            queued.push(words.iter().map(|word| word.to_vec()).collect());
+        } else {
+            return self.execute_now(words);
+        }
+        Ran::Done
+    }
+
+    /// Executes what was queued. The answer is the first that is not good.
+    fn end_transaction(&mut self) -> Ran {
+        let queued = self.transaction.take().unwrap_or_default();
+        let mut worst = Ran::Done;
+        for command in queued {
+            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
+            let ran = self.execute_now(&words);
+            if worst == Ran::Done {
+                worst = ran;
+            }
+        }
+        worst
+    }
+
+    fn execute_now(&mut self, words: &[&[u8]]) -> Ran {
+        let name = words.first().copied().unwrap_or_default();
+        if name.eq_ignore_ascii_case(b"select") {
+            return self.select(words.get(1).copied().unwrap_or_default());
+        }
+        if command_names::changes_nothing(name) {
+            return Ran::Done;
+        }
+        self.look_beside(name, words);
+        if let Some(database) = command_names::database(words, DATABASES) {
+            self.make_database(database);
+        }
+        let is_restore = name.eq_ignore_ascii_case(b"restore");
+        let mut ran = match self.script_of(words) {
+            Some(script) => self.eval(&script, words),
+            None => self.run(words),
+        };
+        if let (Ran::Failed(_), [_, key, ttl, payload, ..]) = (&ran, words)
+            && is_restore
+            && self.restore_beside(self.database.into(), key, ttl, payload)
+        {
+            ran = Ran::Done;
+        }
+        if ran == Ran::NotExecuted {
+            self.not_executed_count += 1;
+            let database = self.database.into();
+            for key in command_names::keys(words) {
+                self.not_executed.insert((database, key.to_vec()));
+            }
+        }
+        ran
+    }
+
+    /// The script that a command runs, if it is known.
+    fn script_of(&self, words: &[&[u8]]) -> Option<Arc<[u8]>> {
+        let (name, script) = (words.first()?, words.get(1)?);
+        if name.eq_ignore_ascii_case(b"eval") {
+            return Some(Arc::from(*script));
+        }
+        let is_by_digest = name.eq_ignore_ascii_case(b"evalsha");
+        let sha = ScriptSha::read(script).filter(|_| is_by_digest)?;
+        self.keyspace.scripts.script(&sha).cloned()
+    }
+
+    fn eval(&mut self, script: &[u8], words: &[&[u8]]) -> Ran {
+        if self.is_script_stopped {
+            return Ran::NotExecuted;
+        }
+        let database = self.database;
+        let ended = scripts::eval(script, words, &mut |words, reply| {
+            let name = words.first().copied().unwrap_or_default();
+            if name.eq_ignore_ascii_case(b"select") {
+                reply.extend_from_slice(b"+OK\r\n");
+                return self.select(words.get(1).copied().unwrap_or_default());
+            }
+            let ran = self.run(words);
+            reply.extend_from_slice(self.reply.joined());
+            ran
+        });
+        // A script's own database is not that of the commands behind it.
+        self.database = database;
+        match ended {
+            Ended::Itself(ran) => ran,
+            Ended::Stopped => {
+                self.is_script_stopped = true;
+                Ran::NotExecuted
+            }
+        }
+    }
+
+    /// Keeps a value that the engine does not hold, such as a module's; whether the payload is one.
+    fn restore_beside(&mut self, database: u64, name: &[u8], ttl: &[u8], payload: &[u8]) -> bool {
+        let mut builder = ValueBuilder::default();
+        let is_read = restore(payload, &mut builder).is_ok();
+        let Some(value) = builder.finish().filter(|_| is_read) else {
+            return false;
+        };
+        self.keep_beside(Key {
+            database,
+            name: name.to_vec(),
+            // Files hold no relative times.
+            expires_at_ms: parse_i64(ttl).filter(|at| *at > 0),
+            idle_seconds: None,
+            frequency: None,
+            metadata: Vec::new(),
+            value,
+        });
+        true
+    }
+
+    fn select(&mut self, number: &[u8]) -> Ran {
+        let number = parse_i64(number).and_then(|number| u32::try_from(number).ok());
+        match number.filter(|&number| number < DATABASES) {
+            Some(number) => {
+                self.make_database(number);
+                self.database = number;
+                Ran::Done
+            }
+            None => Ran::Failed("there is no such database".to_owned()),
+        }
+    }
+
+    /// Keeps the keys beside the engine in step: one that is overwritten or deleted is gone there too.
+    fn look_beside(&mut self, name: &[u8], words: &[&[u8]]) {
+        if self.beside.is_empty() {
+            return;
+        }
+        let database = u64::from(self.database);
+        if name.eq_ignore_ascii_case(b"flushall") {
+            self.beside.clear();
+        } else if name.eq_ignore_ascii_case(b"flushdb") {
+            self.beside.retain(|(of, _), _| *of != database);
+        } else {
+            for key in command_names::keys(words) {
+                let place = (database, key.to_vec());
+                if self.beside.contains_key(&place) {
+                    if command_names::replaces(words) {
+                        self.beside.remove(&place);
+                    } else {
+                        self.not_executed.insert(place);
+                    }
+                }
+            }
+        }
+    }
+
+    fn run(&mut self, words: &[&[u8]]) -> Ran {
+        let Some((handler, skip)) = self.table.find(words) else {
+            return Ran::NotExecuted;
+        };
+        let has_enough = command_names::accepts(words);
+        if !has_enough {
+            return Ran::Failed("wrong number of arguments".to_owned());
+        }
+        self.reply.truncate(0);
+        let mut engine = Engine {
+            keyspace: &mut self.keyspace,
+            effects: &mut self.effects,
+        };
+        let outcome = engine.execute(
+            handler,
+            words,
+            skip,
+            DatabaseIndex(self.database),
+            Caller::default(),
+            &mut self.reply,
+        );
+        drop(self.effects.take());
+        self.keyspace.discarded.clear();
+        self.keyspace.notices.clear();
+        match outcome.error {
+            None => Ran::Done,
+            Some(error) => Ran::Failed(error.to_string()),
+        }
+    }
+
+    /// How many keys there are.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        let held: usize = self.databases().map(|index| self.keyspace.len(index)).sum();
+        u64::try_from(held.saturating_add(self.beside.len())).unwrap_or(u64::MAX)
+    }
+
+    /// Whether there is a key of this name.
+    #[must_use]
+    pub fn has(&self, database: u64, name: &[u8]) -> bool {
+        let index = u32::try_from(database).ok();
+        let index = index.filter(|index| *index < self.keyspace.databases_count());
+        let index = index.map(DatabaseIndex);
+        let held = index.is_some_and(|index| {
+            let key = self.keyspace.key(name);
+            self.keyspace.stored(index, key).is_some()
+        });
+        held || self.beside.contains_key(&(database, name.to_vec()))
+    }
+
+    /// The digest of one key, if the engine holds it.
+    #[must_use]
+    pub fn digest_of_key(&self, database: u64, name: &[u8]) -> Option<Digest> {
+        let index = u32::try_from(database).ok()?;
+        let is_there = index < self.keyspace.databases_count();
+        is_there.then(|| digest::of_name(&self.keyspace, DatabaseIndex(index), name))?
+    }
+
+    /// Whether there is no key.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The digest of all keys that the engine holds, and of the users: as DEBUG DIGEST of a server.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        digest::of_keyspace(&self.keyspace)
+    }
+
+    /// The digest of all keys that the engine holds.
+    #[must_use]
+    pub fn digest_of_keys(&self) -> Digest {
+        digest::of_keys(&self.keyspace)
+    }
+
+    /// Keys whose value is not known to be right, as commands changed them that were not executed.
+    pub fn not_executed(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        self.not_executed
+            .iter()
+            .map(|(database, key)| (*database, key.as_slice()))
+    }
+
+    /// Of a state that was built in parts, the first command that did not work. Servers that load an
+    /// append-only file ignore that; effects of a log always work on the state that they were logged for.
+    #[must_use]
+    pub fn first_failure(&self) -> Option<&str> {
+        self.first_failure.as_deref()
+    }
+
+    /// How many commands were not executed.
+    #[must_use]
+    pub const fn not_executed_count(&self) -> u64 {
+        self.not_executed_count
+    }
+
+    /// What an RDB file holds in fields of its own: scripts and users.
+    #[must_use]
+    pub fn fields(&self) -> Vec<Beside> {
+        Beside::all_of(&self.keyspace)
+    }
+
+    /// The sources of function libraries, by name.
+    pub fn functions(&self) -> impl Iterator<Item = &[u8]> {
+        self.keyspace
+            .scripts
+            .libraries()
+            .map(|library| library.code.as_ref())
+    }
+
+    fn databases(&self) -> impl Iterator<Item = DatabaseIndex> + use<> {
+        databases(&self.keyspace)
+    }
+
+    /// Hands over every key, database by database.
+    ///
+    /// # Errors
+    /// What `each` says.
+    ///
+    /// # Panics
+    /// Never: what the engine writes, the reader of payloads reads.
+    pub fn for_each_key<E>(&self, each: &mut dyn FnMut(Key) -> Result<(), E>) -> Result<(), E> {
+        for index in self.databases() {
+            for entry in self.keyspace.iter(index) {
+                let mut builder = ValueBuilder::default();
+                restore(&commands::payload_of(entry), &mut builder)
+                    .expect("what was written is read");
+                each(Key {
+                    database: index.0.into(),
+                    name: entry.key().to_vec(),
+                    expires_at_ms: entry.expires_at_ms(),
+                    idle_seconds: None,
+                    frequency: None,
+                    metadata: Vec::new(),
+                    value: builder.finish().unwrap_or(Value::String(Vec::new())),
+                })?;
+            }
+        }
+        self.beside.values().cloned().try_for_each(each)
+    }
+}
+
+fn keyspace(seed: HashSeed, databases_count: u32) -> Keyspace {
+    let encodings = Encodings {
+        seed,
+        ..Encodings::default()
+    };
+    Keyspace::new(databases_count, encodings, 1)
+}
+
+fn databases(keyspace: &Keyspace) -> impl Iterator<Item = DatabaseIndex> + use<> {
+    (0..keyspace.databases_count()).map(DatabaseIndex)
+}

@@ -1,0 +1,137 @@
+//! A state as the commands that build it up: on their way to temporary files and back, or into a keyspace
+//! with more databases.
+
+use holdfast_engine::Keyspace;
+use holdfast_engine::keyspace::Entry;
+use holdfast_engine::saved;
+use holdfast_formats::parse_i64;
+use holdfast_formats::rdb::{Compression, DumpWriter};
+
+use super::{DATABASES, Ran, Replay, databases, keyspace};
+use crate::base::report::printable;
+use crate::encode::rdb_value;
+use crate::model::Key;
+
+/// Stand in spilled commands for what was not executed before: how much, and which keys it changed.
+const NOT_EXECUTED_COUNT: &[u8] = b"(count)";
+const NOT_EXECUTED_KEY: &[u8] = b"(key)";
+
+/// Where commands go, with their databases.
+type Commands<'e, E> = &'e mut dyn FnMut(u64, &[&[u8]]) -> Result<(), E>;
+
+impl Replay {
+    /// Makes more databases if this one is not there. Few files need it, and early on, when there are few
+    /// keys to move.
+    pub(super) fn make_database(&mut self, number: u32) {
+        if number < self.keyspace.databases_count() {
+            return;
+        }
+        let count = number.saturating_add(1).next_power_of_two();
+        let mut more = keyspace(self.keyspace.encodings.seed, count);
+        std::mem::swap(&mut more.scripts, &mut self.keyspace.scripts);
+        std::mem::swap(&mut more.users, &mut self.keyspace.users);
+        let before = std::mem::replace(&mut self.keyspace, more);
+        let selected = self.database;
+        let moved = restore_all(&before, &mut |database, words| {
+            self.database = u32::try_from(database).unwrap_or(0);
+            match self.run(words) {
+                Ran::Done => Ok(()),
+                ran => Err(ran),
+            }
+        });
+        assert_eq!(moved, Ok(()), "the engine takes what it gave");
+        self.database = selected;
+    }
+
+    /// Hands over the command that puts a key.
+    pub(in crate::inputs::aof) fn restore_of<E>(key: &Key, each: Commands<'_, E>) -> Result<(), E> {
+        let mut payload = DumpWriter::new(Compression::None);
+        rdb_value::native(&key.value, payload.value());
+        let words = (key.name.as_slice(), key.expires_at_ms, payload.finish());
+        restore_command(key.database, words, each)
+    }
+
+    /// Hands over commands that build up this state, without functions, fields and the open transaction.
+    pub(in crate::inputs::aof) fn for_each_restore<E>(
+        &self,
+        each: Commands<'_, E>,
+    ) -> Result<(), E> {
+        restore_all(&self.keyspace, each)?;
+        for key in self.beside.values() {
+            Self::restore_of(key, each)?;
+        }
+        for (database, key) in &self.not_executed {
+            each(*database, &[NOT_EXECUTED_KEY, key])?;
+        }
+        let count = self.not_executed_count.to_string();
+        each(0, &[NOT_EXECUTED_COUNT, count.as_bytes()])
+    }
+
+    /// Executes one of the commands of `for_each_restore`, or one that was executed behind them.
+    pub(in crate::inputs::aof) fn execute_in(&mut self, database: u64, words: &[&[u8]]) {
+        match words {
+            [NOT_EXECUTED_KEY, key] => {
+                self.not_executed.insert((database, key.to_vec()));
+                return;
+            }
+            [NOT_EXECUTED_COUNT, count] => {
+                let count = parse_i64(count).and_then(|count| u64::try_from(count).ok());
+                self.not_executed_count += count.unwrap_or(0);
+                return;
+            }
+            _ => {}
+        }
+        let number = u32::try_from(database).ok();
+        if let Some(number) = number.filter(|number| *number < DATABASES) {
+            self.make_database(number);
+            self.database = number;
+            let ran = self.execute_now(words);
+            if ran != Ran::Done && self.first_failure.is_none() {
+                let name = printable(words.first().copied().unwrap_or_default());
+                self.first_failure = Some(match ran {
+                    Ran::Failed(why) => format!("`{name}` fails: {why}"),
+                    _ => format!("`{name}` is not known"),
+                });
+            }
+        } else if let [_, key, ttl, payload, ..] = words {
+            // Only images have keys in such databases.
+            self.restore_beside(database, key, ttl, payload);
+        }
+    }
+
+    /// The commands of an open transaction, which it then is no more.
+    pub(in crate::inputs::aof) fn take_transaction(&mut self) -> Option<Vec<Vec<Vec<u8>>>> {
+        self.transaction.take()
+    }
+}
+
+/// Hands over the commands that put all keys of the engine.
+fn restore_all<E>(keyspace: &Keyspace, each: Commands<'_, E>) -> Result<(), E> {
+    for index in databases(keyspace) {
+        for entry in keyspace.iter(index) {
+            let words = (entry.key(), entry.expires_at_ms(), payload_of(entry));
+            restore_command(index.0.into(), words, each)?;
+        }
+    }
+    Ok(())
+}
+
+/// A value of the engine as DUMP gives it.
+pub(super) fn payload_of(entry: &Entry) -> Vec<u8> {
+    let mut payload = DumpWriter::new(Compression::None);
+    saved::write_value(entry.value(), payload.value()).expect("memory takes every write");
+    payload.finish()
+}
+
+fn restore_command<E>(
+    database: u64,
+    (name, expires_at_ms, payload): (&[u8], Option<i64>, Vec<u8>),
+    each: Commands<'_, E>,
+) -> Result<(), E> {
+    let deadline = expires_at_ms.unwrap_or(0).to_string();
+    let deadline = deadline.as_bytes();
+    each(
+        database,
+        &[b"RESTORE", name, deadline, &payload, b"ABSTTL", b"REPLACE"],
+    )
+}

@@ -1,0 +1,473 @@
+//! All that can be had of append-only files: each file's plan, and the keys that what is kept builds up.
+//!
+//! Checks and repairs begin with it. Always holds: files are only read.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use holdfast_engine::digest::Digest;
+use holdfast_formats::rdb::RdbReader;
+use tempfile::TempDir;
+
+use super::build::{Build, Built};
+use super::command_names;
+use super::layout::{Layout, Part, Role};
+use super::plan::{Plan, Reason, cut_fault};
+use super::scan::{Piece, Scan};
+use super::suspect_keys::Doubt;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::os_memory::FileBytes;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::{Finding, KeyCounts, KeyName, Severity};
+use crate::inputs::rdb::{self, Hashes, RepairPaths, hash_of};
+use crate::model::{ImageError, read_image};
+
+/// The mark at the end of an RDB image.
+const IMAGE_END: u8 = 0xff;
+/// That mark and the checksum behind it.
+const IMAGE_END_BYTES: usize = 9;
+
+/// What is wanted of the files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Wish {
+    /// Whether to go on behind damage, and drop the damaged commands only.
+    pub past_damage: bool,
+    /// Whether to end before the last command that emptied a database.
+    pub before_flush: bool,
+    /// The last second whose commands count.
+    pub until_seconds: Option<i64>,
+}
+
+impl Wish {
+    /// Everything that can be had.
+    pub const ALL: Self = Self {
+        past_damage: true,
+        before_flush: false,
+        until_seconds: None,
+    };
+}
+
+/// One file, looked through.
+#[derive(Debug)]
+pub struct Salvaged {
+    /// The file.
+    pub part: Part,
+    /// Its bytes.
+    pub bytes: FileBytes,
+    /// Where its commands begin: behind its RDB image.
+    pub at: usize,
+    /// What is wrong with its image, and what could be saved of that.
+    pub image_damage: Option<ImageDamage>,
+    /// What is known of keys where its commands begin.
+    doubt_before: Doubt,
+    /// What to do with its commands.
+    pub plan: Plan,
+}
+
+/// A damaged RDB image.
+#[derive(Debug)]
+pub struct ImageDamage {
+    /// What is wrong with it.
+    pub findings: Vec<Finding>,
+    /// What is there of it in the end, if anything could be saved.
+    pub mended: Option<Mended>,
+}
+
+/// A repaired RDB image.
+#[derive(Debug)]
+pub struct Mended {
+    /// Its bytes.
+    pub bytes: FileBytes,
+    /// How many of its keys are lost, as far as they can be counted.
+    pub lost: u64,
+    /// Where the bytes stand until nobody needs them.
+    _folder: TempDir,
+}
+
+impl Salvaged {
+    /// The RDB image that the file begins with, repaired where it had to be; empty, if there is none.
+    #[must_use]
+    pub fn image(&self) -> &[u8] {
+        match &self.image_damage {
+            None => self.bytes.get(..self.at).unwrap_or_default(),
+            Some(damage) => damage.mended.as_ref().map_or(&[], |mended| &*mended.bytes),
+        }
+    }
+
+    /// The keys that the kept commands of a base name.
+    fn keys_named(&self) -> Hashes {
+        let mut keys = Hashes::default();
+        let mut database = 0;
+        for kept in self.plan.kept(&self.bytes, self.at) {
+            let mut scan = Scan::new(kept, 0);
+            while let Some(piece) = scan.next_piece() {
+                if let Piece::Item(super::item::Item::Command, _) = piece {
+                    let words: Vec<&[u8]> = scan.words().collect();
+                    database = command_names::selected(&words).unwrap_or(database);
+                    keys.extend(
+                        command_names::keys(&words)
+                            .iter()
+                            .map(|key| hash_of(&(database, key))),
+                    );
+                }
+            }
+        }
+        keys
+    }
+}
+
+/// The files of a layout, looked through.
+#[derive(Debug)]
+pub struct Salvage {
+    /// Those that count, in their order.
+    pub files: Vec<Salvaged>,
+    /// What their kept commands build up.
+    pub state: Built,
+    /// Keys whose value may be another than it was.
+    pub suspects: BTreeSet<KeyName>,
+    /// Whole commands that were not kept because they stand behind damage, or after what was wished.
+    pub commands_behind: u64,
+}
+
+/// What there is to be known of all keys together.
+#[derive(Debug, Default)]
+pub struct Summary {
+    /// How many of them are what.
+    pub counts: KeyCounts,
+    /// The digest of all of them, and of the users.
+    pub digest: Digest,
+    /// The digest of the suspects among them.
+    pub suspects_digest: Digest,
+    /// Keys that commands changed which only a server can execute.
+    pub not_executed: BTreeSet<KeyName>,
+}
+
+impl Salvage {
+    /// Looks at all keys once.
+    ///
+    /// # Errors
+    /// If they do not fit into memory, and temporary files cannot be read.
+    pub fn summary(&self) -> Result<Summary, DoctorError> {
+        let (mut keys, mut suspect) = (0u64, 0);
+        let mut summary = Summary::default();
+        let suspects = &self.suspects;
+        let mut is_first = true;
+        self.state.for_each_part(&mut |replay| {
+            let is_there = |key: &&KeyName| replay.has(key.database, &key.key);
+            suspect += suspects.iter().filter(is_there).count();
+            let digests = suspects
+                .iter()
+                .filter_map(|key| replay.digest_of_key(key.database, &key.key));
+            summary.suspects_digest = digests.fold(summary.suspects_digest, Digest::plus);
+            keys = keys.saturating_add(replay.len());
+            // All parts have the same users.
+            let digest = match std::mem::take(&mut is_first) {
+                true => replay.digest(),
+                false => replay.digest_of_keys(),
+            };
+            summary.digest = summary.digest.plus(digest);
+            let name = |(database, key): (u64, &[u8])| KeyName {
+                database,
+                key: key.to_vec(),
+            };
+            summary.not_executed.extend(replay.not_executed().map(name));
+            Ok(())
+        })?;
+        summary.counts = self.key_counts(keys, suspect);
+        Ok(summary)
+    }
+
+    fn key_counts(&self, keys: u64, suspect: usize) -> KeyCounts {
+        let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
+        let suspect = of_size(suspect);
+        let damages = self
+            .files
+            .iter()
+            .filter_map(|file| file.image_damage.as_ref());
+        let images = damages.filter_map(|damage| damage.mended.as_ref());
+        let lost_of_images: u64 = images.map(|mended| mended.lost).sum();
+        let lost = of_size(self.suspects.len()).saturating_sub(suspect);
+        KeyCounts {
+            good: keys.saturating_sub(suspect),
+            suspect,
+            lost: lost.saturating_add(lost_of_images),
+        }
+    }
+}
+
+/// Looks through all files that count.
+///
+/// # Errors
+/// If one cannot be read, and as `Build::begin_file`.
+pub fn salvage(
+    layout: &Layout,
+    wish: Wish,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Salvage, DoctorError> {
+    let mut files = Vec::new();
+    let mut doubt = Doubt::default();
+    for part in layout.believed() {
+        interrupt.check()?;
+        if part.bytes.is_none() || layout.is_emptied(part) {
+            doubt.lose_unnamed(Hashes::default());
+        }
+        if part.bytes.is_some() {
+            let file = look_through(layout, part, doubt, interrupt)?;
+            doubt = file.plan.doubt.clone();
+            if part.role == Role::Base && layout.is_multi_part() && file.plan.is_cut() {
+                doubt.lose_unnamed(file.keys_named());
+            }
+            files.push(file);
+        }
+    }
+    let has_times = || files.iter().any(|file| !file.plan.timestamps.is_empty());
+    if wish.until_seconds.is_some() && !has_times() {
+        return Err(DoctorError::Unsupported {
+            path: layout.folder.clone(),
+            what: "no timestamps are in it (aof-timestamp-enabled), so no time can be asked for"
+                .to_owned(),
+        });
+    }
+    let mut commands_behind = 0;
+    if let Some((number, at)) = end_of(&files, wish) {
+        commands_behind = cut(&mut files, number, at)?;
+        let last = files.last().map(|file| file.plan.doubt.clone());
+        doubt = last.unwrap_or_default();
+    }
+    let mut build = Build::new(bound, interrupt);
+    for file in &files {
+        execute(file, &mut build, interrupt)?;
+    }
+    Ok(Salvage {
+        files,
+        state: build.finish()?,
+        suspects: doubt.suspects,
+        commands_behind,
+    })
+}
+
+fn look_through(
+    layout: &Layout,
+    part: &Part,
+    mut doubt: Doubt,
+    interrupt: &Interrupt,
+) -> Result<Salvaged, DoctorError> {
+    let path = &layout.path(part);
+    let bytes = FileBytes::open(path)?;
+    let (at, image_damage) = match image_end(&bytes) {
+        Ok(at) => (at, None),
+        Err(what) => {
+            let at = commands_behind_damaged_image(&bytes);
+            let image = bytes.get(..at).unwrap_or_default();
+            (at, Some(mend(image, path, what, &mut doubt, interrupt)?))
+        }
+    };
+    let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+    let progress = Progress::new("Reading", size, interrupt);
+    let before = doubt.clone();
+    let plan = Plan::of(&bytes, at, doubt, &mut |at| {
+        bytes.passed(at);
+        progress.at(u64::try_from(at).unwrap_or(u64::MAX))
+    })?;
+    drop(progress);
+    Ok(Salvaged {
+        part: part.clone(),
+        bytes,
+        at,
+        image_damage,
+        doubt_before: before,
+        plan,
+    })
+}
+
+/// Repairs an RDB image beside everything. Its suspect keys stay in it, and `doubt` learns of them.
+fn mend(
+    image: &[u8],
+    path: &Path,
+    what: String,
+    doubt: &mut Doubt,
+    interrupt: &Interrupt,
+) -> Result<ImageDamage, DoctorError> {
+    let folder = crate::base::output_file::private_folder()
+        .tempdir()
+        .map_err(DoctorError::io("make a copy of", path))?;
+    let copy = folder.path().join("image");
+    let (mended, suspects) = (folder.path().join("mended"), folder.path().join("suspects"));
+    std::fs::write(&copy, image).map_err(DoctorError::io("copy", path))?;
+    let paths = RepairPaths {
+        output: Some(mended.clone()),
+        suspects: Some(suspects.clone()),
+        keeps_suspects: true,
+    };
+    let repair = match rdb::repair(&copy, &paths, interrupt) {
+        Ok(repair) if mended.exists() => repair,
+        Ok(_) | Err(DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }) => {
+            doubt.lose_unnamed(Hashes::default());
+            return Ok(ImageDamage {
+                findings: vec![image_finding(path, image, what)],
+                mended: None,
+            });
+        }
+        Err(error) => return Err(error),
+    };
+    if suspects.exists() {
+        rdb::for_each_name(&suspects, &mut |name| {
+            doubt.suspects.insert(name);
+        })?;
+    }
+    if repair.report.keys.lost > 0 || repair.may_lack_more {
+        let mut known = Hashes::default();
+        rdb::for_each_name(&mended, &mut |name| {
+            known.insert(hash_of(&(name.database, &name.key)));
+        })?;
+        doubt.lose_unnamed(known);
+    }
+    // The image begins where the file does.
+    let findings = repair.report.findings.into_iter().map(|finding| Finding {
+        file: path.to_path_buf(),
+        ..finding
+    });
+    Ok(ImageDamage {
+        findings: findings.collect(),
+        mended: Some(Mended {
+            bytes: FileBytes::open(&mended)?,
+            lost: repair.report.keys.lost,
+            _folder: folder,
+        }),
+    })
+}
+
+/// What is said of an image of which nothing can be saved.
+fn image_finding(path: &Path, image: &[u8], what: String) -> Finding {
+    Finding {
+        file: path.to_path_buf(),
+        offset: 0,
+        end: u64::try_from(image.len()).ok(),
+        severity: Severity::Damage,
+        expected: "an RDB image".to_owned(),
+        found: what,
+        keys: Vec::new(),
+    }
+}
+
+/// Where the commands of a file begin: behind its RDB image, if it has one.
+pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, String> {
+    if !bytes.starts_with(b"REDIS") && !bytes.starts_with(b"VALKEY") {
+        return Ok(0);
+    }
+    let size = u64::try_from(bytes.len()).ok();
+    let mut reader = RdbReader::new(&**bytes, size).map_err(|error| error.to_string())?;
+    while reader
+        .next_record()
+        .map_err(|error| error.to_string())?
+        .is_some()
+    {
+        bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
+    }
+    Ok(usize::try_from(reader.position()).unwrap_or(bytes.len()))
+}
+
+/// The same of a damaged image: the first place behind an end mark and a checksum from which commands
+/// follow one another; the end of the file, if there is none.
+fn commands_behind_damaged_image(bytes: &[u8]) -> usize {
+    let is_end = |at: &usize| {
+        let mark = at.checked_sub(IMAGE_END_BYTES);
+        mark.and_then(|mark| bytes.get(mark)) == Some(&IMAGE_END) && Scan::begins_at(bytes, *at)
+    };
+    memchr::memchr_iter(b'*', bytes)
+        .find(is_end)
+        .unwrap_or(bytes.len())
+}
+
+/// Where everything ends by a wish: in which file, and at which byte.
+fn end_of(files: &[Salvaged], wish: Wish) -> Option<(usize, usize)> {
+    let numbered = || files.iter().enumerate();
+    let damage = numbered().find_map(|(number, file)| {
+        let mut dropped = file.plan.dropped.iter();
+        let first = dropped.find(|one| !one.reason.is_of_crash())?;
+        Some((number, first.range.start))
+    });
+    let flush = numbered().rev().find_map(|(number, file)| {
+        let last = file.plan.flushes.last()?;
+        Some((number, *last))
+    });
+    let later = wish.until_seconds.and_then(|until| {
+        numbered().find_map(|(number, file)| {
+            let mut stamps = file.plan.timestamps.iter();
+            let (_, at) = stamps.find(|(seconds, _)| *seconds > until)?;
+            Some((number, *at))
+        })
+    });
+    [
+        damage.filter(|_| !wish.past_damage),
+        flush.filter(|_| wish.before_flush),
+        later,
+    ]
+    .into_iter()
+    .flatten()
+    .min()
+}
+
+/// Cuts a file at a byte and drops those behind it. How many commands that costs.
+fn cut(files: &mut Vec<Salvaged>, number: usize, at: usize) -> Result<u64, DoctorError> {
+    let before: u64 = files.iter().map(|file| file.plan.commands).sum();
+    files.truncate(number.saturating_add(1));
+    if let Some(mut file) = files.pop() {
+        // What stands before the place is planned anew, as if the file ended there: a transaction
+        // that is open there is dropped whole.
+        let head = file.bytes.get(..at).unwrap_or_default();
+        let mut plan = Plan::of(head, file.at, file.doubt_before.clone(), &mut |at| {
+            file.bytes.passed(at);
+            Ok(())
+        })?;
+        plan.cut_at(head.len(), &file.bytes, Reason::Cut(cut_fault(at)));
+        file.plan = plan;
+        files.push(file);
+    }
+    let after: u64 = files.iter().map(|file| file.plan.commands).sum();
+    Ok(before.saturating_sub(after))
+}
+
+fn execute(file: &Salvaged, build: &mut Build, interrupt: &Interrupt) -> Result<(), DoctorError> {
+    let size = u64::try_from(file.bytes.len()).unwrap_or(u64::MAX);
+    let progress = Progress::new("Executing", size, interrupt);
+    build.begin_file()?;
+    put_image(file, build)?;
+    // Less than where the command stands, if something before it is dropped.
+    let mut done = file.at;
+    for kept in file.plan.kept(&file.bytes, file.at) {
+        let mut scan = Scan::new(kept, 0);
+        while let Some(piece) = scan.next_piece() {
+            if let Piece::Item(super::item::Item::Command, range) = piece {
+                let words: Vec<&[u8]> = scan.words().collect();
+                build.execute(&words)?;
+                done = done.saturating_add(range.len());
+                file.bytes.passed(done);
+                progress.at(u64::try_from(done).unwrap_or(u64::MAX))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Puts the keys of an RDB image, up to its first damage.
+fn put_image(file: &Salvaged, build: &mut Build) -> Result<(), DoctorError> {
+    let bytes = file.image();
+    let size = u64::try_from(bytes.len()).ok();
+    let Ok(mut reader) = RdbReader::new(bytes, size) else {
+        return Ok(());
+    };
+    let mut step = |at| {
+        if file.image_damage.is_none() {
+            file.bytes.passed(usize::try_from(at).unwrap_or(0));
+        }
+        Ok(())
+    };
+    match read_image(&mut reader, &mut step, &mut |item| build.put_item(item)) {
+        // What is wrong with it is told by whoever looked for its end.
+        Ok(()) | Err(ImageError::Format(_)) => Ok(()),
+        Err(ImageError::Doctor(error)) => Err(error),
+    }
+}

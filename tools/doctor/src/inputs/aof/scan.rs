@@ -1,0 +1,300 @@
+//! A whole append-only file, or what is left of it: its items, and the stretches between them that are
+//! none. The check, the repair and the inspection walk it.
+//!
+//! Always holds: the pieces follow each other without a gap up to the end of the bytes. Behind damage
+//! the walk goes on at the first place from which known commands follow one another; commands that
+//! stand inside of a value are not mistaken for such a place if the damaged command's own frame still
+//! tells where it ends.
+
+use std::ops::Range;
+
+use memchr::memchr_iter;
+
+use super::command_names;
+use super::item::{Fault, FaultKind, Item, count_at, item_at, word_header_at};
+
+/// How many commands must follow one another behind damage for the walk to go on there.
+const CHAIN_COMMANDS: usize = 2;
+/// The same where the damaged command seems to reach beyond the end of the file. Mostly it does: then
+/// what follows is its own value, and may look like a few commands.
+const CHAIN_COMMANDS_AFTER_CUT: usize = 64;
+
+/// The next stretch of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Piece {
+    /// Something whole.
+    Item(Item, Range<usize>),
+    /// Something that no server writes.
+    Damage(Damage),
+}
+
+/// A stretch that is not whole items.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// From the start of the damaged command to the next whole item.
+    pub range: Range<usize>,
+    /// The first byte that is wrong.
+    pub fault: Fault,
+    /// The words of the damaged command that were whole.
+    pub words: Vec<Range<usize>>,
+}
+
+impl Damage {
+    /// Whether it is what a crash leaves: a file that ends within a command that is right so far.
+    #[must_use]
+    pub fn is_cut_tail(&self, bytes: &[u8]) -> bool {
+        self.fault.kind == FaultKind::Cut && self.range.end == bytes.len()
+    }
+}
+
+/// Walks over a file.
+#[derive(Debug)]
+pub struct Scan<'a> {
+    bytes: &'a [u8],
+    at: usize,
+    words: Vec<Range<usize>>,
+}
+
+impl<'a> Scan<'a> {
+    /// Begins at `at`: the start of the file, or the end of its preamble.
+    #[must_use]
+    pub const fn new(bytes: &'a [u8], at: usize) -> Self {
+        Self {
+            bytes,
+            at,
+            words: Vec::new(),
+        }
+    }
+
+    /// The words of the last piece, if that was a command.
+    pub fn words(&self) -> impl Iterator<Item = &'a [u8]> {
+        let bytes = self.bytes;
+        self.words
+            .iter()
+            .map(move |range| bytes.get(range.clone()).unwrap_or_default())
+    }
+
+    /// Where they stand.
+    pub fn word_ranges(&self) -> impl Iterator<Item = Range<usize>> {
+        self.words.iter().cloned()
+    }
+
+    /// The next piece; `None` at the end.
+    pub fn next_piece(&mut self) -> Option<Piece> {
+        if self.at >= self.bytes.len() {
+            return None;
+        }
+        let start = self.at;
+        match item_at(self.bytes, start, &mut self.words) {
+            Ok((item, end)) => {
+                self.at = end;
+                Some(Piece::Item(item, start..end))
+            }
+            Err(fault) => {
+                let words = std::mem::take(&mut self.words);
+                self.at = self.behind(start, fault);
+                Some(Piece::Damage(Damage {
+                    range: start..self.at,
+                    fault,
+                    words,
+                }))
+            }
+        }
+    }
+
+    /// Where the walk goes on behind damage that begins at `start`.
+    fn behind(&mut self, start: usize, fault: Fault) -> usize {
+        let (wanted, wanted_by_frame) = match fault.kind {
+            FaultKind::Cut => (CHAIN_COMMANDS_AFTER_CUT, CHAIN_COMMANDS_AFTER_CUT),
+            _ => (CHAIN_COMMANDS, 1),
+        };
+        if let Some(end) = self.end_by_frame(start, wanted_by_frame) {
+            return end;
+        }
+        let from = start.saturating_add(1);
+        let rest = self.bytes.get(from..).unwrap_or_default();
+        let mut candidates = memchr_iter(b'*', rest).map(|offset| from.saturating_add(offset));
+        let mut words = Vec::new();
+        candidates
+            .find(|&at| self.is_chain(at, wanted, &mut words))
+            .unwrap_or(self.bytes.len())
+    }
+
+    /// Whether commands begin at `at`, as behind an RDB image.
+    pub(super) fn begins_at(bytes: &'a [u8], at: usize) -> bool {
+        Self::new(bytes, at).is_chain(at, CHAIN_COMMANDS, &mut Vec::new())
+    }
+
+    /// Whether known commands follow one another from `at`: so many, or up to the end of the file.
+    fn is_chain(&self, mut at: usize, wanted: usize, words: &mut Vec<Range<usize>>) -> bool {
+        let mut commands = 0;
+        while commands < wanted {
+            if at == self.bytes.len() {
+                return commands > 0;
+            }
+            match item_at(self.bytes, at, words) {
+                Ok((Item::Command, end)) if self.is_known(words) => {
+                    commands += 1;
+                    at = end;
+                }
+                Ok((Item::Timestamp(_) | Item::Annotation, end)) => at = end,
+                _ => return false,
+            }
+        }
+        true
+    }
+
+    fn is_known(&self, words: &[Range<usize>]) -> bool {
+        let name = words
+            .first()
+            .and_then(|range| self.bytes.get(range.clone()));
+        name.is_some_and(|name| command_names::is_known(name) || command_names::is_of_module(name))
+    }
+
+    /// The end of a command of which one thing is wrong: its first byte, one word's header, one
+    /// word's length or end. All else of its frame must fit, and `wanted` known
+    /// commands follow.
+    fn end_by_frame(&self, start: usize, wanted: usize) -> Option<usize> {
+        let (count, mut at) = count_at(self.bytes, start).ok()?;
+        let mut faults = usize::from(self.bytes.get(start) != Some(&b'*'));
+        for left in (0..count).rev() {
+            let word = word_header_at(self.bytes, at).ok();
+            let end = word.map(|word| word.end).filter(|&end| {
+                self.bytes
+                    .get(end..)
+                    .is_some_and(|rest| rest.starts_with(b"\r\n"))
+                    && self.is_header(end.saturating_add(2), left)
+            });
+            at = match end {
+                Some(end) => end.saturating_add(2),
+                None => {
+                    faults += 1;
+                    if faults > 1 {
+                        return None;
+                    }
+                    self.next_header(at, left)?
+                }
+            };
+        }
+        let mut words = Vec::new();
+        (at == self.bytes.len() || self.is_chain(at, wanted, &mut words)).then_some(at)
+    }
+
+    /// The next place behind a line end where a header stands: of a word if words are `left`, else
+    /// of a command.
+    fn next_header(&self, at: usize, left: usize) -> Option<usize> {
+        // The header line of the damaged word itself ends before its text does.
+        let from = at.saturating_add(1);
+        let rest = self.bytes.get(from..)?;
+        memchr::memmem::find_iter(rest, b"\r\n")
+            .map(|offset| from.saturating_add(offset).saturating_add(2))
+            .find(|&at| self.is_header(at, left))
+    }
+
+    fn is_header(&self, at: usize, left: usize) -> bool {
+        match left {
+            0 => match self.bytes.get(at) {
+                None => true,
+                Some(b'*') => count_at(self.bytes, at).is_ok(),
+                Some(b'#') => item_at(self.bytes, at, &mut Vec::new()).is_ok(),
+                Some(_) => false,
+            },
+            _ => word_header_at(self.bytes, at).is_ok(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn command(words: &[&str]) -> String {
+        let mut text = format!("*{}\r\n", words.len());
+        for word in words {
+            text += &format!("${}\r\n{word}\r\n", word.len());
+        }
+        text
+    }
+
+    /// The commands that are found, and the damaged stretches, as text.
+    fn pieces(bytes: &[u8]) -> (Vec<String>, Vec<String>) {
+        let (mut commands, mut damaged) = (Vec::new(), Vec::new());
+        let mut scan = Scan::new(bytes, 0);
+        let mut at = 0;
+        while let Some(piece) = scan.next_piece() {
+            let range = match piece {
+                Piece::Item(_, range) => {
+                    let words: Vec<_> = scan.words().map(String::from_utf8_lossy).collect();
+                    commands.push(words.join(" "));
+                    range
+                }
+                Piece::Damage(damage) => {
+                    let text = bytes.get(damage.range.clone()).expect("within the file");
+                    damaged.push(String::from_utf8_lossy(text).into_owned());
+                    damage.range
+                }
+            };
+            assert_eq!(range.start, at, "no gap");
+            at = range.end;
+        }
+        assert_eq!(at, bytes.len());
+        (commands, damaged)
+    }
+
+    #[test]
+    fn only_the_damaged_command_is_lost() {
+        let whole = [
+            command(&["SET", "a", "1"]),
+            command(&["SET", "key", "0123456789"]),
+            command(&["SET", "b", "2"]),
+        ];
+        let middle = &whole[1];
+        for damaged in [
+            middle.replacen('*', "+", 1),
+            middle.replacen("*3", "*4", 1),
+            middle.replacen("*3", "*x", 1),
+            middle.replacen("$10", "$11", 1),
+            middle.replacen("$10", "$99", 1),
+            middle.replacen("$10", "$9", 1),
+            middle.replacen("$10", "x10", 1),
+            middle.replacen("$3", "$7", 1),
+            middle.replacen("\r\n", "\0\0", 1),
+            middle[..20].to_owned(),
+            "\0".repeat(600),
+        ] {
+            let text = format!("{}{damaged}{}", whole[0], whole[2]);
+            let (commands, lost) = pieces(text.as_bytes());
+            assert_eq!(commands, ["SET a 1", "SET b 2"], "{damaged:?}");
+            assert_eq!(lost, [damaged]);
+        }
+    }
+
+    #[test]
+    fn commands_inside_of_a_damaged_command_stay_inside() {
+        let inner = command(&["FLUSHALL"]) + &command(&["SET", "ghost", "1"]).repeat(8);
+        let around = command(&["SET", "mail", &inner]);
+        let damaged = around.replacen("$3\r\nSET", "$3\r\rSET", 1);
+        let text = format!("{damaged}{}", command(&["SET", "b", "2"]));
+        assert_eq!(pieces(text.as_bytes()).0, ["SET b 2"]);
+        // A file that ends within the value of its last command holds no commands there either.
+        let cut = format!("{}{around}", command(&["SET", "b", "2"]));
+        let cut = &cut.as_bytes()[..cut.len() - 40];
+        let (commands, lost) = pieces(cut);
+        assert_eq!(commands.first().map(String::as_str), Some("SET b 2"));
+        assert_eq!(lost.len(), 1, "{commands:?}");
+    }
+
+    #[test]
+    fn a_cut_tail_is_told_from_other_damage() {
+        let text = command(&["SET", "a", "1"]);
+        for (tail, want) in [(&text[..9], true), ("\0\0\0\0", false)] {
+            let text = format!("{text}{tail}");
+            let mut scan = Scan::new(text.as_bytes(), 0);
+            scan.next_piece();
+            let Some(Piece::Damage(damage)) = scan.next_piece() else {
+                panic!("the tail is damaged");
+            };
+            assert_eq!(damage.is_cut_tail(text.as_bytes()), want, "{tail:?}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! What servers differ in when they load append-only files, as questions with a yes or no for each.
+//!
+//! The simulated loader asks; so one simulation serves all servers that give the same answers.
+
+use std::collections::BTreeMap;
+
+use holdfast_formats::rdb::Dialect;
+
+use super::command_names;
+use crate::base::target::Target;
+
+/// Something that not every server takes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Question {
+    /// A folder of files with a manifest.
+    Folder,
+    /// Lines that begin with `#`.
+    Annotation,
+    /// A command of this name.
+    Command(Vec<u8>),
+    /// An RDB image of this version.
+    RedisVersion(u32),
+    /// An RDB image of Valkey's own numbering.
+    ValkeyVersion,
+    /// A value or record of this type code under the magic of Redis, or of Valkey.
+    TypeCode {
+        /// Whether the image has Valkey's magic.
+        is_valkey: bool,
+        /// The code.
+        code: u8,
+    },
+    /// A library of functions in an image.
+    Function,
+}
+
+/// Whether a server takes it.
+#[must_use]
+pub fn takes(target: Target, question: &Question) -> bool {
+    use Target::{Redis6_2, Redis7_0, Redis7_2, Redis8, Valkey8, Valkey9};
+    match question {
+        Question::Folder | Question::Annotation | Question::Function => target != Redis6_2,
+        Question::Command(name) => {
+            command_names::is_known_to(target, name) || command_names::is_of_module(name)
+        }
+        Question::RedisVersion(version) => {
+            *version
+                <= match target {
+                    Redis6_2 => 9,
+                    Redis7_0 => 10,
+                    Redis7_2 | Valkey8 | Valkey9 => 11,
+                    Redis8 => 13,
+                }
+        }
+        Question::ValkeyVersion => target == Valkey9,
+        Question::TypeCode { is_valkey, code } => {
+            *code
+                <= match (target, is_valkey) {
+                    (Redis6_2, _) => 15,
+                    (Redis7_0, _) => 19,
+                    (Redis7_2 | Valkey8, _) | (Valkey9, false) => 21,
+                    (Valkey9, true) => 22,
+                    (Redis8, _) => 26,
+                }
+        }
+    }
+}
+
+/// The question about an image's header.
+#[must_use]
+pub fn version_question(dialect: Dialect, version: u32) -> Question {
+    match dialect {
+        Dialect::Redis => Question::RedisVersion(version),
+        Dialect::Valkey => Question::ValkeyVersion,
+    }
+}
+
+/// Answers for one server, and remembers what was asked.
+#[derive(Clone, Debug)]
+pub struct Answers {
+    target: Target,
+    given: BTreeMap<Question, bool>,
+}
+
+impl Answers {
+    /// The answers of a server.
+    #[must_use]
+    pub const fn of(target: Target) -> Self {
+        Self {
+            target,
+            given: BTreeMap::new(),
+        }
+    }
+
+    /// Whether the server takes it.
+    pub fn takes(&mut self, question: Question) -> bool {
+        let target = self.target;
+        *self
+            .given
+            .entry(question)
+            .or_insert_with_key(|question| takes(target, question))
+    }
+
+    /// Whether another server would have answered the same to all that was asked.
+    #[must_use]
+    pub fn are_those_of(&self, other: Target) -> bool {
+        self.given
+            .iter()
+            .all(|(question, answer)| takes(other, question) == *answer)
+    }
+}

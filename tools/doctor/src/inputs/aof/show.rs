@@ -1,0 +1,105 @@
+//! The commands of append-only files, one by one, and the one that stands around a byte.
+
+use std::io::Write;
+use std::path::Path;
+
+use super::item::Item;
+use super::layout::Layout;
+use super::salvage::image_end;
+use super::scan::{Piece, Scan};
+use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
+use crate::base::outcome::Outcome;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::{printable, words_text};
+use crate::base::stdio::OUTPUT;
+use crate::inputs::rdb;
+
+/// Lists all commands in the order in which they count, each with its file's name and its place there.
+///
+/// # Errors
+/// If they cannot be read, or what is printed finds no taker.
+pub fn list_commands(
+    path: &Path,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let layout = Layout::of(path)?;
+    let mut outcome = Outcome::Good;
+    for part in layout.believed() {
+        let path = layout.path(part);
+        let bytes = FileBytes::open(&path)?;
+        let at = image_end(&bytes).unwrap_or(bytes.len());
+        let name = printable(&part.name);
+        let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        let progress = Progress::new("Reading", size, interrupt);
+        let mut scan = Scan::new(&bytes, at);
+        while let Some(piece) = scan.next_piece() {
+            let (start, text) = match piece {
+                Piece::Item(Item::Command, range) => (range.start, words_text(scan.words())),
+                Piece::Item(Item::Timestamp(seconds), range) => {
+                    (range.start, format!("(from Unix second {seconds} on)"))
+                }
+                Piece::Item(Item::Annotation, _) => continue,
+                Piece::Damage(damage) => {
+                    outcome = Outcome::Damaged;
+                    let end = damage.range.end;
+                    (damage.range.start, format!("(damaged up to byte {end})"))
+                }
+            };
+            bytes.passed(start);
+            progress.at(u64::try_from(start).unwrap_or(u64::MAX))?;
+            writeln!(out, "{name} {start}: {text}")
+                .map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
+        }
+    }
+    Ok(outcome)
+}
+
+/// Prints the bytes around `offset` of one file, and the command that they belong to with all its words.
+///
+/// # Errors
+/// If it cannot be read, is shorter, or what is printed finds no taker.
+pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outcome, DoctorError> {
+    let bytes = FileBytes::open(path)?;
+    let wanted = usize::try_from(offset).unwrap_or(usize::MAX);
+    let begins = image_end(&bytes).unwrap_or(bytes.len());
+    if wanted < begins {
+        return rdb::show_offset(path, offset, out);
+    }
+    let mut scan = Scan::new(&bytes, begins);
+    let mut fields = Vec::new();
+    let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
+    while let Some(piece) = scan.next_piece() {
+        let (range, text) = match piece {
+            Piece::Item(Item::Command, range) => {
+                let count = scan.words().count();
+                (range, format!("a command of {count} words"))
+            }
+            Piece::Item(Item::Timestamp(seconds), range) => (
+                range,
+                format!("what follows is from Unix second {seconds} on"),
+            ),
+            Piece::Item(Item::Annotation, range) => (range, "an annotation".to_owned()),
+            Piece::Damage(damage) => {
+                let at = damage.fault.at;
+                (
+                    damage.range,
+                    format!("damaged: the first byte that is wrong is {at}"),
+                )
+            }
+        };
+        bytes.passed(range.start);
+        if range.end <= wanted {
+            continue;
+        }
+        fields.push((of_size(range.start), of_size(range.end), text));
+        for word in scan.word_ranges() {
+            let text = bytes.get(word.clone()).map_or_else(String::new, printable);
+            fields.push((of_size(word.start), of_size(word.end), format!("  {text}")));
+        }
+        break;
+    }
+    rdb::print_fields(path, offset, &fields, out)?;
+    Ok(Outcome::Good)
+}

@@ -1,0 +1,333 @@
+//! What a path holds, told by content and never by name alone.
+//!
+//! Called by every command first. Always holds: only the first bytes of a file and the names in a
+//! directory are looked at; whether the rest is what the beginning promises is a check's to say.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use holdfast_formats::crc64;
+use holdfast_wal::archive::ArchivedSegment;
+
+use super::aof::layout::Layout;
+use crate::base::error::DoctorError;
+use crate::base::output_file::folder_of;
+use crate::model::has_commands_behind;
+
+/// How much of a file's beginning is looked at.
+const BEGINNING_BYTES: usize = 4096;
+/// Larger files are not taken for a DUMP payload: a value has at most 512 MiB and a little.
+const PAYLOAD_BYTES_MAX: u64 = 600 * 1024 * 1024;
+/// Type byte, one byte of value, version and checksum.
+const PAYLOAD_BYTES_MIN: u64 = 12;
+/// What servers call their RDB file unless told otherwise.
+pub(crate) const RDB_NAME: &str = "dump.rdb";
+/// How the names of manifests end.
+const MANIFEST_ENDING: &str = ".manifest";
+/// How files begin that zstd, gzip, xz, bzip2 or lz4 have packed.
+const PACKED_MAGICS: [&[u8]; 5] = [
+    b"\x28\xb5\x2f\xfd",
+    b"\x1f\x8b\x08",
+    b"\xfd7zXZ\0",
+    b"BZh",
+    b"\x04\x22\x4d\x18",
+];
+/// How Holdfast's log segments begin.
+const SEGMENT_MAGIC: &[u8] = b"HFWAL\0\0";
+/// How many digits the name of a log's archive has.
+const LOG_ID_DIGITS: usize = 32;
+/// The highest type code of any server.
+const TYPE_CODE_MAX: u8 = 26;
+/// The lowest opcode of a record that is no key.
+const OPCODE_MIN: u8 = 243;
+
+/// What a path holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InputKind {
+    /// An RDB file, or an append-only file that begins with one: its reader finds out.
+    Rdb,
+    /// Records of an RDB file without its header.
+    RdbWithoutHeader,
+    /// Commands of an append-only file.
+    Aof,
+    /// One value as DUMP gives it, its trailer right.
+    DumpPayload,
+    /// Keys as JSON, one object a line.
+    JsonLines,
+    /// A segment of Holdfast's log.
+    Segment,
+    /// The directory of Holdfast's log.
+    Log,
+    /// An archive of Holdfast's log, or the directory of several.
+    Archive,
+    /// A directory of append-only files, with or without its manifest.
+    AofDirectory,
+    /// Holdfast's data directory.
+    DataDirectory,
+    /// A file that was packed, as segments in an archive are.
+    Packed,
+    /// An empty file.
+    Empty,
+    /// None of these.
+    Unknown,
+}
+
+impl InputKind {
+    /// Whether it holds commands as servers append them.
+    #[must_use]
+    pub const fn is_append_only(self) -> bool {
+        matches!(self, Self::Aof | Self::AofDirectory)
+    }
+
+    /// Whether it is of Holdfast's own log.
+    #[must_use]
+    pub const fn is_of_log(self) -> bool {
+        matches!(
+            self,
+            Self::Segment | Self::Log | Self::Archive | Self::DataDirectory
+        )
+    }
+
+    /// What to call it in a sentence.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Rdb => "an RDB file",
+            Self::RdbWithoutHeader => "an RDB file without its header",
+            Self::Aof => "an append-only file",
+            Self::DumpPayload => "a DUMP payload",
+            Self::JsonLines => "a file of JSON lines",
+            Self::Segment => "a segment of Holdfast's log",
+            Self::Log => "the directory of Holdfast's log",
+            Self::Archive => "an archive of Holdfast's log",
+            Self::AofDirectory => "a directory of append-only files",
+            Self::DataDirectory => "Holdfast's data directory",
+            Self::Packed => "a packed file (unpack it; of Holdfast's archive, name the directory)",
+            Self::Empty => "an empty file",
+            Self::Unknown => "a file of unknown kind",
+        }
+    }
+}
+
+/// What stands for an input: of a server's directory without append-only files, its RDB file.
+///
+/// # Errors
+/// If it cannot be read, or is a pipe, in which nothing can be looked for.
+pub fn place_of(path: &Path) -> Result<PathBuf, DoctorError> {
+    let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
+    if !metadata.is_dir() && !metadata.is_file() {
+        return Err(DoctorError::Unsupported {
+            path: path.to_path_buf(),
+            what: "a pipe or device cannot be looked into; write it to a file first".to_owned(),
+        });
+    }
+    // Whoever names a manifest, as for redis-check-aof, means the files that it names.
+    if metadata.is_file() && path.to_string_lossy().ends_with(MANIFEST_ENDING) {
+        return Ok(folder_of(path).to_path_buf());
+    }
+    let image = path.join(RDB_NAME);
+    let is_of_server = metadata.is_dir() && image.is_file();
+    match is_of_server && kind_of(path, recognise(path)?)? == InputKind::Unknown {
+        true => Ok(image),
+        false => Ok(path.to_path_buf()),
+    }
+}
+
+/// The kind of an input whose beginning or name does not tell all: an RDB file that says that it is
+/// the preamble of an append-only file, and a server's folder with append-only files in it.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn kind_of(path: &Path, kind: InputKind) -> Result<InputKind, DoctorError> {
+    Ok(match kind {
+        InputKind::Rdb if has_commands_behind(path)? => InputKind::Aof,
+        InputKind::Unknown if path.is_dir() => match Layout::of(path) {
+            Ok(_) => InputKind::AofDirectory,
+            // It is none of those folders, and was taken for a file.
+            Err(DoctorError::Io { source, .. }) if source.kind() == ErrorKind::IsADirectory => kind,
+            Err(error @ DoctorError::Io { .. }) => return Err(error),
+            Err(_) => kind,
+        },
+        kind => kind,
+    })
+}
+
+/// Looks at what `path` holds.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn recognise(path: &Path) -> Result<InputKind, DoctorError> {
+    let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
+    if metadata.is_dir() {
+        return recognise_directory(path);
+    }
+    let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
+    let mut beginning = Vec::with_capacity(BEGINNING_BYTES);
+    Read::by_ref(&mut file)
+        .take(BEGINNING_BYTES as u64)
+        .read_to_end(&mut beginning)
+        .map_err(DoctorError::io("read", path))?;
+    if let Some(kind) = by_beginning(&beginning) {
+        return Ok(kind);
+    }
+    if is_payload(&mut file, metadata.len()).map_err(DoctorError::io("read", path))? {
+        return Ok(InputKind::DumpPayload);
+    }
+    Ok(if begins_like_records(&beginning) {
+        InputKind::RdbWithoutHeader
+    } else {
+        InputKind::Unknown
+    })
+}
+
+/// What a file's first bytes say for certain.
+fn by_beginning(beginning: &[u8]) -> Option<InputKind> {
+    if beginning.is_empty() {
+        return Some(InputKind::Empty);
+    }
+    if beginning.starts_with(b"REDIS") || beginning.starts_with(b"VALKEY") {
+        return Some(InputKind::Rdb);
+    }
+    if PACKED_MAGICS
+        .iter()
+        .any(|magic| beginning.starts_with(magic))
+    {
+        return Some(InputKind::Packed);
+    }
+    if beginning.starts_with(SEGMENT_MAGIC) {
+        return Some(InputKind::Segment);
+    }
+    if beginning.starts_with(b"{\"") {
+        return Some(InputKind::JsonLines);
+    }
+    let is_command =
+        beginning.starts_with(b"*") && beginning.get(1).is_some_and(u8::is_ascii_digit);
+    let is_annotation = beginning.starts_with(b"#TS:");
+    (is_command || is_annotation).then_some(InputKind::Aof)
+}
+
+/// Whether the whole file is one value with a version and a checksum that is right.
+fn is_payload(file: &mut File, size: u64) -> std::io::Result<bool> {
+    if !(PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&size) {
+        return Ok(false);
+    }
+    file.seek(SeekFrom::Start(0))?;
+    let mut summed = Read::by_ref(file).take(size - 8);
+    let mut crc = 0;
+    let mut buffer = [0; 64 * 1024];
+    let mut first = None;
+    loop {
+        match summed.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(count) => {
+                crc = crc64(crc, &buffer[..count]);
+                first = first.or(buffer.first().copied());
+            }
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let mut stored = [0; 8];
+    file.read_exact(&mut stored)?;
+    let is_value = first.is_some_and(|code| code <= TYPE_CODE_MAX || code == OPCODE_MIN);
+    Ok(is_value && crc == u64::from_le_bytes(stored))
+}
+
+/// Whether a file may be records, or a header that is no longer one and records behind it.
+fn begins_like_records(beginning: &[u8]) -> bool {
+    let is_record = |byte: &u8| *byte <= TYPE_CODE_MAX || *byte >= OPCODE_MIN;
+    [0, 9]
+        .iter()
+        .any(|at| beginning.get(*at).is_some_and(is_record))
+}
+
+fn recognise_directory(path: &Path) -> Result<InputKind, DoctorError> {
+    let names: Vec<PathBuf> = fs::read_dir(path)
+        .and_then(|entries| {
+            entries
+                .map(|entry| entry.map(|entry| entry.path()))
+                .collect()
+        })
+        .map_err(DoctorError::io("list", path))?;
+    let ends_in = |end: &str| {
+        names
+            .iter()
+            .any(|name| name.to_string_lossy().ends_with(end))
+    };
+    let is_named = |wanted: &str| names.iter().any(|name| name.ends_with(wanted));
+    Ok(
+        if is_named("identity") || (is_named("wal") && path.join("wal").is_dir()) {
+            InputKind::DataDirectory
+        } else if ends_in(".seg") {
+            InputKind::Log
+        } else if names.iter().any(|name| is_of_archive(name)) {
+            InputKind::Archive
+        } else if [".manifest", ".base.rdb", ".base.aof", ".incr.aof"]
+            .into_iter()
+            .any(ends_in)
+        {
+            InputKind::AofDirectory
+        } else {
+            InputKind::Unknown
+        },
+    )
+}
+
+/// Whether a path is a file of an archive, or the directory of one log's archive.
+fn is_of_archive(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_directory = || name.len() == LOG_ID_DIGITS && path.is_dir();
+    let is_hexadecimal = || name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    ArchivedSegment::of_name(&name).is_some() || (is_directory() && is_hexadecimal())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kind_of(bytes: &[u8]) -> InputKind {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("input");
+        fs::write(&path, bytes).expect("a file");
+        recognise(&path).expect("readable")
+    }
+
+    #[test]
+    fn files_are_recognised_by_their_content() {
+        let mut payload = b"\x00\x01a\x0a\x00".to_vec();
+        payload.extend(crc64(0, &payload).to_le_bytes());
+        for (bytes, want) in [
+            (&b""[..], InputKind::Empty),
+            (b"REDIS0011\xff", InputKind::Rdb),
+            (b"VALKEY080\xff", InputKind::Rdb),
+            (b"REDIS", InputKind::Rdb),
+            (b"*1\r\n$4\r\nPING\r\n", InputKind::Aof),
+            (b"#TS:1700000000\r\n", InputKind::Aof),
+            (b"HFWAL\0\0\x01", InputKind::Segment),
+            (&payload, InputKind::DumpPayload),
+            (b"\xfe\x00\x00\x01a\x01b", InputKind::RdbWithoutHeader),
+            (b"{\"db\":0,\"key\":\"a\"}\n", InputKind::JsonLines),
+            (b"\x1f\x8b\x08\0", InputKind::Packed),
+            (b"<html></html>", InputKind::Unknown),
+        ] {
+            assert_eq!(kind_of(bytes), want, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn directories_are_recognised_by_the_names_in_them() {
+        for (name, want) in [
+            ("appendonly.aof.manifest", InputKind::AofDirectory),
+            ("appendonly.aof.1.base.rdb", InputKind::AofDirectory),
+            ("identity", InputKind::DataDirectory),
+            ("0000000000000001.seg", InputKind::Log),
+            ("0000000000000001.seg.zst", InputKind::Archive),
+            ("holiday.jpg", InputKind::Unknown),
+        ] {
+            let folder = tempfile::tempdir().expect("a folder");
+            fs::write(folder.path().join(name), b"").expect("a file");
+            assert_eq!(recognise(folder.path()).expect("readable"), want, "{name}");
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Segments that are archived: what is in them, and whether they are whole and follow one another.
+
+use std::path::Path;
+
+use holdfast_wal::archive::{ArchivedSegment, History};
+use holdfast_wal::{GroupId, WalError};
+
+use super::summary::{End, LogSummary};
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, Report, Severity};
+use crate::inputs::log::Origin;
+
+/// The group of Raft's own log.
+const GROUP: GroupId = GroupId(0);
+
+/// What an archive holds.
+///
+/// # Errors
+/// If it cannot be read, or holds several logs.
+pub fn summary_of_archive(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorError> {
+    let (summary, gaps) = read(path, interrupt)?;
+    let is_whole = gaps.iter().all(|gap| gap.is_open_end);
+    let faults: Vec<String> = gaps.into_iter().map(|gap| gap.what).collect();
+    Ok(LogSummary {
+        end: match is_whole {
+            true => End::Clean,
+            false => End::Damaged,
+        },
+        fault: faults.join("; "),
+        ..summary
+    })
+}
+
+/// Checks an archive.
+///
+/// # Errors
+/// As `summary_of_archive`.
+pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    let (_, gaps) = read(path, interrupt)?;
+    let mut report = Report::new(path, "an archive of Holdfast's log");
+    for Gap { is_open_end, what } in gaps {
+        let (severity, expected) = match is_open_end {
+            true => (Severity::Note, OPEN_END),
+            false => (Severity::Damage, "every entry up to the last"),
+        };
+        report.add(Finding {
+            file: path.to_path_buf(),
+            offset: 0,
+            end: None,
+            severity,
+            expected: expected.to_owned(),
+            found: what,
+            keys: Vec::new(),
+        });
+    }
+    Ok(report)
+}
+
+/// The last frame of nearly every segment goes on in the next.
+const OPEN_END: &str =
+    "entries whose frame goes on in the log, which is not looked at, or is damaged";
+
+/// Entries that the archive does not give.
+struct Gap {
+    /// Whether the log behind the archive may give them.
+    is_open_end: bool,
+    what: String,
+}
+
+/// Whether all that is missing behind an index begins in the last segments, of which none is missing: its
+/// frame may go on behind the archive.
+pub(crate) fn may_go_on(archived: &[ArchivedSegment], reached: u64) -> bool {
+    let ends_before = |one: &ArchivedSegment| {
+        let indexes = one.indexes.as_ref();
+        indexes.is_none_or(|indexes| *indexes.end() <= reached)
+    };
+    let at = archived.iter().position(|one| !ends_before(one));
+    let tail = archived.get(at.unwrap_or(archived.len())..);
+    let tail = tail.unwrap_or_default();
+    let follows = |pair: &[ArchivedSegment]| {
+        let [one, next] = pair else { return true };
+        one.sequence.checked_add(1) == Some(next.sequence)
+    };
+    let begins_in = |one: &ArchivedSegment| {
+        let indexes = one.indexes.as_ref();
+        indexes.is_none_or(|indexes| *indexes.start() <= reached.saturating_add(1))
+    };
+    tail.first().is_none_or(begins_in) && tail.windows(2).all(follows)
+}
+
+/// Reads all of it; returns what is missing in words, too.
+fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), DoctorError> {
+    let history = Origin::open(path, None, &[])?.history()?;
+    let archived = history.archived();
+    let mut summary = LogSummary {
+        segments: archived.len(),
+        ..LogSummary::default()
+    };
+    if let Some(last) = archived.last() {
+        summary.place = (last.file_name(), 0);
+    }
+    let mut gaps = Vec::new();
+    let Some(end) = last_archived(archived) else {
+        return Ok((summary, gaps));
+    };
+    let mut due = start_behind(archived, 0);
+    while let Some(start) = due.filter(|start| *start <= end) {
+        let (reached, why) = read_run(&history, start, end, &mut summary, interrupt)?;
+        if reached == Some(end) {
+            break;
+        }
+        let behind = reached.map_or(start, |reached| reached + 1);
+        let is_open_end = may_go_on(archived, behind - 1);
+        if is_open_end {
+            let what = format!("entries {behind} to {end} are not whole: {why}");
+            gaps.push(Gap { is_open_end, what });
+            break;
+        }
+        due = start_behind(archived, behind.max(start + 1));
+        let until = due.map_or(end, |next| next - 1);
+        let what = format!("entries {behind} to {until} are missing or damaged: {why}");
+        gaps.push(Gap { is_open_end, what });
+    }
+    Ok((summary, gaps))
+}
+
+/// Reads as far as the segments follow one another.
+fn read_run(
+    history: &History,
+    start: u64,
+    end: u64,
+    summary: &mut LogSummary,
+    interrupt: &Interrupt,
+) -> Result<(Option<u64>, String), DoctorError> {
+    let mut last = None;
+    let visited = history.for_each_entry(GROUP, start..=end, |entry| {
+        interrupt.check().map_err(|_| WalError::Closed)?;
+        summary.records += 1;
+        summary.add_entry(&entry);
+        last = Some(entry.index);
+        Ok(())
+    });
+    interrupt.check()?;
+    let why = match visited {
+        Ok(end) => end.reason,
+        Err(error) => error.to_string(),
+    };
+    Ok((last, why))
+}
+
+/// The first index of the first segment that begins at or behind this one.
+fn start_behind(archived: &[ArchivedSegment], index: u64) -> Option<u64> {
+    let starts = archived.iter().filter_map(|one| one.indexes.as_ref());
+    starts
+        .map(|range| *range.start())
+        .find(|start| *start >= index)
+}
+
+/// The last index that the names speak of.
+pub(crate) fn last_archived(archived: &[ArchivedSegment]) -> Option<u64> {
+    let mut ranges = archived.iter().rev().filter_map(|one| one.indexes.as_ref());
+    ranges.next().map(|range| *range.end())
+}

@@ -1,0 +1,136 @@
+//! `check` of Holdfast's own files: what a node that is started on them would refuse or pass over.
+
+use std::fs;
+use std::path::Path;
+
+use super::read_only::ReadOnly;
+use super::summary::{End, summary};
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, Report, Severity};
+use crate::inputs::rdb;
+
+const IDENTITY: &str = "identity";
+const CHECKSUM: &str = "crc32 ";
+const REFUSES: &str = "a node refuses to start without it";
+
+/// Checks a segment, a log's directory, or a data directory with its identity and snapshots.
+///
+/// # Errors
+/// If it cannot be read, or no segment is one.
+pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    let mut report = Report::new(path, "Holdfast's log");
+    if path.join("wal").is_dir() {
+        check_identity(&path.join(IDENTITY), &mut report)?;
+        report.counts_keys = check_snapshots(path, &mut report, interrupt)?;
+        let keys = match report.counts_keys {
+            true => "the keys are those of its newest snapshot",
+            false => {
+                "it has no snapshot yet, all keys are in its log (`inspect --keys` lists them)"
+            }
+        };
+        report.kind = format!("Holdfast's data directory; {keys}");
+    } else {
+        report.counts_keys = false;
+    }
+    let summary = summary(path, interrupt)?;
+    let storage = ReadOnly::open(path).map_err(DoctorError::io("read", path))?;
+    for (file, found, whole) in storage.cut().map_err(DoctorError::io("read", path))? {
+        report.add(Finding {
+            file,
+            offset: found,
+            end: None,
+            severity: Severity::Damage,
+            expected: format!("a segment of {whole} bytes: {REFUSES}"),
+            found: format!("{found} bytes"),
+            keys: Vec::new(),
+        });
+    }
+    let (severity, expected) = match summary.end {
+        End::Clean => return Ok(report),
+        End::Torn => (
+            Severity::Note,
+            "a whole frame, or nothing: a node cuts it off, as it was never promised".to_owned(),
+        ),
+        End::Damaged => (
+            Severity::Damage,
+            format!("a whole frame, as it was promised: {REFUSES}"),
+        ),
+    };
+    report.add(Finding {
+        file: storage.path(&summary.place.0),
+        offset: summary.place.1,
+        end: None,
+        severity,
+        expected,
+        found: summary.fault,
+        keys: Vec::new(),
+    });
+    Ok(report)
+}
+
+/// The lines of an identity end with the checksum of those before.
+fn check_identity(path: &Path, report: &mut Report) -> Result<(), DoctorError> {
+    let bytes = match fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => return Err(DoctorError::io("read", path)(error)),
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let lines = text.trim_end().rsplit_once('\n');
+    let is_whole = lines.is_some_and(|(body, last)| {
+        let sum = crc32fast::hash(format!("{body}\n").as_bytes());
+        last == format!("{CHECKSUM}{sum:08x}")
+    });
+    if is_whole {
+        return Ok(());
+    }
+    let found = if bytes.is_empty() {
+        "no such file".to_owned()
+    } else {
+        format!("{} bytes that its checksum does not fit", bytes.len())
+    };
+    report.add(Finding {
+        file: path.to_path_buf(),
+        offset: 0,
+        end: None,
+        severity: Severity::Damage,
+        expected: format!("whose data directory it is: {REFUSES}"),
+        found,
+        keys: Vec::new(),
+    });
+    Ok(())
+}
+
+/// Checks the snapshots of a data directory; says whether there are any.
+fn check_snapshots(
+    folder: &Path,
+    report: &mut Report,
+    interrupt: &Interrupt,
+) -> Result<bool, DoctorError> {
+    let failed = || DoctorError::io("list", folder);
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(folder).map_err(failed())? {
+        let path = entry.map_err(failed())?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if name.starts_with("snapshot-") && name.ends_with(".rdb") {
+            paths.push(path);
+        }
+    }
+    paths.sort();
+    let has_any = !paths.is_empty();
+    for path in paths {
+        let of_snapshot = rdb::check(&path, interrupt)?;
+        for mut finding in of_snapshot.findings {
+            let notes =
+                "; a node passes over this snapshot as long as its log reaches an older one";
+            if finding.severity == Severity::Damage {
+                finding.expected.push_str(notes);
+            }
+            report.add(finding);
+        }
+        // The keys of the newest one stand for the directory.
+        report.keys = of_snapshot.keys;
+    }
+    Ok(has_any)
+}

@@ -1,0 +1,96 @@
+//! The commands in a log, one by one, each with the index and the time of its entry: what `restore` is asked for.
+
+use std::io::Write;
+use std::path::Path;
+
+use holdfast_engine::effects::{Piece, next_piece};
+use holdfast_wal::{Entry, GroupId, WalError};
+
+use super::summary::{Batch, KIND_BLANK, KIND_PROPOSAL, summary};
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::words_text;
+use crate::base::stdio::OUTPUT;
+use crate::inputs::log::Origin;
+
+/// The group of Raft's own log.
+const GROUP: GroupId = GroupId(0);
+
+/// Lists the entries of a log, or of an archive and the log behind it.
+///
+/// # Errors
+/// If it cannot be read, or what is printed finds no taker.
+pub fn list_commands(
+    path: &Path,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let history = Origin::open(path, None, &[])?.history()?;
+    let archived = history.archived().iter();
+    let mut starts = archived.filter_map(|one| one.indexes.as_ref().map(|range| *range.start()));
+    let first = match starts.next() {
+        Some(first) => Some(first),
+        None => summary(path, interrupt)?.indexes.map(|(first, _)| first),
+    };
+    let Some(first) = first else {
+        return Ok(Outcome::Good);
+    };
+    let mut failed = None;
+    let visited = history.for_each_entry(GROUP, first..=u64::MAX, |entry| {
+        let printed = interrupt.check().and_then(|()| {
+            print(&entry, out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
+        });
+        printed.map_err(|error| {
+            failed = Some(error);
+            WalError::Closed
+        })
+    });
+    match (failed, visited) {
+        (Some(error), _) => Err(error),
+        (None, Ok(_)) => Ok(Outcome::Good),
+        (None, Err(error)) => Err(DoctorError::NothingDone {
+            path: path.to_path_buf(),
+            what: error.to_string(),
+        }),
+    }
+}
+
+fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
+    let (index, term) = (entry.index, entry.term);
+    if entry.kind.0 != KIND_PROPOSAL {
+        let what = match entry.kind.0 {
+            KIND_BLANK => "a leader begins",
+            _ => "the members change",
+        };
+        return writeln!(out, "{index}: ({what}, term {term})");
+    }
+    let Some(batch) = Batch::of(&entry.payload) else {
+        return writeln!(out, "{index}: (not a batch of this version)");
+    };
+    let time_ms = batch.time_ms;
+    if batch.parts != 1 {
+        // Its commands may begin in one entry and end in the next.
+        return writeln!(
+            out,
+            "{index} {time_ms}: (one of {} parts of a batch)",
+            batch.parts
+        );
+    }
+    let (mut rest, mut words, mut database) = (batch.body, Vec::new(), 0);
+    while !rest.is_empty() {
+        words.clear();
+        let Ok((piece, length)) = next_piece(rest, &mut words) else {
+            return writeln!(out, "{index} {time_ms}: (what follows is no command)");
+        };
+        match piece {
+            Piece::Database(number) => database = number.0,
+            Piece::Command => {
+                let text = words_text(words.iter().copied());
+                writeln!(out, "{index} {time_ms} db {database}: {text}")?;
+            }
+        }
+        rest = rest.get(length..).unwrap_or_default();
+    }
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! The files of a log as the log's own reader wants them, without any way to change them.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use holdfast_wal::SegmentHeader;
+use holdfast_wal::storage::{PlainSegment, ReadableStorage, SegmentFile};
+
+/// How much of a segment is its header.
+const HEADER_BYTES: usize = 4096;
+const SEGMENT_ENDING: &str = ".seg";
+
+/// One segment, or all of a directory.
+#[derive(Debug)]
+pub(crate) struct ReadOnly {
+    folder: PathBuf,
+    names: Vec<String>,
+}
+
+impl ReadOnly {
+    /// Looks for the segments below a path: a segment, a log's directory, or a data directory.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        let folder = match path.join("wal") {
+            inner if inner.is_dir() => inner,
+            _ => path.to_path_buf(),
+        };
+        let (folder, mut names) = if folder.is_dir() {
+            let mut names = Vec::new();
+            for entry in folder.read_dir()? {
+                names.push(entry?.file_name().to_string_lossy().into_owned());
+            }
+            (folder, names)
+        } else {
+            let name = path.file_name().unwrap_or_default();
+            let parent = crate::base::output_file::folder_of(path).to_path_buf();
+            (parent, vec![name.to_string_lossy().into_owned()])
+        };
+        names.retain(|name| name.ends_with(SEGMENT_ENDING));
+        names.sort();
+        Ok(Self { folder, names })
+    }
+
+    /// How many segments there are.
+    pub(crate) fn len(&self) -> usize {
+        self.names.len()
+    }
+
+    /// How long all of them are together.
+    pub(crate) fn bytes(&self) -> io::Result<u64> {
+        let size = |name: &String| Ok(self.path(name).metadata()?.len());
+        self.names.iter().map(size).sum()
+    }
+
+    /// Where a segment lies.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.join(name)
+    }
+
+    /// The segments that are shorter than they were made: where, how long they are, and how long they were.
+    pub(crate) fn cut(&self) -> io::Result<Vec<(PathBuf, u64, u64)>> {
+        let mut cut = Vec::new();
+        for name in &self.names {
+            let path = self.path(name);
+            let segment = PlainSegment::open(&path)?;
+            if segment.is_cut() {
+                cut.push((path, segment.found_bytes, segment.whole_bytes));
+            }
+        }
+        Ok(cut)
+    }
+
+    /// The id of the log, by the first header that is whole.
+    pub(crate) fn log_id(&self) -> io::Result<Option<[u8; 16]>> {
+        for name in &self.names {
+            let file = File::open(self.path(name))?;
+            let mut block = vec![0; HEADER_BYTES];
+            if file.read_exact_at(&mut block, 0).is_ok()
+                && let Some(header) = SegmentHeader::decode(&block)
+            {
+                return Ok(Some(header.log_id));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl ReadableStorage for ReadOnly {
+    fn names(&self) -> io::Result<Vec<String>> {
+        Ok(self.names.clone())
+    }
+
+    fn open_to_read(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
+        Ok(Arc::new(PlainSegment::open(&self.path(name))?))
+    }
+}

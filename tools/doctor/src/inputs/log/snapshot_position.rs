@@ -1,0 +1,69 @@
+//! Where in the log a snapshot stands, by the fields that Holdfast writes into it.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use holdfast_engine::batch::BatchId;
+use holdfast_formats::rdb::{RdbReader, Record};
+use serde_json::Value as Json;
+
+/// Fields of other kinds may stand among ours, but not more than so many before the first key.
+const HEAD_FIELDS_MAX: usize = 64;
+
+/// A snapshot's place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    /// The last entry that it contains.
+    pub(crate) index: u64,
+    /// The last valid batch that it contains.
+    pub(crate) batch: BatchId,
+    /// The newest time in the log as of it.
+    pub(crate) time_ms: i64,
+    /// Whose log it is: the id of a log or of a cluster, in hexadecimal.
+    pub(crate) log_name: String,
+    /// The seed of the keyspace's hash.
+    pub(crate) seed: u64,
+}
+
+/// The fields of a snapshot by name.
+#[derive(Debug, Default)]
+pub(crate) struct Fields(HashMap<Vec<u8>, Vec<u8>>);
+
+impl Fields {
+    pub(crate) fn take(&mut self, name: Vec<u8>, value: Vec<u8>) {
+        self.0.insert(name, value);
+    }
+
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        std::str::from_utf8(self.0.get(name.as_bytes())?).ok()
+    }
+
+    /// The place, if all of its fields are there.
+    pub(crate) fn place(&self) -> Option<Place> {
+        let position: Json = serde_json::from_str(self.text("hf-position")?).ok()?;
+        Some(Place {
+            index: position.get("index")?.as_u64()?,
+            batch: BatchId::parse(self.text("hf-batch")?)?,
+            time_ms: self.text("hf-log-time")?.parse().ok()?,
+            log_name: self.text("hf-log-id")?.to_owned(),
+            seed: u64::from_str_radix(self.text("hf-hash-seed")?, 16).ok()?,
+        })
+    }
+}
+
+/// The place of a snapshot by the beginning of its file; `None` if it is none.
+pub(crate) fn place_of(path: &Path) -> Option<Place> {
+    let file = File::open(path).ok()?;
+    let size = file.metadata().ok()?.len();
+    let mut reader = RdbReader::new(BufReader::new(file), Some(size)).ok()?;
+    let mut fields = Fields::default();
+    for _ in 0..HEAD_FIELDS_MAX {
+        let Ok(Some(Record::Aux { name, value })) = reader.next_record() else {
+            break;
+        };
+        fields.take(name, value);
+    }
+    fields.place()
+}

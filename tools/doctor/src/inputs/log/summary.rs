@@ -1,0 +1,320 @@
+//! What the records of a log are, and what a node would do that is started on it.
+//!
+//! The log's own reader is used, so that the two cannot differ. Always holds: nothing is written.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use holdfast_engine::effects::{Piece, next_piece};
+use holdfast_wal::scan::{Later, Scan, ScanEnd};
+use holdfast_wal::{Entry, Fault, Record, WalError};
+use serde::Serialize;
+
+use super::read_only::ReadOnly;
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::shown_path;
+
+/// The kinds of entries, as the raft crate numbers them.
+pub(crate) const KIND_PROPOSAL: u8 = 1;
+pub(super) const KIND_BLANK: u8 = 2;
+const KIND_MEMBERSHIP: u8 = 3;
+/// A batch's header: its parts' count is at 8, the leader's time at 12.
+const BATCH_HEADER_BYTES: usize = 60;
+
+/// What a batch says of itself.
+pub(super) struct Batch<'p> {
+    /// In how many entries it is.
+    pub(super) parts: u32,
+    /// The leader's time.
+    pub(super) time_ms: i64,
+    /// Its effects, or what of them is in this entry.
+    pub(super) body: &'p [u8],
+}
+
+impl<'p> Batch<'p> {
+    pub(super) fn of(payload: &'p [u8]) -> Option<Self> {
+        Some(Self {
+            parts: number_at(payload, 8).map(u32::from_le_bytes)?,
+            time_ms: number_at(payload, 12).map(i64::from_le_bytes)?,
+            body: payload.get(BATCH_HEADER_BYTES..)?,
+        })
+    }
+}
+
+/// How a log ends, and what a node makes of that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum End {
+    /// After a whole frame.
+    #[default]
+    Clean,
+    /// Within a frame that was never promised: a node cuts it off.
+    Torn,
+    /// Where something durable is damaged: a node refuses to start.
+    Damaged,
+}
+
+/// What a log holds.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct LogSummary {
+    /// How many segments there are.
+    pub segments: usize,
+    /// How many frames, each one commit to disk.
+    pub frames: u64,
+    /// How many records.
+    pub records: u64,
+    /// How many entries, by what they are.
+    pub entries: BTreeMap<&'static str, u64>,
+    /// How many entries of each term.
+    pub terms: BTreeMap<u64, u64>,
+    /// The indexes of the first and the last entry.
+    pub indexes: Option<(u64, u64)>,
+    /// The last vote: its term and node.
+    pub vote: Option<(u64, u64)>,
+    /// How often votes were written.
+    pub votes: u64,
+    /// How often entries were taken back.
+    pub truncations: u64,
+    /// The last index that was purged.
+    pub purged: Option<u64>,
+    /// The last index that is noted as committed; those behind it may be, too.
+    pub committed: Option<u64>,
+    /// The leader's time of the first and the last batch, in Unix milliseconds.
+    pub times_ms: Option<(i64, i64)>,
+    /// How often each command is in batches of one part.
+    pub commands: BTreeMap<String, u64>,
+    /// How it ends.
+    pub end: End,
+    /// Where it ends: the segment and the byte.
+    pub place: (String, u64),
+    /// Why it ends there.
+    pub fault: String,
+}
+
+/// Reads a log to its end.
+///
+/// # Errors
+/// If it cannot be read, or is no log.
+pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorError> {
+    let storage = ReadOnly::open(path).map_err(DoctorError::io("read", path))?;
+    let id = storage.log_id().map_err(DoctorError::io("read", path))?;
+    let id = id.ok_or_else(|| DoctorError::NothingDone {
+        path: path.to_path_buf(),
+        what: "no segment has a whole header".to_owned(),
+    })?;
+    let failed = |error: WalError| DoctorError::NothingDone {
+        path: path.to_path_buf(),
+        what: error.to_string(),
+    };
+    let mut summary = LogSummary {
+        segments: storage.len(),
+        ..LogSummary::default()
+    };
+    let scan = Scan::open(&storage, id).map_err(failed)?;
+    let size = storage.bytes().map_err(DoctorError::io("read", path))?;
+    let progress = Progress::new("Reading the log", size, interrupt);
+    let (mut broken, mut read, mut stopped) = (None, 0, None);
+    let mut is_sealed = false;
+    let end = scan.for_each_frame(|frame| {
+        read += frame.header().extent();
+        if let Err(error) = progress.at(read) {
+            stopped = Some(error);
+            return Err(WalError::Closed);
+        }
+        is_sealed = true;
+        for record in frame.records() {
+            match record {
+                Ok((_, record)) => {
+                    is_sealed &= is_of_seal(&record);
+                    summary.add(&record);
+                }
+                Err(error) => {
+                    broken.get_or_insert(error.to_string());
+                }
+            }
+        }
+        Ok(())
+    });
+    if let Some(error) = stopped {
+        return Err(error);
+    }
+    let end = end.map_err(failed)?;
+    summary.end_at(&end, is_sealed);
+    let cut = storage.cut().map_err(DoctorError::io("read", path))?;
+    if summary.end != End::Damaged
+        && let Some((file, found, whole)) = cut.first()
+    {
+        // What stood there, and what it promised, nobody can tell.
+        summary.end = End::Damaged;
+        let file = shown_path(file);
+        summary.fault = format!("{file} has {found} of its {whole} bytes");
+    }
+    if let Some(what) = broken {
+        summary.end = End::Damaged;
+        summary.fault = what;
+    }
+    Ok(summary)
+}
+
+/// Whether a record may be in a frame that only seals those before it.
+const fn is_of_seal(record: &Record) -> bool {
+    matches!(record, Record::CommittedHint(_) | Record::Checkpoint(_))
+}
+
+impl LogSummary {
+    fn add(&mut self, record: &Record) {
+        self.records += 1;
+        match record {
+            Record::Entry(entry) => self.add_entry(entry),
+            Record::State(bytes) => {
+                self.votes += 1;
+                self.vote = vote_of(bytes).or(self.vote);
+            }
+            Record::TruncateAfter(_) => self.truncations += 1,
+            Record::Purge(position) => self.purged = Some(position.index),
+            Record::CommittedHint(hint) => self.committed = index_of(hint).or(self.committed),
+            Record::Checkpoint(checkpoint) => {
+                let hint = checkpoint.committed_hint.as_deref().and_then(index_of);
+                self.committed = hint.or(self.committed);
+                let vote = checkpoint.state.as_deref().and_then(vote_of);
+                self.vote = vote.or(self.vote);
+                self.purged = checkpoint.purged.map(|purged| purged.index).or(self.purged);
+            }
+        }
+    }
+
+    pub(super) fn add_entry(&mut self, entry: &Entry) {
+        let kind = match entry.kind.0 {
+            KIND_PROPOSAL => "batch",
+            KIND_BLANK => "blank",
+            KIND_MEMBERSHIP => "membership",
+            _ => "unknown",
+        };
+        *self.entries.entry(kind).or_default() += 1;
+        *self.terms.entry(entry.term).or_default() += 1;
+        let first = self.indexes.map_or(entry.index, |(first, _)| first);
+        self.indexes = Some((first, entry.index));
+        if kind == "batch" {
+            self.add_batch(&entry.payload);
+        }
+    }
+
+    fn add_batch(&mut self, payload: &[u8]) {
+        let Some(batch) = Batch::of(payload) else {
+            return;
+        };
+        let first = self.times_ms.map_or(batch.time_ms, |(first, _)| first);
+        self.times_ms = Some((first, batch.time_ms));
+        let mut rest = batch.body;
+        // Of a batch in several parts, a command may begin in one and end in the next.
+        let is_whole = batch.parts == 1;
+        let mut words = Vec::new();
+        while is_whole && !rest.is_empty() {
+            words.clear();
+            let Ok((piece, length)) = next_piece(rest, &mut words) else {
+                return;
+            };
+            if let (Piece::Command, Some(name)) = (piece, words.first()) {
+                let name = String::from_utf8_lossy(name).to_ascii_uppercase();
+                *self.commands.entry(name).or_default() += 1;
+            }
+            rest = rest.get(length..).unwrap_or_default();
+        }
+    }
+
+    /// A log that was closed ends with a seal. Behind it may be anything: the middle of a frame of an earlier use, too.
+    fn end_at(&mut self, end: &ScanEnd, is_sealed: bool) {
+        self.frames = end.frames_count;
+        self.place = end.place.clone();
+        let is_promised = end.later == Later::Promised || end.vouched > end.chain.lsn;
+        let is_blank = match end.fault {
+            Fault::Blank | Fault::Stale => true,
+            Fault::Broken { at, .. } => is_sealed && at == 0,
+        };
+        self.end = match (is_promised, is_blank && end.later == Later::Nothing) {
+            (true, _) => End::Damaged,
+            (false, true) => End::Clean,
+            (false, false) => End::Torn,
+        };
+        self.fault = match &end.fault {
+            Fault::Blank => "nothing was written there".to_owned(),
+            Fault::Stale => "a frame of an earlier use of the file".to_owned(),
+            Fault::Broken {
+                what,
+                expected,
+                found,
+                ..
+            } => format!("{what}: expected {expected}, found {found}"),
+        };
+    }
+
+    /// Whether a node would refuse it.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        match self.end {
+            End::Clean | End::Torn => Outcome::Good,
+            End::Damaged => Outcome::Damaged,
+        }
+    }
+
+    /// The summary for people.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let mut text = format!(
+            "{} segments, {} frames, {} records\n",
+            self.segments, self.frames, self.records
+        );
+        for (kind, count) in &self.entries {
+            let _ = writeln!(text, "entries: {count} of kind {kind}");
+        }
+        for (term, count) in &self.terms {
+            let _ = writeln!(text, "term {term}: {count} entries");
+        }
+        if let Some((first, last)) = self.indexes {
+            let _ = writeln!(text, "indexes: {first} to {last}");
+        }
+        if let Some(purged) = self.purged {
+            let _ = writeln!(text, "purged through index {purged}");
+        }
+        if let Some(committed) = self.committed {
+            let _ = writeln!(text, "noted as committed through index {committed}");
+        }
+        if let Some((term, node)) = self.vote {
+            let _ = writeln!(text, "last vote: term {term} for node {node}");
+        }
+        if let Some((first, last)) = self.times_ms {
+            let _ = writeln!(text, "times of batches: {first} to {last} (Unix ms)");
+        }
+        for (name, count) in &self.commands {
+            let _ = writeln!(text, "command {name}: {count}");
+        }
+        let (segment, at) = &self.place;
+        let end = match self.end {
+            End::Clean => "the log ends cleanly",
+            End::Torn => "the log ends within a frame that was never promised: a node cuts it off",
+            End::Damaged => "the log is DAMAGED where it was durable: a node refuses to start",
+        };
+        let _ = writeln!(text, "{end} at byte {at} of {segment} ({})", self.fault);
+        text
+    }
+}
+
+/// The term and node of a vote, if the state's record has one.
+fn vote_of(state: &[u8]) -> Option<(u64, u64)> {
+    let flags = state.get(1).copied()?;
+    let term = number_at(state, 2).map(u64::from_le_bytes)?;
+    let node = number_at(state, 10).map(u64::from_le_bytes)?;
+    (flags != 0).then_some((term, node))
+}
+
+/// The index in a note of what is committed, which has a term before it.
+fn index_of(hint: &[u8]) -> Option<u64> {
+    number_at(hint, 8).map(u64::from_le_bytes)
+}
+
+fn number_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+    bytes.get(at..)?.first_chunk::<N>().copied()
+}

@@ -1,0 +1,241 @@
+//! DUMP payloads: one value without its name, with a version and a checksum behind it.
+//!
+//! `check` and `inspect` look at one as an RDB file with one key, which is made of it beside everything
+//! and named after the file. Always holds: the payload's checksum was right, or made right again by the one small
+//! change that explains it; else it is not taken for one.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use holdfast_formats::crc64;
+use holdfast_formats::rdb::{Part, Refused, restore};
+use tempfile::TempDir;
+
+use super::detect::InputKind;
+use super::rdb::{self, Patch};
+use crate::base::error::DoctorError;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, Report};
+
+/// The version and the checksum at the end.
+const TRAILER_BYTES: usize = 10;
+/// The version of files and payloads of Valkey 9.
+const VALKEY_VERSION: u16 = 80;
+/// How a length of up to 14 bits begins.
+const LENGTH_14_BITS: u16 = 0x4000;
+/// Longer names are cut: they stand for nothing.
+const NAME_BYTES_MAX: usize = 1024;
+const END: u8 = 0xff;
+/// Of larger files that are no payload as they stand, nobody tries to make one.
+const UNDONE_BYTES_MAX: u64 = 64 << 20;
+
+/// An RDB file that holds the value of a payload.
+#[derive(Debug)]
+pub struct AsImage {
+    path: PathBuf,
+    /// How much further behind each byte of the value stands in the image.
+    shift: u64,
+    _folder: TempDir,
+}
+
+impl AsImage {
+    /// Makes it.
+    ///
+    /// # Errors
+    /// If the payload cannot be read, or the image not be written.
+    pub fn of(payload: &Path) -> Result<Self, DoctorError> {
+        let bytes = fs::read(payload).map_err(DoctorError::io("read", payload))?;
+        Self::of_bytes(payload, &bytes)
+    }
+
+    /// Makes it of a payload that was damaged, as it was before.
+    ///
+    /// # Errors
+    /// As `of`.
+    pub fn of_undone(payload: &Path, undone: &Undone) -> Result<Self, DoctorError> {
+        Self::of_bytes(payload, &undone.bytes)
+    }
+
+    fn of_bytes(payload: &Path, bytes: &[u8]) -> Result<Self, DoctorError> {
+        let nothing = || DoctorError::NothingDone {
+            path: payload.to_path_buf(),
+            what: "it is too short for a DUMP payload".to_owned(),
+        };
+        let value_end = bytes.len().checked_sub(TRAILER_BYTES).ok_or_else(nothing)?;
+        let (body, trailer) = bytes.split_at_checked(value_end).ok_or_else(nothing)?;
+        let (code, value) = body.split_first().ok_or_else(nothing)?;
+        let version = trailer.first_chunk::<2>().ok_or_else(nothing)?;
+        let version = u16::from_le_bytes(*version);
+        let name = payload.file_name().unwrap_or_default().as_encoded_bytes();
+        let name = name.get(..NAME_BYTES_MAX).unwrap_or(name);
+        let length = u16::try_from(name.len()).unwrap_or(0) | LENGTH_14_BITS;
+        let head = match version {
+            VALKEY_VERSION => format!("VALKEY{version:03}"),
+            _ => format!("REDIS{version:04}"),
+        };
+        let before = [head.as_bytes(), &[*code], &length.to_be_bytes(), name].concat();
+        let shift = before.len().saturating_sub(1);
+        let mut image = [&before, value, &[END]].concat();
+        let sum = crc64(0, &image).to_le_bytes();
+        image.extend_from_slice(&sum);
+        let failed = || DoctorError::io("make an image of", payload);
+        let folder = crate::base::output_file::private_folder()
+            .tempdir()
+            .map_err(failed())?;
+        let path = folder.path().join("image.rdb");
+        fs::write(&path, image).map_err(failed())?;
+        Ok(Self {
+            path,
+            shift: u64::try_from(shift).unwrap_or(u64::MAX),
+            _folder: folder,
+        })
+    }
+
+    /// Where it lies while this value lives.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+/// A damaged payload as it was before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undone {
+    bytes: Vec<u8>,
+    /// What was changed back.
+    patch: Patch,
+}
+
+impl Undone {
+    /// The same of an input that is something else, as far as its beginning tells.
+    ///
+    /// # Errors
+    /// As `of`.
+    pub fn of_kind(path: &Path, kind: InputKind) -> Result<Option<Self>, DoctorError> {
+        match kind {
+            InputKind::Unknown | InputKind::RdbWithoutHeader if path.is_file() => Self::of(path),
+            _ => Ok(None),
+        }
+    }
+
+    /// Looks for the one small change after which a file is a payload whose value reads to its end; the checksum
+    /// tells where it is.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn of(path: &Path) -> Result<Option<Self>, DoctorError> {
+        let size = path.metadata().map_err(DoctorError::io("read", path))?;
+        if size.len() > UNDONE_BYTES_MAX {
+            return Ok(None);
+        }
+        let bytes = fs::read(path).map_err(DoctorError::io("read", path))?;
+        Ok(Self::of_bytes(&bytes))
+    }
+
+    fn of_bytes(bytes: &[u8]) -> Option<Self> {
+        let (summed, stored) = bytes.split_last_chunk()?;
+        let (computed, stored) = (crc64(0, summed), u64::from_le_bytes(*stored));
+        if computed == stored {
+            return None;
+        }
+        let size = u64::try_from(summed.len()).ok()?;
+        let undone = |patch: Patch| {
+            let mut bytes = bytes.to_vec();
+            for (at, change) in &patch {
+                *bytes.get_mut(usize::try_from(*at).ok()?)? ^= change;
+            }
+            let is_whole = restore(&bytes, &mut |_: Part<'_>| Ok::<(), Refused>(())).is_ok();
+            is_whole.then_some(Self { bytes, patch })
+        };
+        let mut all = rdb::explain(size, computed, stored)
+            .into_iter()
+            .filter_map(undone);
+        match (all.next(), all.next()) {
+            (Some(one), None) => Some(one),
+            _ => None,
+        }
+    }
+
+    /// The same in a report of its own.
+    #[must_use]
+    pub fn report(&self, path: &Path) -> Report {
+        let mut report = Report::new(path, "a damaged DUMP payload");
+        report.add(self.finding(path));
+        report.keys.good = 1;
+        report
+    }
+
+    /// What was wrong with the file at `path`.
+    #[must_use]
+    pub fn finding(&self, path: &Path) -> Finding {
+        rdb::undone(path, &self.patch)
+    }
+
+    /// Writes the payload as it was.
+    ///
+    /// # Errors
+    /// If the output exists or cannot be written.
+    pub fn write(&self, output: &Path) -> Result<(), DoctorError> {
+        let mut file = OutputFile::create(output)?;
+        let written = file.write_all(&self.bytes);
+        written.map_err(DoctorError::io("write", output))?;
+        file.finish()
+    }
+}
+
+/// Checks a payload: every element of its value, and which servers take it.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    let image = AsImage::of(path)?;
+    let found = rdb::check(image.path(), interrupt)?;
+    let mut report = Report {
+        input: path.to_path_buf(),
+        kind: format!("a DUMP payload, as {}", found.kind),
+        ..found
+    };
+    for finding in &mut report.findings {
+        finding.file = path.to_path_buf();
+        finding.offset = finding.offset.saturating_sub(image.shift);
+        finding.end = finding.end.map(|end| end.saturating_sub(image.shift));
+    }
+    Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_formats::rdb::{Compression, DumpWriter};
+
+    use super::*;
+
+    #[test]
+    fn up_to_three_adjacent_changed_bytes_of_a_payload_are_undone() {
+        let mut writer = DumpWriter::new(Compression::None);
+        let value = b"a value that is long enough to be damaged";
+        writer.value().string(value).expect("memory");
+        let payload = writer.finish();
+        assert_eq!(Undone::of_bytes(&payload), None);
+        for at in 0..payload.len() - 2 {
+            let mut damaged = payload.clone();
+            for byte in &mut damaged[at..at + 3] {
+                *byte ^= 0x5a;
+            }
+            let undone = Undone::of_bytes(&damaged).expect("one explanation");
+            assert_eq!(undone.bytes, payload, "{at}");
+        }
+        let mut damaged = payload.clone();
+        damaged[5] ^= 1;
+        let folder = tempfile::tempdir().expect("a folder");
+        let (path, output) = (folder.path().join("damaged"), folder.path().join("saved"));
+        fs::write(&path, damaged).expect("a file");
+        let undone = Undone::of(&path).expect("readable").expect("one byte");
+        undone.write(&output).expect("room");
+        assert_eq!(fs::read(output).expect("a file"), payload);
+        let mut lost = payload;
+        lost[2..12].fill(0);
+        assert_eq!(Undone::of_bytes(&lost), None);
+    }
+}

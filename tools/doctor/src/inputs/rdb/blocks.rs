@@ -1,0 +1,351 @@
+//! `Blocks`: which stretches of a snapshot of Holdfast's are as they were written, by its block marks.
+//!
+//! Called by `repair`, with a damaged file; any other is one stretch of which nothing is known. Always holds:
+//! stretches come in the file's order, and whole ones begin and end with a record. Marks are to be doubted as
+//! all else is: one counts only where it stands by its own account, and of two that claim the same bytes the
+//! later one, as the other is part of a value then. Bounded memory: some words for each 64 KiB. Bounded time:
+//! what is read more than once is at most twice the file.
+
+use std::io::Read;
+use std::ops::Range;
+use std::path::Path;
+
+use holdfast_formats::rdb::{BlockMark, BlockScan, MarkedBlock, RdbReader, Record};
+
+use super::digest::Digest;
+use super::header::{HEADER_BYTES, Header};
+use super::repair::undone;
+use super::stream::{self, Source};
+use super::syndrome::{self, Patch};
+use crate::base::error::DoctorError;
+use crate::base::progress::Progress;
+use crate::base::report::{Finding, Report, Severity};
+
+/// Writers end no block before it has so many bytes, but for a file's last.
+const BLOCK_BYTES_MIN: u64 = 64 * 1024;
+/// Databases above this are not believed.
+const DATABASE_MAX: u64 = 1023;
+/// A checksum in a mark has so many digits, and so many of them are enough: by chance they agree once in 2^27.
+const DIGITS: usize = 16;
+const DIGITS_MIN: usize = 10;
+
+/// What is known of a stretch of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Known {
+    pub(crate) part: Range<u64>,
+    /// Every byte is as it was written, be it after some were changed back.
+    pub(crate) is_whole: bool,
+    /// The database that is selected where it begins, and how many keys it holds, where a mark says so.
+    pub(crate) database: Option<u64>,
+    pub(crate) keys: Option<u64>,
+}
+
+/// A block of a file, and what its mark says.
+#[derive(Debug)]
+struct Block {
+    known: Known,
+    /// The first byte behind its mark.
+    behind: u64,
+    /// What its checksum allows to change back.
+    patch: Patch,
+}
+
+/// The blocks of a file that has marks.
+#[derive(Debug, Default)]
+pub(crate) struct Blocks(Vec<Block>);
+
+/// Finds them.
+struct Search<'s> {
+    source: Source<'s>,
+    header: Header,
+    progress: &'s Progress,
+    /// Some bytes have to be read once more, for a lost mark or a doubtful one. Crafted marks could ask for it
+    /// without end.
+    again_bytes_max: u64,
+    blocks: Vec<Block>,
+}
+
+/// What a block holds.
+#[derive(Clone, Copy, Debug, Default)]
+struct Held {
+    keys: u64,
+    /// The last database that is selected in it.
+    selected: Option<u64>,
+}
+
+impl Blocks {
+    /// Looks for marks in a file of `size` bytes. There are none in one that Holdfast did not write.
+    pub(crate) fn of(
+        path: &Path,
+        size: u64,
+        header: Header,
+        progress: &Progress,
+    ) -> Result<Self, DoctorError> {
+        let nothing = Patch::new();
+        let source = Source {
+            path,
+            patch: &nothing,
+        };
+        let mut search = Search {
+            source,
+            header,
+            progress,
+            again_bytes_max: size.saturating_mul(2),
+            blocks: Vec::new(),
+        };
+        let mut scan = BlockScan::new(source.part(0..size)?);
+        let reading = || DoctorError::io("read", source.path);
+        while let Some(found) = scan.next_block().map_err(reading())? {
+            progress.at(found.end)?;
+            search.take(&found)?;
+        }
+        Ok(Self(search.blocks))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// What all checksums together allow to change back.
+    pub(crate) fn patch(&self) -> Patch {
+        let patches = self.0.iter().map(|block| &block.patch);
+        patches.flatten().copied().collect()
+    }
+
+    /// Says what could be changed back, and which of the stretches are not whole.
+    pub(crate) fn describe(&self, path: &Path, stretches: &[Known], report: &mut Report) {
+        let patches = self.0.iter().map(|block| &block.patch);
+        for patch in patches.filter(|patch| !patch.is_empty()) {
+            report.add(undone(path, patch));
+        }
+        let behind = self.0.last().map_or(0, |block| block.behind);
+        // What follows the last mark is the end of the file.
+        let inner = stretches.iter().filter(|known| known.part.start < behind);
+        for known in inner.filter(|known| !known.is_whole) {
+            let (expected, found) = match known.keys {
+                Some(keys) => (
+                    format!("a block of {keys} keys that fits its checksum"),
+                    "changed bytes, which say nothing against keys of other blocks",
+                ),
+                None => (
+                    "a block and its mark".to_owned(),
+                    "no mark, so that no checksum vouches for its keys",
+                ),
+            };
+            report.add(Finding {
+                file: path.to_path_buf(),
+                offset: known.part.start,
+                end: Some(known.part.end),
+                severity: Severity::Damage,
+                expected,
+                found: found.to_owned(),
+                keys: Vec::new(),
+            });
+        }
+    }
+
+    /// The file from its first record on: whole blocks side by side are one stretch.
+    pub(crate) fn stretches(&self, records: Range<u64>) -> Vec<Known> {
+        let mut stretches: Vec<Known> = Vec::new();
+        let unknown = |part| Known {
+            part,
+            is_whole: false,
+            database: None,
+            keys: None,
+        };
+        let mut at = records.start;
+        for Block { known, behind, .. } in &self.0 {
+            if at < known.part.start {
+                stretches.push(unknown(at..known.part.start));
+            }
+            let start = known.part.start.max(at);
+            at = *behind;
+            // A mark that can be read is a record as others are.
+            let is_readable = known.is_whole && known.keys.is_some();
+            let end = if is_readable { at } else { known.part.end };
+            match stretches.last_mut() {
+                Some(last) if last.is_whole && known.is_whole && last.part.end == start => {
+                    last.part.end = end;
+                }
+                last => {
+                    // Nobody knows to which database its first keys belong.
+                    let is_lost =
+                        known.database.is_none() && last.is_some_and(|last| !last.is_whole);
+                    let is_whole = known.is_whole && !is_lost;
+                    stretches.push(Known {
+                        part: start..end,
+                        is_whole,
+                        ..known.clone()
+                    });
+                }
+            }
+        }
+        if at < records.end {
+            stretches.push(unknown(at..records.end));
+        }
+        stretches
+    }
+}
+
+impl Search<'_> {
+    fn take(&mut self, found: &MarkedBlock) -> Result<(), DoctorError> {
+        let mark = found.mark;
+        if found.start < mark.start {
+            self.take_unmarked(found.start..mark.start)?;
+        }
+        let checksum = match found.start == mark.start {
+            true => Some(found.checksum),
+            false => self.sum(mark.start..found.end)?,
+        };
+        let Some(checksum) = checksum else {
+            return Ok(());
+        };
+        let digits = format!("{:016x}", mark.checksum);
+        let mut block = Block {
+            known: Known {
+                part: mark.start..found.end,
+                is_whole: is_sum(digits.as_bytes(), checksum),
+                database: Some(mark.database).filter(|number| *number <= DATABASE_MAX),
+                keys: Some(mark.keys),
+            },
+            behind: found.behind,
+            patch: Patch::new(),
+        };
+        if !block.known.is_whole {
+            self.mend(&mut block, checksum ^ mark.checksum)?;
+        }
+        self.push(block)
+    }
+
+    /// A block whose mark cannot be read, up to where the next one begins: what is left of the mark may still
+    /// vouch for it.
+    fn take_unmarked(&mut self, part: Range<u64>) -> Result<(), DoctorError> {
+        let end = part.end.saturating_sub(BlockMark::FIELD_BYTES as u64);
+        if end <= part.start {
+            return Ok(());
+        }
+        let mut digits = Vec::new();
+        self.source
+            .part(part.end - DIGITS as u64..part.end)?
+            .read_to_end(&mut digits)
+            .map_err(DoctorError::io("read", self.source.path))?;
+        if let Some(checksum) = self.sum(part.start..end)?
+            && is_sum(&digits, checksum)
+        {
+            self.push(Block {
+                known: Known {
+                    part: part.start..end,
+                    is_whole: true,
+                    database: None,
+                    keys: None,
+                },
+                behind: part.end,
+                patch: Patch::new(),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn sum(&mut self, part: Range<u64>) -> Result<Option<u64>, DoctorError> {
+        if !self.may_read_again(&part) {
+            return Ok(None);
+        }
+        let bytes = part.end - part.start;
+        stream::sum(self.source.part(part)?, bytes, self.progress).map(Some)
+    }
+
+    fn may_read_again(&mut self, part: &Range<u64>) -> bool {
+        let left = self.again_bytes_max.checked_sub(part.end - part.start);
+        self.again_bytes_max = left.unwrap_or(0);
+        left.is_some()
+    }
+
+    /// Changes back what the checksum shows, if the records can be read then and are as many as they were.
+    fn mend(&self, block: &mut Block, syndrome: u64) -> Result<(), DoctorError> {
+        let Range { start, end } = block.known.part;
+        let changes = syndrome::explain_block(end - start, syndrome);
+        let [change] = changes.as_slice() else {
+            return Ok(());
+        };
+        let patch = change.iter().map(|(at, change)| (start + at, *change));
+        let patch = patch.collect();
+        let held = self.read(&block.known.part, &patch)?;
+        if held.map(|held| held.keys) == block.known.keys {
+            block.known.is_whole = true;
+            block.patch = patch;
+        }
+        Ok(())
+    }
+
+    /// Reads the records of a block; `None` if it does not consist of whole ones.
+    fn read(&self, part: &Range<u64>, patch: &Patch) -> Result<Option<Held>, DoctorError> {
+        let Header { version, dialect } = self.header;
+        let source = Source {
+            patch,
+            ..self.source
+        };
+        let Range { start, end } = part.start.max(HEADER_BYTES)..part.end;
+        let stream = source.part(start..end)?;
+        let mut reader = RdbReader::resume(stream, Some(end), start, version, dialect);
+        let mut held = Held::default();
+        while reader.position() < end {
+            match reader.next_record() {
+                Ok(Some(Record::Key(_))) if reader.read_value(&mut Digest::default()).is_ok() => {
+                    held.keys += 1;
+                }
+                Ok(Some(Record::SelectDb(number))) => held.selected = Some(number),
+                Ok(None | Some(Record::Key(_))) | Err(_) => return Ok(None),
+                Ok(Some(_)) => {}
+            }
+        }
+        Ok(Some(held))
+    }
+
+    /// Two marks that name different databases, with no selection between them: one of them is wrong.
+    fn doubt_databases(&mut self, next: &mut Block) -> Result<(), DoctorError> {
+        let Some(last) = self.blocks.last() else {
+            return Ok(());
+        };
+        let databases = (last.known.database, next.known.database);
+        let (Some(before), Some(behind)) = databases else {
+            return Ok(());
+        };
+        let is_adjacent = last.known.is_whole && last.behind == next.known.part.start;
+        if before == behind || !is_adjacent {
+            return Ok(());
+        }
+        let (part, patch) = (last.known.part.clone(), last.patch.clone());
+        let held = match self.may_read_again(&part) {
+            true => self.read(&part, &patch)?,
+            false => None,
+        };
+        if held.and_then(|held| held.selected) != Some(behind) {
+            next.known.database = None;
+            if let Some(last) = self.blocks.last_mut() {
+                last.known.database = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a block in place of those that are no more than a part of it, and of a short one before it.
+    fn push(&mut self, mut block: Block) -> Result<(), DoctorError> {
+        let start = block.known.part.start;
+        let is_none = |last: &Block| {
+            last.behind > start || last.behind - last.known.part.start < BLOCK_BYTES_MIN
+        };
+        while self.blocks.last().is_some_and(is_none) {
+            self.blocks.pop();
+        }
+        self.doubt_databases(&mut block)?;
+        self.blocks.push(block);
+        Ok(())
+    }
+}
+
+/// Whether the digits are those of the checksum, but for a few that were changed.
+fn is_sum(digits: &[u8], checksum: u64) -> bool {
+    let want = format!("{checksum:016x}");
+    let pairs = want.bytes().zip(digits);
+    pairs.filter(|(want, found)| want == *found).count() >= DIGITS_MIN
+}

@@ -1,0 +1,213 @@
+//! `check` of an RDB file: a survey of all its elements; at damage, a walk that finds all of it.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use holdfast_formats::FormatError;
+
+use super::header::{HEADER_BYTES, Header};
+use super::survey::{Broken, Depth, Met, Survey, survey};
+use super::{repair, stream, verdict};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::{Finding, Report, Severity};
+
+const TRAILER_BYTES: u64 = 8;
+
+/// Checks every element of an RDB file.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    let size = path
+        .metadata()
+        .map_err(DoctorError::io("read", path))?
+        .len();
+    let progress = Progress::new("Checking", size, interrupt);
+    match survey(path, Depth::Deep, now_ms(), &progress, |_: Met<'_>| {})? {
+        Ok(survey) => match survey.inside.first() {
+            None => Ok(good(path, size, &survey)),
+            Some(first) => {
+                let mut report = damaged(path, first, interrupt)?;
+                report.verdicts = verdict::of_good(&survey);
+                Ok(report)
+            }
+        },
+        Err(broken) => damaged(path, &broken, interrupt),
+    }
+}
+
+fn good(path: &Path, size: u64, survey: &Survey) -> Report {
+    let mut report = Report::new(path, kind(survey.header));
+    report.keys.good = survey.keys;
+    for (database, announced) in &survey.announced {
+        let found = survey.by_database.get(database).copied().unwrap_or(0) + survey.empty;
+        let Some(missing) = announced.checked_sub(found).filter(|missing| *missing > 0) else {
+            continue;
+        };
+        // A right checksum says that they were never there.
+        let severity = match survey.has_checksum {
+            true => Severity::Warning,
+            false => Severity::Damage,
+        };
+        if severity == Severity::Damage {
+            report.keys.lost += missing;
+        }
+        let text = format!("{announced} keys in database {database}, which announces them");
+        report.add(note(path, 0, text, &format!("{found}"), severity));
+    }
+    if survey.empty > 0 {
+        let found = format!("{} keys without elements, which servers skip", survey.empty);
+        report.add(note(
+            path,
+            0,
+            "keys with elements".into(),
+            &found,
+            Severity::Warning,
+        ));
+    }
+    if survey.end < size {
+        let found = format!(
+            "{} bytes that loaders of RDB files ignore",
+            size - survey.end
+        );
+        report.add(note(
+            path,
+            survey.end,
+            "the end of the file".into(),
+            &found,
+            Severity::Note,
+        ));
+    }
+    if !survey.has_checksum {
+        let expected = "a checksum, which would show changed bytes".into();
+        report.add(note(path, survey.end, expected, "none", Severity::Note));
+    }
+    report.verdicts = verdict::of_good(survey);
+    report
+}
+
+fn kind(header: Header) -> String {
+    format!("an RDB file, {}", header.text())
+}
+
+fn note(path: &Path, offset: u64, expected: String, found: &str, severity: Severity) -> Finding {
+    Finding {
+        file: path.to_path_buf(),
+        offset,
+        end: None,
+        severity,
+        expected,
+        found: found.to_owned(),
+        keys: Vec::new(),
+    }
+}
+
+/// All damage, as a repair that writes nothing finds it; and what servers say to it.
+fn damaged(path: &Path, broken: &Broken, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    if let FormatError::Unsupported { at, what, code } = broken.error
+        && is_as_written(path, interrupt)?
+    {
+        return Err(DoctorError::Unsupported {
+            path: path.to_path_buf(),
+            what: format!("unknown {what} {code} at byte {at}: not supported"),
+        });
+    }
+    let repaired = repair::repair(path, &repair::RepairPaths::default(), interrupt)?;
+    if let FormatError::Version { version } = broken.error
+        && repaired.method != repair::Method::Undone
+        && Header::may_be_later(version)
+    {
+        return Err(DoctorError::Unsupported {
+            path: path.to_path_buf(),
+            what: format!("RDB version {version} is not known"),
+        });
+    }
+    let mut report = repaired.report;
+    let first = finding(path, broken);
+    let is_within = |other: &Finding| {
+        let end = other.end.unwrap_or(other.offset);
+        other.offset <= first.offset && first.offset < end
+    };
+    let is_same_key = |other: &Finding| !first.keys.is_empty() && other.keys == first.keys;
+    let is_told = |other: &Finding| is_within(other) || is_same_key(other);
+    if !report
+        .findings
+        .iter()
+        .any(|other| *other == first || is_told(other))
+    {
+        report.findings.insert(0, first);
+    }
+    let first = broken.error.to_string();
+    report.verdicts = verdict::of_broken(&first);
+    if matches!(
+        broken.error,
+        FormatError::Magic { .. } | FormatError::Version { .. }
+    ) {
+        report.kind = "a file without the header of a known RDB version".into();
+    } else if let Some(header) = Header::parse(&repair::beginning(path, HEADER_BYTES)?) {
+        report.kind = kind(header);
+    }
+    Ok(report)
+}
+
+/// Whether the checksum at the end of a file is right, so that what is not known in it is no damage.
+fn is_as_written(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError> {
+    let reading = || DoctorError::io("read", path);
+    let size = path.metadata().map_err(reading())?.len();
+    let summed = size.saturating_sub(TRAILER_BYTES);
+    let mut stored = Vec::new();
+    stream::open_at(path, summed)?
+        .read_to_end(&mut stored)
+        .map_err(reading())?;
+    let progress = Progress::new("Summing", size, interrupt);
+    let computed = stream::sum(stream::open_at(path, 0)?, summed, &progress)?;
+    Ok(stored == computed.to_le_bytes())
+}
+
+fn finding(path: &Path, broken: &Broken) -> Finding {
+    Finding {
+        keys: broken.key.iter().map(|(_, name)| name.clone()).collect(),
+        ..finding_of(path, &broken.error)
+    }
+}
+
+/// What an error of the reader says of a file.
+pub(super) fn finding_of(path: &Path, error: &FormatError) -> Finding {
+    let (offset, expected, found) = match error {
+        FormatError::Truncated { at } => (*at, "more bytes".into(), "the end of the file".into()),
+        FormatError::Corrupt { at, what } => {
+            (*at, "bytes that a writer makes".into(), (*what).into())
+        }
+        FormatError::Refused { at, reason } => {
+            (*at, "members that differ".into(), (*reason).into())
+        }
+        FormatError::Checksum {
+            at,
+            stored,
+            computed,
+        } => (
+            *at,
+            format!("checksum {computed:016x}"),
+            format!("{stored:016x}"),
+        ),
+        FormatError::Unsupported { at, what, code } => {
+            (*at, format!("a known {what}"), code.to_string())
+        }
+        other => (
+            0,
+            "an RDB file of a known version".into(),
+            other.to_string(),
+        ),
+    };
+    Finding {
+        file: path.to_path_buf(),
+        offset,
+        end: None,
+        severity: Severity::Damage,
+        expected,
+        found,
+        keys: Vec::new(),
+    }
+}

@@ -1,0 +1,156 @@
+//! Collects what is good of a damaged file, stretch by stretch.
+//!
+//! Called by `repair`. Whole stretches come first: they say which keys there are and what keys look like, which is
+//! what the others are judged by. Always holds: damage in one stretch says nothing against another.
+
+use super::blocks::Known;
+use super::findings::Findings;
+use super::header::Header;
+use super::key_profile::Profile;
+use super::stream::{Patched, Source};
+use super::suspect_keys;
+use super::walk::{Others, Stretch, Walk};
+use crate::base::error::DoctorError;
+use crate::base::progress::Progress;
+
+/// A damaged file, and what is known of all of it.
+pub(crate) struct Collector<'c> {
+    pub(crate) source: Source<'c>,
+    pub(crate) size: u64,
+    pub(crate) header: Header,
+    /// Its checksum is right: what is wrong was written so.
+    pub(crate) is_as_written: bool,
+    /// Only its checksum tells that something is wrong.
+    pub(crate) is_sum_wrong: bool,
+    /// It has marks, which tell where something is wrong.
+    pub(crate) has_marks: bool,
+    pub(crate) progress: &'c Progress,
+}
+
+/// What was found of a file.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    pub(crate) findings: Findings,
+    /// Why all keys are suspect, if they are.
+    pub(crate) doubt: Option<String>,
+}
+
+impl Collector<'_> {
+    /// Walks through a file that consists of these stretches.
+    pub(crate) fn collect(&self, stretches: &[Known]) -> Result<Collected, DoctorError> {
+        let mut others = Others::default();
+        let mut profile = Profile::default();
+        // How many keys the databases have by their sizes, for stretches of which no mark says it.
+        let mut announced = 0u64;
+        let mut whole = Vec::new();
+        // What a whole stretch leaves selected is surer than what the next mark says.
+        let mut selected = None;
+        for known in stretches {
+            if !known.is_whole {
+                selected = None;
+                continue;
+            }
+            let database = selected.or(known.database).unwrap_or(0);
+            let walk = self.walk(known, database, &others)?;
+            let mut findings = walk.knowing(profile).run()?;
+            profile = std::mem::take(&mut findings.profile);
+            announced = announced.saturating_add(findings.announced);
+            findings.announced = findings.found;
+            selected = Some(findings.last_database);
+            others.take(&mut findings);
+            whole.push(findings);
+        }
+        let mut whole = whole.into_iter();
+        let mut collected = Collected::default();
+        let all = &mut collected.findings;
+        let mut is_counted = true;
+        selected = None;
+        for known in stretches {
+            let found = if known.is_whole { whole.next() } else { None };
+            let findings = match found {
+                Some(findings) => findings,
+                None => {
+                    let database = selected.or(known.database).unwrap_or(all.last_database);
+                    let (mut findings, doubt) =
+                        self.doubtful(known, database, &profile, &others)?;
+                    collected.doubt = doubt;
+                    is_counted &= known.keys.is_some() || findings.is_bare_end();
+                    others.take(&mut findings);
+                    findings
+                }
+            };
+            selected = known.is_whole.then_some(findings.last_database);
+            all.add(findings, self.header.dialect);
+        }
+        if self.has_marks && !(is_counted && all.has_end_mark) {
+            all.is_loss_unknown &= announced == 0;
+            all.announced = announced.max(all.found);
+        }
+        Ok(collected)
+    }
+
+    /// What is good of a stretch with bytes that were changed, and the reason if that is nothing for sure.
+    fn doubtful(
+        &self,
+        known: &Known,
+        database: u64,
+        profile: &Profile,
+        others: &Others,
+    ) -> Result<(Findings, Option<String>), DoctorError> {
+        let run = |walk: Walk<'_, Patched<'_>>| {
+            let mut findings = walk.run()?;
+            if let Some(keys) = known.keys {
+                findings.announced = keys;
+                findings.is_loss_unknown = false;
+            }
+            Ok::<_, DoctorError>(findings)
+        };
+        let walk = || self.walk(known, database, others);
+        let mut findings = run(walk()?.knowing(profile.clone()))?;
+        if self.is_as_written {
+            return Ok((findings, None));
+        }
+        if findings.asks_for_a_closer_look() {
+            let profile = std::mem::take(&mut findings.profile);
+            let closer = run(walk()?.knowing(profile).looking_inside())?;
+            if closer.is_better_than(&findings) {
+                findings = closer;
+            }
+        }
+        if !self.has_marks {
+            let doubt = suspect_keys::spread(&mut findings, self.is_sum_wrong);
+            return Ok((findings, doubt));
+        }
+        // A cut changes no byte before it. Other damage may reach further than it shows, in any key of its block.
+        let is_cut = known.part.end == self.size && !findings.has_end_mark;
+        if is_cut {
+            suspect_keys::spread(&mut findings, false);
+        } else {
+            suspect_keys::suspect_all(&mut findings);
+        }
+        Ok((findings, None))
+    }
+
+    fn walk<'w>(
+        &'w self,
+        known: &Known,
+        database: u64,
+        others: &'w Others,
+    ) -> Result<Walk<'w, Patched<'w>>, DoctorError> {
+        let stream = || self.source.part(known.part.clone());
+        let stretch = Stretch {
+            part: known.part.clone(),
+            file_bytes: self.size,
+            header: self.header,
+            // Snapshots select a database again where a key was captured early.
+            has_sizes: self.header.version >= 7 && !self.has_marks,
+            database,
+            others,
+        };
+        let walk = Walk::new([stream()?, stream()?, stream()?], stretch, self.progress);
+        Ok(match self.is_as_written || known.is_whole {
+            true => walk.trusting(),
+            false => walk,
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! `Findings`: what a walk through a damaged file has found of it.
+//!
+//! Filled by `walk`, judged by `doubt`, written by `repair`. Always holds: pieces come in the file's order and do
+//! not overlap.
+
+use std::collections::BTreeSet;
+
+use holdfast_formats::rdb::Dialect;
+
+use super::digest::Hashes;
+use super::header::Header;
+use super::key_profile::Profile;
+use crate::base::report::{KeyName, Trust};
+
+/// Files up to this size are walked twice if anything is wrong with them.
+const CHEAP_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// Some adjacent records of one database, or one that was made anew.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Piece {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) database: u64,
+    pub(crate) keys: u64,
+    pub(crate) trust: Trust,
+    /// What stands for these bytes.
+    pub(crate) replacement: Option<Vec<u8>>,
+}
+
+impl Piece {
+    fn size(&self) -> u64 {
+        self.end - self.start
+    }
+}
+
+/// Damage, and what became of the key that it was met in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Damage {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) found: String,
+    pub(crate) key: Option<(KeyName, Trust)>,
+}
+
+impl Damage {
+    fn size(&self) -> u64 {
+        self.end - self.start
+    }
+}
+
+/// What was found of a file.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) pieces: Vec<Piece>,
+    pub(crate) damages: Vec<Damage>,
+    /// Values in which a byte does not look as if it belonged there; not yet called suspect.
+    pub(crate) odd: Vec<Piece>,
+    /// How many keys each database's RESIZEDB announced, and how many were found.
+    pub(crate) announced: u64,
+    pub(crate) found: u64,
+    /// Where the records end, and whether an end mark stands there.
+    pub(crate) end: u64,
+    pub(crate) has_end_mark: bool,
+    /// Something was damaged of which nothing says how many keys it held.
+    pub(crate) is_loss_unknown: bool,
+    /// The type code or opcode that needs the newest version.
+    pub(crate) newest_code: u8,
+    /// What the good keys look like, and whether that was hardly known at the first damage.
+    pub(crate) profile: Profile,
+    pub(crate) is_damaged_early: bool,
+    /// The keys, the databases that were selected, and the one that is selected at the end.
+    pub(crate) keys: Hashes,
+    pub(crate) databases: BTreeSet<u64>,
+    pub(crate) last_database: u64,
+}
+
+impl Findings {
+    /// Whether a closer look may find more: it is cheap, or the damage came before it was known what
+    /// keys look like, or there are more keys than were announced, as where a selection was lost, or
+    /// so many fewer that the damaged bytes cannot have held them: then a value whose length or
+    /// type was changed may have taken them for its own.
+    pub(crate) fn asks_for_a_closer_look(&self) -> bool {
+        if self.damages.is_empty() && self.found == self.announced {
+            return false;
+        }
+        if self.end <= CHEAP_BYTES_MAX || self.is_damaged_early || self.found > self.announced {
+            return true;
+        }
+        let missing = self.announced - self.found;
+        let held: u64 = self.pieces.iter().map(Piece::size).sum();
+        let bytes_per_key = held / self.found.max(1);
+        let damaged: u64 = self.damages.iter().map(Damage::size).sum();
+        damaged < missing.saturating_mul(bytes_per_key / 2)
+    }
+
+    /// Whether there is nothing but the end of a file.
+    pub(crate) fn is_bare_end(&self) -> bool {
+        self.found == 0 && self.has_end_mark && self.damages.is_empty()
+    }
+
+    /// Adds those of the stretch that comes next in the file.
+    pub(crate) fn add(&mut self, next: Self, dialect: Dialect) {
+        self.pieces.extend(next.pieces);
+        self.damages.extend(next.damages);
+        self.announced = self.announced.saturating_add(next.announced);
+        self.found = self.found.saturating_add(next.found);
+        (self.end, self.has_end_mark) = (next.end, next.has_end_mark);
+        self.is_loss_unknown |= next.is_loss_unknown;
+        self.last_database = next.last_database;
+        self.needs(next.newest_code, dialect);
+    }
+
+    /// A type code or opcode stands in the file.
+    pub(crate) fn needs(&mut self, code: u8, dialect: Dialect) {
+        let version = |code| Header::oldest_with(code, dialect).version;
+        if version(code) > version(self.newest_code) {
+            self.newest_code = code;
+        }
+    }
+
+    /// Whether a closer look has found more, and not more than there can be. (Either may have lost a size.)
+    pub(crate) fn is_better_than(&self, before: &Self) -> bool {
+        let announced = self.announced.max(before.announced);
+        let is_surplus = announced > 0 && self.found > announced;
+        self.found > before.found && (!is_surplus || before.found > before.announced)
+    }
+}

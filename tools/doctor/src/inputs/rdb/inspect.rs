@@ -1,0 +1,182 @@
+//! `inspect` of an RDB file: a summary, lists of keys.
+//!
+//! Called by the command of that name. Always holds: constant memory; a file that is damaged is shown up
+//! to its damage, and the damage is said.
+
+use std::io::Write;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::header::{HEADER_BYTES, Header};
+use super::repair::beginning;
+use super::survey::{Depth, Met, Survey, survey};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::printable;
+use crate::base::stdio::note;
+use crate::model::key_stats::{Form, KeyFilter, Overview, Seen, Sum, put_key};
+use crate::model::kind::of_code;
+
+/// Lists the keys that the filter takes, in the order of the file.
+///
+/// # Errors
+/// If the file cannot be read, or what is printed finds no taker.
+pub fn list_keys(
+    path: &Path,
+    filter: &KeyFilter,
+    form: Form,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    let progress = Progress::of_file("Reading", path, interrupt)?;
+    let mut failure = None;
+    let surveyed = survey(path, Depth::Shallow, now_ms(), &progress, |met| {
+        let key = seen(&met);
+        if failure.is_none() && filter.takes(&key) {
+            failure = put_key(out, form, &key).err();
+        }
+    })?;
+    if let Some(error) = failure {
+        return Err(DoctorError::io("write to", "the output".as_ref())(error));
+    }
+    Ok(outcome(
+        surveyed
+            .map(drop)
+            .map_err(|broken| broken.error.to_string()),
+    ))
+}
+
+/// The status of an inspection that came to an end, or met damage, which it says.
+pub(super) fn outcome(result: Result<(), String>) -> Outcome {
+    match result {
+        Ok(()) => Outcome::Good,
+        Err(damage) => {
+            note(&format!("the file is damaged: {damage}"));
+            Outcome::Damaged
+        }
+    }
+}
+
+/// What a file holds, in numbers.
+#[derive(Debug, Serialize)]
+pub struct Summary {
+    header: String,
+    aux: Vec<(String, String)>,
+    functions: u64,
+    modules: Vec<String>,
+    #[serde(flatten)]
+    overview: Overview,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damage: Option<String>,
+    /// Where the sizes are taken.
+    #[serde(skip)]
+    place: &'static str,
+}
+
+/// Sums up a file.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorError> {
+    let progress = Progress::of_file("Reading", path, interrupt)?;
+    let now_ms = now_ms();
+    let mut summary = Summary {
+        header: String::new(),
+        aux: Vec::new(),
+        functions: 0,
+        modules: Vec::new(),
+        overview: Overview::new(now_ms),
+        damage: None,
+        place: "in the file",
+    };
+    let mut by_code: Vec<Sum> = (0..=u8::MAX).map(|_| Sum::default()).collect();
+    let surveyed = survey(path, Depth::Shallow, now_ms, &progress, |met| {
+        let key = seen(&met);
+        summary.overview.add(&key);
+        if let Some(sum) = by_code.get_mut(usize::from(met.key.type_code)) {
+            sum.keys += 1;
+            sum.bytes += key.bytes;
+        }
+    })?;
+    summary.overview.finish();
+    for (code, sum) in (0..=u8::MAX).zip(&by_code) {
+        if sum.keys > 0 {
+            let (kind, encoding) = of_code(code);
+            summary.overview.add_to_type(kind, encoding, sum);
+        }
+    }
+    match surveyed {
+        Ok(survey) => summary.take(survey),
+        Err(broken) => {
+            let header = Header::parse(&beginning(path, HEADER_BYTES)?);
+            summary.header = header.map_or_else(String::new, Header::text);
+            summary.damage = Some(broken.error.to_string());
+        }
+    }
+    Ok(summary)
+}
+
+/// A key as it stands in the file.
+fn seen<'k>(met: &Met<'k>) -> Seen<'k> {
+    let (kind, encoding) = of_code(met.key.type_code);
+    Seen {
+        database: met.database,
+        name: &met.key.key,
+        kind,
+        encoding,
+        expires_at_ms: met.key.expires_at_ms,
+        bytes: met.end - met.start,
+        offset: Some(met.start),
+    }
+}
+
+impl Summary {
+    fn take(&mut self, survey: Survey) {
+        self.header = survey.header.text();
+        let text = |(name, value): &(Vec<u8>, Vec<u8>)| (printable(name), printable(value));
+        self.aux = survey.aux.iter().map(text).collect();
+        self.functions = survey.functions;
+        self.modules = survey.modules.into_iter().collect();
+    }
+
+    /// The same of a value by itself, whose record was made for the purpose.
+    #[must_use]
+    pub fn of_value(self) -> Self {
+        Self {
+            place: "as a record of an RDB file",
+            ..self
+        }
+    }
+
+    /// What the program's exit status is to say.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        outcome(self.damage.clone().map_or(Ok(()), Err))
+    }
+
+    /// The summary for people.
+    ///
+    /// # Errors
+    /// If it finds no taker.
+    pub fn write(&self, out: &mut dyn Write) -> std::io::Result<()> {
+        match self.header.is_empty() {
+            true => writeln!(out, "no header of a known version")?,
+            false => writeln!(out, "header: {}", self.header)?,
+        }
+        for (name, value) in &self.aux {
+            writeln!(out, "  {name}: {value}")?;
+        }
+        writeln!(
+            out,
+            "keys: {}, of which {} expire, {} are over; {} function libraries",
+            self.overview.keys, self.overview.expiring, self.overview.expired, self.functions
+        )?;
+        for name in &self.modules {
+            writeln!(out, "  module type {name}")?;
+        }
+        write!(out, "{}", self.overview.to_text(self.place))
+    }
+}

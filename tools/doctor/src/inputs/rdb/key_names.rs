@@ -1,0 +1,86 @@
+//! The names of keys: the suspect ones, for a repair's report, and all of a good file.
+
+use std::fs::File;
+use std::io::{BufReader, Read};
+use std::path::Path;
+
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{RdbReader, Record};
+
+use super::findings::Piece;
+use super::header::Header;
+use super::stream::Source;
+use crate::base::error::DoctorError;
+use crate::base::report::{KeyName, Trust};
+
+/// Names are given up to so many bytes in all; the other keys are only counted.
+const NAMES_BYTES_MAX: usize = 4 << 20;
+
+/// Hands over the names of all keys of a good file.
+///
+/// # Errors
+/// If it cannot be read.
+pub(crate) fn for_each_name(path: &Path, each: &mut dyn FnMut(KeyName)) -> Result<(), DoctorError> {
+    let file = BufReader::new(File::open(path).map_err(DoctorError::io("open", path))?);
+    let failed = |error: FormatError| DoctorError::NothingDone {
+        path: path.to_path_buf(),
+        what: error.to_string(),
+    };
+    let mut reader = RdbReader::new(file, None).map_err(failed)?;
+    let mut database = 0;
+    while let Some(record) = reader.next_record().map_err(failed)? {
+        match record {
+            Record::SelectDb(number) => database = number,
+            Record::Key(record) => {
+                each(KeyName {
+                    database,
+                    key: record.key,
+                });
+                reader.pass_over_value().map_err(failed)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The keys of a damaged file's suspect pieces, in the file's order.
+pub(super) fn names(
+    source: Source<'_>,
+    header: Header,
+    pieces: &[Piece],
+) -> Result<Vec<KeyName>, DoctorError> {
+    let mut names = Vec::new();
+    let mut left_bytes = NAMES_BYTES_MAX;
+    for piece in pieces.iter().filter(|piece| piece.trust == Trust::Suspect) {
+        let (stream, at): (Box<dyn Read + '_>, u64) = match &piece.replacement {
+            Some(bytes) => (Box::new(bytes.as_slice()), 0),
+            None => (Box::new(source.part(piece.start..piece.end)?), piece.start),
+        };
+        let mut reader = RdbReader::resume(stream, None, at, header.version, header.dialect);
+        let mut left_keys = piece.keys;
+        while left_keys > 0 {
+            // Whether all of it reads back is looked at where it is written.
+            let Ok(Some(record)) = reader.next_record() else {
+                break;
+            };
+            let Record::Key(record) = record else {
+                continue;
+            };
+            let name_bytes = size_of::<KeyName>() + record.key.len();
+            let Some(left) = left_bytes.checked_sub(name_bytes) else {
+                return Ok(names);
+            };
+            left_bytes = left;
+            names.push(KeyName {
+                database: piece.database,
+                key: record.key,
+            });
+            left_keys -= 1;
+            if left_keys > 0 && reader.pass_over_value().is_err() {
+                break;
+            }
+        }
+    }
+    Ok(names)
+}

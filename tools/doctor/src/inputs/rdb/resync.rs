@@ -1,0 +1,478 @@
+//! `Scanner`: finds where records go on behind damage.
+//!
+//! Called by `walk`. A record that is read at a wrong place mostly ends at a right one, so that a long
+//! row of good records proves little about its first. What counts is how plausible the first few are:
+//! keys like those before, strict packed forms, sizes behind selections, no key twice. Bounded memory:
+//! a window of raw bytes, and one value at a time.
+
+use std::cell::Cell;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
+use std::rc::Rc;
+
+use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
+
+use super::digest::Digest;
+use super::header::Header;
+use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::walk::{Stretch, stream_error};
+use crate::base::error::DoctorError;
+use crate::base::progress::Progress;
+
+/// Of a record that may be too long, so many last bytes are searched for the next one.
+pub(crate) const BACK_BYTES_MAX: u64 = 1024 * 1024;
+const WINDOW_BYTES: usize = 64 * 1024;
+/// So many records are read to judge a place.
+const PROBED_RECORDS: usize = 4;
+/// So many bytes are read to judge a place, and a little more. A length that came about by chance may
+/// reach to the end of the file, and there is a place to judge for every few bytes of it. What is longer is
+/// judged by what was read: whoever goes on there reads all of it.
+const PROBED_BYTES_MAX: u64 = 8 * 1024 * 1024;
+/// Crafted files have a long value begin at every few bytes. Once all places together were judged by so many times the
+/// stretch's size, and a little more, the others are judged by less.
+const PROBED_TIMES_MAX: u64 = 32;
+const PROBED_BYTES_FREE: u64 = 64 * 1024 * 1024;
+const PROBED_BYTES_LATE: u64 = 4096;
+/// A better place is looked for within so many bytes of one that is hardly good enough.
+const RIVAL_BYTES_MAX: u64 = 4096;
+/// How much more plausible a rival must be.
+const RIVAL_LEAD_MIN: i32 = 2;
+/// How much of a record must be in the window to see that it is none.
+const FIRST_BYTES: usize = 12;
+/// The opcode of a database's size.
+const SIZE_CODE: u8 = 251;
+/// Databases above this are not believed behind damage.
+const DATABASE_MAX: u64 = 1023;
+
+/// How much it says for records that they end where the file does, and against them that they do not.
+const END_POINTS: i32 = 8;
+
+/// How plausible records must be that are no part of what was read as one value: the fields of a hash
+/// may look like a row of strings.
+const APART_MIN: i32 = 24;
+/// How plausible records must be to count although they do not go on to where reading failed.
+const CERTAIN_MIN: i32 = 18;
+
+/// Where to search.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Search {
+    /// The first place.
+    pub(crate) from: u64,
+    /// Where no record could be read: those from an earlier place must go on to behind it.
+    pub(crate) failed_at: u64,
+    /// Up to here the bytes made sense as part of one value; to be a record, they must do so much more.
+    pub(crate) read_until: u64,
+    /// The database before the record that `failed_at` follows, and behind it.
+    pub(crate) database_before: u64,
+    pub(crate) database: u64,
+}
+
+/// Whether the file holds a key already.
+pub(crate) type Known<'a> = dyn Fn(u64, &[u8]) -> bool + 'a;
+
+pub(crate) struct Scanner<R> {
+    raw: R,
+    reader: RdbReader<Bounded<R>>,
+    bound: Rc<Bound>,
+    header: Header,
+    /// Where the stretch ends, and whether the file does.
+    size: u64,
+    is_last: bool,
+    /// How long the stretch is, and the file.
+    bytes: u64,
+    file_bytes: u64,
+    window: Vec<u8>,
+    window_at: u64,
+}
+
+/// The records from a place on.
+#[derive(Debug, Default)]
+struct Probe {
+    first: i32,
+    total: i32,
+    /// Where the records end.
+    ends: Vec<u64>,
+}
+
+impl Probe {
+    fn is_plausible(&self) -> bool {
+        self.first > 0 && self.total >= PLAUSIBLE_MIN
+    }
+
+    /// Whether they count although they do not go on to where reading failed.
+    fn is_certain(&self) -> bool {
+        self.first >= PLAUSIBLE_MIN && self.total >= CERTAIN_MIN
+    }
+}
+
+impl<R: Read + Seek> Scanner<R> {
+    /// One stream of a stretch for raw bytes, one for records.
+    pub(crate) fn new(raw: R, records: R, stretch: &Stretch<'_>) -> Self {
+        let (header, size) = (stretch.header, stretch.part.end);
+        let (version, dialect) = (header.version, header.dialect);
+        let bound = Rc::<Bound>::default();
+        let records = Bounded {
+            stream: records,
+            at: 0,
+            bound: Rc::clone(&bound),
+        };
+        Self {
+            raw,
+            reader: RdbReader::resume(records, Some(size), 0, version, dialect),
+            bound,
+            header,
+            size,
+            is_last: stretch.is_last(),
+            bytes: size.saturating_sub(stretch.part.start),
+            file_bytes: stretch.file_bytes,
+            window: Vec::new(),
+            window_at: 0,
+        }
+    }
+
+    /// Up to `count` bytes from `at` on; fewer at the file's end.
+    pub(crate) fn window(&mut self, at: u64, count: usize) -> Result<&[u8], DoctorError> {
+        let inside = |window_at: u64, length: usize| {
+            let from = usize::try_from(at.checked_sub(window_at)?).ok()?;
+            (from.checked_add(count)? <= length).then_some(from)
+        };
+        let from = match inside(self.window_at, self.window.len()) {
+            Some(from) => from,
+            None => {
+                self.load(at)?;
+                0
+            }
+        };
+        let end = from.saturating_add(count).min(self.window.len());
+        Ok(self.window.get(from..end).unwrap_or(&[]))
+    }
+
+    fn load(&mut self, at: u64) -> Result<(), DoctorError> {
+        self.window.clear();
+        self.window_at = at;
+        let path = "the input".as_ref();
+        self.raw
+            .seek(SeekFrom::Start(at))
+            .map_err(DoctorError::io("read", path))?;
+        Read::by_ref(&mut self.raw)
+            .take(WINDOW_BYTES as u64)
+            .read_to_end(&mut self.window)
+            .map_err(DoctorError::io("read", path))?;
+        Ok(())
+    }
+
+    /// The first plausible place of a search.
+    pub(crate) fn find(
+        &mut self,
+        search: Search,
+        profile: &Profile,
+        known: &Known<'_>,
+        progress: &Progress,
+    ) -> Result<Option<u64>, DoctorError> {
+        for at in search.from..self.size {
+            if at.is_multiple_of(WINDOW_BYTES as u64) {
+                progress.at(at)?;
+            }
+            if !self.may_begin_at(at, profile)? {
+                continue;
+            }
+            let database = match self.database_of_size(at)? {
+                Some(selected) => selected,
+                None if at < search.failed_at => search.database_before,
+                None => search.database,
+            };
+            let probe = self.probe(at, database, profile, known)?;
+            let is_apart =
+                at >= search.read_until || probe.first >= PLAUSIBLE_MIN || probe.total >= APART_MIN;
+            if probe.is_plausible() && is_apart && self.reaches(at, search.failed_at, &probe)? {
+                return self.best_of(at, &probe, database, profile, known).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// The first place within `places` at which records begin that are beyond doubt.
+    pub(crate) fn find_certain(
+        &mut self,
+        places: Range<u64>,
+        database: u64,
+        profile: &Profile,
+        known: &Known<'_>,
+    ) -> Result<Option<u64>, DoctorError> {
+        for at in places {
+            if self.may_begin_at(at, profile)?
+                && self.probe(at, database, profile, known)?.is_certain()
+            {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The database of the size at `at`, if that is what stands there: its number is the byte before,
+    /// and the mark of the selection was lost.
+    pub(crate) fn database_of_size(&mut self, at: u64) -> Result<Option<u64>, DoctorError> {
+        let Some(before) = at.checked_sub(1) else {
+            return Ok(None);
+        };
+        Ok(match self.window(before, 2)? {
+            [number @ 0..=63, SIZE_CODE] => Some(u64::from(*number)),
+            _ => None,
+        })
+    }
+
+    /// Whether the records from `at` on go on to behind `failed_at`, or are beyond doubt themselves.
+    fn reaches(&mut self, at: u64, failed_at: u64, probe: &Probe) -> Result<bool, DoctorError> {
+        if probe.is_certain() {
+            return Ok(true);
+        }
+        let Some(last) = probe.ends.last().filter(|_| at < failed_at) else {
+            return Ok(true);
+        };
+        let mut end = *last;
+        self.bound
+            .set(failed_at.saturating_add(self.probed_bytes_max()));
+        self.reader.seek(end).map_err(stream_error)?;
+        while end <= failed_at {
+            let is_good = match self.reader.next_record() {
+                Ok(Some(Record::Key(_))) => self.reader.read_value(&mut Digest::default()).is_ok(),
+                Ok(Some(_)) => true,
+                Ok(None) | Err(_) => false,
+            };
+            if self.bound.is_met.get() {
+                return Ok(true);
+            }
+            if !is_good {
+                return Ok(false);
+            }
+            end = self.reader.position();
+        }
+        Ok(true)
+    }
+
+    /// Whether a record in a row of good ones begins at `at`, or the file ends there.
+    pub(crate) fn goes_on_at(
+        &mut self,
+        at: u64,
+        database: u64,
+        profile: &Profile,
+        known: &Known<'_>,
+    ) -> Result<bool, DoctorError> {
+        Ok(at == self.size || self.probe(at, database, profile, known)?.is_plausible())
+    }
+
+    /// The place itself, or one within its first record that is clearly better.
+    fn best_of(
+        &mut self,
+        at: u64,
+        probe: &Probe,
+        database: u64,
+        profile: &Profile,
+        known: &Known<'_>,
+    ) -> Result<u64, DoctorError> {
+        let Some(end) = probe.ends.first() else {
+            return Ok(at);
+        };
+        if probe.first >= PLAUSIBLE_MIN {
+            return Ok(at);
+        }
+        for rival in at + 1..(*end).min(at + RIVAL_BYTES_MAX) {
+            if !self.may_begin_at(rival, profile)? {
+                continue;
+            }
+            let other = self.probe(rival, database, profile, known)?;
+            let is_apart = !other.ends.contains(end);
+            if is_apart && other.first > 0 && other.total > probe.total + RIVAL_LEAD_MIN {
+                return Ok(rival);
+            }
+        }
+        Ok(at)
+    }
+
+    /// A quick look at the first bytes of what may be a record.
+    fn may_begin_at(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
+        let keys_are_text = profile.keys_are_text();
+        let trailer = if self.header.has_checksum() { 8 } else { 0 };
+        let left = self.size - at;
+        let bytes = self.window(at, FIRST_BYTES)?;
+        let Some((code, rest)) = bytes.split_first() else {
+            return Ok(false);
+        };
+        Ok(match code {
+            255 => self.is_last && left == 1 + trailer,
+            252 => rest.get(8).is_some_and(|code| *code <= 26 || *code >= 248),
+            253 => rest.get(4).is_some_and(|code| *code <= 26 || *code >= 248),
+            243..=251 | 254 => true,
+            0..=26 => may_be_key(rest, keys_are_text),
+            _ => false,
+        })
+    }
+
+    /// Reads the next few records and judges them.
+    fn probe(
+        &mut self,
+        at: u64,
+        database: u64,
+        profile: &Profile,
+        known: &Known<'_>,
+    ) -> Result<Probe, DoctorError> {
+        let mut probe = Probe::default();
+        let mut database = database;
+        self.bound.set(at.saturating_add(self.probed_bytes_max()));
+        self.reader.seek(at).map_err(stream_error)?;
+        let mut after_selection = false;
+        while probe.ends.len() < PROBED_RECORDS {
+            let Ok(record) = self.reader.next_record() else {
+                break;
+            };
+            let is_selection = matches!(record, Some(Record::SelectDb(_)));
+            let is_end = record.is_none();
+            let points = match record {
+                Some(Record::Key(key)) => {
+                    let read = self.reader.read_value(&mut Digest::default());
+                    if read.is_err() && !self.bound.is_met.get() {
+                        break;
+                    }
+                    let twice = if known(database, &key.key) { -12 } else { 0 };
+                    profile.plausibility(&key) + strictness(&key) + twice
+                }
+                None => self.end_points(),
+                Some(Record::SelectDb(number)) => {
+                    database = number;
+                    if number <= DATABASE_MAX { 1 } else { -8 }
+                }
+                Some(Record::ResizeDb { keys, expiring }) => {
+                    size_points(keys, expiring, self.file_bytes, after_selection)
+                }
+                Some(other) => other_points(&other),
+            };
+            // A selection and its size are one.
+            if probe.ends.is_empty() || (after_selection && probe.ends.len() == 1) {
+                probe.first += points;
+            }
+            after_selection = is_selection;
+            probe.total += points;
+            if self.bound.is_met.get() {
+                break;
+            }
+            let end = self.reader.position();
+            probe.ends.push(end);
+            // Records that end where a whole block begins are as sure as those before an end mark.
+            if !self.is_last && end == self.size {
+                probe.total += END_POINTS;
+                break;
+            }
+            if is_end {
+                break;
+            }
+        }
+        Ok(probe)
+    }
+
+    /// How much of the file one place is judged by.
+    fn probed_bytes_max(&self) -> u64 {
+        let allowed = self.bytes.saturating_mul(PROBED_TIMES_MAX);
+        match self.bound.read_bytes.get() > allowed.saturating_add(PROBED_BYTES_FREE) {
+            true => PROBED_BYTES_LATE,
+            false => PROBED_BYTES_MAX,
+        }
+    }
+
+    /// An end mark is plausible where the file ends.
+    fn end_points(&self) -> i32 {
+        if self.is_last && self.reader.position() == self.size {
+            END_POINTS
+        } else {
+            -END_POINTS
+        }
+    }
+}
+
+/// Where a stream seems to end, and whether it was read up to there.
+#[derive(Debug, Default)]
+struct Bound {
+    end: Cell<u64>,
+    is_met: Cell<bool>,
+    /// How much was read in all.
+    read_bytes: Cell<u64>,
+}
+
+impl Bound {
+    fn set(&self, end: u64) {
+        self.end.set(end);
+        self.is_met.set(false);
+    }
+}
+
+/// A stream that seems to end at a bound.
+struct Bounded<R> {
+    stream: R,
+    at: u64,
+    bound: Rc<Bound>,
+}
+
+impl<R: Read> Read for Bounded<R> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let left = self.bound.end.get().saturating_sub(self.at);
+        self.bound.is_met.set(left == 0);
+        let count = Read::by_ref(&mut self.stream).take(left).read(bytes)?;
+        self.at = self.at.saturating_add(count as u64);
+        let read_bytes = self.bound.read_bytes.get();
+        self.bound
+            .read_bytes
+            .set(read_bytes.saturating_add(count as u64));
+        Ok(count)
+    }
+}
+
+impl<R: Seek> Seek for Bounded<R> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.at = self.stream.seek(to)?;
+        Ok(self.at)
+    }
+}
+
+/// Whether a type code may be followed by a key: by its length, and its first byte.
+fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
+    let is_text = |byte: Option<&u8>| !keys_are_text || byte.is_some_and(|byte| *byte >= b' ');
+    match rest.first() {
+        Some(1..=63) => is_text(rest.get(1)),
+        Some(64..=127) => is_text(rest.get(2)),
+        Some(128 | 192..=195) => true,
+        _ => false,
+    }
+}
+
+/// Values whose form says the same thing twice do not come about by chance.
+fn strictness(key: &KeyRecord) -> i32 {
+    match key.type_code {
+        9..=17 | 19..=26 => 2,
+        _ => 0,
+    }
+}
+
+fn size_points(keys: u64, expiring: u64, size: u64, after_selection: bool) -> i32 {
+    match (expiring <= keys && keys <= size, after_selection) {
+        (false, _) => -8,
+        (true, true) => 5,
+        (true, false) => 1,
+    }
+}
+
+fn other_points(record: &Record) -> i32 {
+    match record {
+        Record::Aux { name, .. } => {
+            let is_name =
+                |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'%');
+            if name.len() >= 3 && name.iter().all(is_name) {
+                6
+            } else {
+                -8
+            }
+        }
+        Record::Function(source) if source.starts_with(b"#!") => 8,
+        Record::SlotInfo { slot, .. } if *slot < 16_384 => 1,
+        Record::ModuleAux { when: 1 | 2, .. } => 1,
+        _ => -8,
+    }
+}

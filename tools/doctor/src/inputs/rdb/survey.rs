@@ -1,0 +1,414 @@
+//! `Survey`: what a good file holds, in numbers, in one pass and constant memory.
+//!
+//! Called by `check` and `inspect`. The checksum is summed by another thread meanwhile, so that neither
+//! waits for the other. Always holds: nothing is repaired; a pass ends at the first damage.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::path::Path;
+use std::thread;
+
+use holdfast_engine::values::time_series::TimeSeries;
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{
+    BAD_COMPRESSION, Content, Dialect, KeyRecord, Next, RdbReader, Record,
+};
+
+use super::duplicates::Distinct;
+use super::header::{HEADER_BYTES, Header};
+use super::name_hashes::{NameHashes, TOLD_APART_MAX};
+use super::stream;
+use super::walk::{KEY_TWICE, stream_error};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::KeyName;
+
+/// The bar moves, and signals are looked at, once in so many records.
+const RECORDS_PER_STEP: u64 = 4096;
+/// So many named fields of the file are kept.
+const AUX_MAX: usize = 1000;
+/// Type, name and value of the shortest record.
+const RECORD_BYTES_MIN: u64 = 3;
+const TRAILER_BYTES: u64 = 8;
+pub(crate) const TYPE_MODULE: u8 = 7;
+
+/// How closely values are looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// Every element; keys and members that come twice are found.
+    Deep,
+    /// Names, of which none may come twice, and lengths.
+    Names,
+    /// Lengths only: where a value ends.
+    Shallow,
+}
+
+/// A key as it was met.
+#[derive(Debug)]
+pub(crate) struct Met<'k> {
+    pub(crate) key: &'k KeyRecord,
+    pub(crate) database: u64,
+    /// Its record's bytes in the file.
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+}
+
+/// What a file holds.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) header: Header,
+    pub(crate) aux: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) functions: u64,
+    /// Names of modules with values or fields.
+    pub(crate) modules: BTreeSet<String>,
+    /// Values that are damaged inside of a packed block, while all else is good.
+    pub(crate) inside: Vec<Broken>,
+    /// What it has that stops all servers and not this reader.
+    pub(crate) stops_servers: Option<&'static str>,
+    /// Opcodes and type codes that it uses.
+    pub(crate) codes: BTreeSet<u8>,
+    pub(crate) by_database: BTreeMap<u64, u64>,
+    /// How many keys each database announced.
+    pub(crate) announced: BTreeMap<u64, u64>,
+    pub(crate) keys: u64,
+    pub(crate) empty: u64,
+    pub(crate) expiring: u64,
+    /// Keys whose time is over at the time of the survey.
+    pub(crate) expired: u64,
+    /// Where the image ends, its checksum included.
+    pub(crate) end: u64,
+    pub(crate) has_checksum: bool,
+    /// Keys since the last selection.
+    database_keys: u64,
+    last_type: Option<u8>,
+}
+
+impl Survey {
+    fn new(header: Header) -> Self {
+        Self {
+            header,
+            aux: Vec::new(),
+            functions: 0,
+            modules: BTreeSet::new(),
+            inside: Vec::new(),
+            stops_servers: None,
+            codes: BTreeSet::new(),
+            by_database: BTreeMap::new(),
+            announced: BTreeMap::new(),
+            keys: 0,
+            empty: 0,
+            expiring: 0,
+            expired: 0,
+            end: 0,
+            has_checksum: false,
+            database_keys: 0,
+            last_type: None,
+        }
+    }
+}
+
+/// Why a survey came to no end.
+#[derive(Debug)]
+pub(crate) struct Broken {
+    pub(crate) error: FormatError,
+    /// The key in whose value that is, and where its record begins.
+    pub(crate) key: Option<(u64, KeyName)>,
+}
+
+impl Broken {
+    fn in_value(error: FormatError, start: u64, database: u64, key: &KeyRecord) -> Self {
+        let name = KeyName {
+            database,
+            key: key.key.clone(),
+        };
+        Self {
+            error,
+            key: Some((start, name)),
+        }
+    }
+}
+
+/// Reads the file at `path`, as it stands at Unix time `now_ms`, and shows each key to `each`.
+pub(crate) fn survey(
+    path: &Path,
+    depth: Depth,
+    now_ms: i64,
+    progress: &Progress,
+    each: impl FnMut(Met<'_>),
+) -> Result<Result<Survey, Broken>, DoctorError> {
+    let file = File::open(path).map_err(DoctorError::io("open", path))?;
+    let size = file
+        .metadata()
+        .map_err(DoctorError::io("read", path))?
+        .len();
+    // Another reader sums what all but files with something behind their image are summed over.
+    let summed = size.saturating_sub(TRAILER_BYTES);
+    let (read, sum) = thread::scope(|scope| {
+        let sum = scope.spawn(|| stream::sum(stream::open_at(path, 0)?, summed, progress));
+        let read = read(file, size, depth, now_ms, progress, each);
+        (read, sum.join().expect("summing does not panic"))
+    });
+    let survey = match read? {
+        Ok(survey) => survey,
+        Err(broken) => return Ok(Err(broken)),
+    };
+    compare(path, survey, (summed, sum?), progress)
+}
+
+/// Compares the checksum of the image, where it has one.
+fn compare(
+    path: &Path,
+    mut survey: Survey,
+    (summed, sum): (u64, u64),
+    progress: &Progress,
+) -> Result<Result<Survey, Broken>, DoctorError> {
+    if !survey.header.has_checksum() {
+        return Ok(Ok(survey));
+    }
+    let at = survey.end.saturating_sub(TRAILER_BYTES);
+    let mut stored = [0; 8];
+    std::io::Read::read_exact(&mut stream::open_at(path, at)?, &mut stored)
+        .map_err(DoctorError::io("read", path))?;
+    let stored = u64::from_le_bytes(stored);
+    let computed = if at == summed {
+        sum
+    } else {
+        stream::sum(stream::open_at(path, 0)?, at, progress)?
+    };
+    survey.has_checksum = stored != 0;
+    if stored == 0 || stored == computed {
+        return Ok(Ok(survey));
+    }
+    let error = FormatError::Checksum {
+        at,
+        stored,
+        computed,
+    };
+    let inside = survey.inside.into_iter().next();
+    Ok(Err(inside.unwrap_or(Broken { error, key: None })))
+}
+
+fn read(
+    file: File,
+    size: u64,
+    depth: Depth,
+    now_ms: i64,
+    progress: &Progress,
+    mut each: impl FnMut(Met<'_>),
+) -> Result<Result<Survey, Broken>, DoctorError> {
+    let broken = |error, key| match error {
+        error @ FormatError::Io { .. } => Err(stream_error(error)),
+        error => Ok(Err(Broken { error, key })),
+    };
+    let mut reader = match RdbReader::new(file, Some(size)) {
+        Ok(reader) => reader,
+        Err(error) => return broken(error, None),
+    };
+    let header = Header {
+        version: reader.version(),
+        dialect: reader.dialect(),
+    };
+    reader.seek(HEADER_BYTES).map_err(stream_error)?;
+    let mut survey = Survey::new(header);
+    let (mut names, mut distinct) = (NameHashes::default(), Distinct::default());
+    let (mut database, mut records) = (0, 0u64);
+    let mut key = KeyRecord::default();
+    loop {
+        records += 1;
+        let start = reader.position();
+        if records.is_multiple_of(RECORDS_PER_STEP) {
+            progress.at(start)?;
+        }
+        match reader.next_into(&mut key) {
+            Ok(Next::Key) => {}
+            Ok(Next::Other(other)) => {
+                if depth != Depth::Shallow {
+                    make_room(&mut names, &other, size);
+                }
+                survey.take_note(other, &mut database);
+                continue;
+            }
+            Ok(Next::End) => break,
+            Err(error) => return broken(error, None),
+        }
+        let content = match read_value(&mut reader, depth, key.type_code, &mut distinct) {
+            Ok(content) => content,
+            Err(error) => {
+                let damage = Broken::in_value(error, start, database, &key);
+                if !pass_inside_damage(&mut reader, start, &damage)? {
+                    return Ok(Err(survey.inside.into_iter().next().unwrap_or(damage)));
+                }
+                survey.inside.push(damage);
+                Content::Some
+            }
+        };
+        survey.count(&key, content, now_ms);
+        survey
+            .modules
+            .extend(distinct.module.take().map(module_name));
+        if depth != Depth::Shallow {
+            names.add(database, &key.key);
+        }
+        each(Met {
+            key: &key,
+            database,
+            start,
+            end: reader.position(),
+        });
+    }
+    survey.end = reader.position();
+    survey.stops_servers = distinct.stops_servers;
+    survey.end_database(database);
+    if names.any_twice() {
+        return broken(key_twice(survey.end), None);
+    }
+    Ok(Ok(survey))
+}
+
+/// Makes room for as many keys as a database announces, since a table that grows is there twice for a
+/// while. What the file cannot hold is not believed.
+fn make_room(names: &mut NameHashes, record: &Record, size: u64) {
+    if let Record::ResizeDb { keys, .. } = record {
+        let keys = usize::try_from((*keys).min(size / RECORD_BYTES_MIN)).unwrap_or(0);
+        names.reserve(keys);
+    }
+}
+
+/// Reads a value as closely as is wished; a module's always, since its name is in it.
+fn read_value(
+    reader: &mut RdbReader<File>,
+    depth: Depth,
+    type_code: u8,
+    distinct: &mut Distinct,
+) -> Result<Content, FormatError> {
+    if depth == Depth::Deep || type_code == TYPE_MODULE {
+        distinct.begin();
+        reader.read_value(distinct)
+    } else {
+        reader.pass_over_value().map(|()| Content::Some)
+    }
+}
+
+/// Goes on behind a value that is damaged inside of a packed block, which servers load unseen.
+fn pass_inside_damage(
+    reader: &mut RdbReader<File>,
+    start: u64,
+    damage: &Broken,
+) -> Result<bool, DoctorError> {
+    let is_inside =
+        matches!(damage.error, FormatError::Corrupt { what, .. } if what != BAD_COMPRESSION);
+    if !is_inside {
+        return Ok(false);
+    }
+    reader.seek(start).map_err(stream_error)?;
+    let is_key = matches!(reader.next_record(), Ok(Some(Record::Key(_))));
+    Ok(is_key && reader.pass_over_value().is_ok())
+}
+
+/// Whether an RDB file is whole and has no key twice, told from names and lengths.
+///
+/// # Errors
+/// If it cannot be read.
+pub(crate) fn has_distinct_keys(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError> {
+    let progress = Progress::of_file("Looking for keys that come twice", path, interrupt)?;
+    let surveyed = survey(path, Depth::Names, now_ms(), &progress, |_| {})?;
+    Ok(surveyed.is_ok_and(|survey| survey.keys <= TOLD_APART_MAX as u64))
+}
+
+fn key_twice(at: u64) -> FormatError {
+    let what = KEY_TWICE;
+    FormatError::Corrupt { at, what }
+}
+
+impl Survey {
+    fn count(&mut self, key: &KeyRecord, content: Content, now_ms: i64) {
+        // Most keys are of the type of the one before.
+        if self.last_type != Some(key.type_code) {
+            self.last_type = Some(key.type_code);
+            self.codes.insert(key.type_code);
+        }
+        if content == Content::Empty {
+            self.empty += 1;
+            return;
+        }
+        self.keys += 1;
+        self.database_keys += 1;
+        if let Some(at) = key.expires_at_ms {
+            self.expiring += 1;
+            self.expired += u64::from(at < now_ms);
+        }
+    }
+
+    fn end_database(&mut self, database: u64) {
+        let keys = std::mem::take(&mut self.database_keys);
+        if keys > 0 {
+            *self.by_database.entry(database).or_default() += keys;
+        }
+    }
+
+    fn take_note(&mut self, record: Record, database: &mut u64) {
+        let code = match record {
+            Record::Key(_) => return,
+            Record::Aux { name, value } => {
+                if self.aux.len() < AUX_MAX {
+                    self.aux.push((name, value));
+                }
+                250
+            }
+            Record::SelectDb(number) => {
+                self.end_database(*database);
+                *database = number;
+                self.by_database.entry(number).or_default();
+                254
+            }
+            Record::ResizeDb { keys, .. } => {
+                self.announced.insert(*database, keys);
+                251
+            }
+            Record::SlotInfo { .. } => 244,
+            Record::Function(_) => {
+                self.functions += 1;
+                245
+            }
+            Record::ModuleAux { id, .. } => {
+                self.modules.insert(module_name(id));
+                247
+            }
+            // What the reader passes over: functions of a release candidate, and imports of slots.
+            Record::NotKept(_) if self.header.dialect == Dialect::Valkey => 243,
+            Record::NotKept(_) => 246,
+        };
+        self.codes.insert(code);
+    }
+}
+
+/// What time series are called that stand as in Holdfast's snapshots, which Redis's module does not read.
+pub(crate) const OWN_SERIES: &str = "TSDB-TYPE of Holdfast";
+
+/// The nine characters in a module type's id.
+pub(crate) fn module_name(id: u64) -> String {
+    if id == TimeSeries::MODULE_ID {
+        return OWN_SERIES.to_owned();
+    }
+    const CHARACTERS: &[u8; 64] =
+        b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let character = |place: u32| {
+        let index = usize::try_from(id >> (10 + 6 * place) & 63).unwrap_or(0);
+        char::from(CHARACTERS[index])
+    };
+    (0..9).rev().map(character).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_module_has_the_name_that_its_id_spells() {
+        // "ReJSON-RL", version 3.
+        let characters = [17u64, 30, 9, 18, 14, 13, 62, 17, 11];
+        let id = characters.iter().fold(0, |id, six| id << 6 | six) << 10 | 3;
+        assert_eq!(module_name(id), "ReJSON-RL");
+    }
+}

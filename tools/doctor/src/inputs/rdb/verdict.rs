@@ -1,0 +1,136 @@
+//! What each server does with an RDB file. The facts were found by giving files to those servers.
+
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
+
+use super::survey::{Broken, OWN_SERIES, Survey, TYPE_MODULE};
+use crate::base::target::{Action, Target, Verdict};
+
+/// Databases that a server has unless it is configured otherwise.
+const DATABASES: u64 = 16;
+/// Modules that are part of Redis 8.
+const BUILT_INTO_REDIS_8: &[&str] = &["vectorset"];
+
+/// What all servers do with a file that is good.
+pub(crate) fn of_good(survey: &Survey) -> Vec<Verdict> {
+    let verdict = |target| Verdict {
+        target,
+        action: action(target, survey),
+    };
+    Target::ALL.into_iter().map(verdict).collect()
+}
+
+/// What all servers do with a file that none can read to its end.
+pub(crate) fn of_broken(reason: &str) -> Vec<Verdict> {
+    let verdict = |target| Verdict {
+        target,
+        action: Action::Refuses {
+            reason: reason.to_owned(),
+        },
+    };
+    Target::ALL.into_iter().map(verdict).collect()
+}
+
+fn action(target: Target, survey: &Survey) -> Action {
+    let refusal = refused_version(target, survey)
+        .or_else(|| refused_code(target, survey))
+        .or_else(|| refused_database(survey))
+        .or_else(|| refused_module(target, survey))
+        .or_else(|| survey.stops_servers.map(str::to_owned))
+        .or_else(|| refused_value(target, survey));
+    if let Some(reason) = refusal {
+        return Action::Refuses { reason };
+    }
+    // Redis before 7.0 keeps keys without elements.
+    let kept_empty = if target == Target::Redis6_2 {
+        survey.empty
+    } else {
+        0
+    };
+    if !survey.inside.is_empty() {
+        return Action::Loses {
+            keys: survey.keys - survey.expired,
+            what: format!(
+                "the values of {} of them, which it loads without looking into packed blocks: commands on \
+                 them may stop it or answer nonsense",
+                survey.inside.len()
+            ),
+        };
+    }
+    Action::Loads {
+        keys: survey.keys - survey.expired + kept_empty,
+        expired: survey.expired,
+        empty: survey.empty - kept_empty,
+    }
+}
+
+fn refused_version(target: Target, survey: &Survey) -> Option<String> {
+    let (version, dialect) = (survey.header.version, survey.header.dialect);
+    let newest = match (target, dialect) {
+        (Target::Valkey9, Dialect::Valkey) => 80,
+        (_, Dialect::Valkey) => 0,
+        (Target::Redis6_2, _) => 9,
+        (Target::Redis7_0, _) => 10,
+        (Target::Redis7_2 | Target::Valkey8 | Target::Valkey9, _) => 11,
+        (Target::Redis8, _) => 13,
+    };
+    let name = match dialect {
+        Dialect::Redis => "RDB",
+        Dialect::Valkey => "Valkey's RDB",
+    };
+    (version > newest).then(|| format!("it does not know {name} version {version}"))
+}
+
+fn refused_code(target: Target, survey: &Survey) -> Option<String> {
+    let (types, opcodes): (_, &[u8]) = match target {
+        Target::Redis6_2 => (15, &[]),
+        Target::Redis7_0 => (19, &[245, 246]),
+        Target::Redis7_2 | Target::Valkey8 => (21, &[245]),
+        Target::Redis8 => (26, &[243, 244, 245]),
+        Target::Valkey9 if survey.header.dialect == Dialect::Valkey => (22, &[243, 245]),
+        Target::Valkey9 => (21, &[245]),
+    };
+    let is_known = |code: u8| code <= types || code >= 247 || opcodes.contains(&code);
+    let unknown = survey.codes.iter().find(|code| !is_known(**code))?;
+    Some(format!("it does not know type or opcode {unknown}"))
+}
+
+fn refused_database(survey: &Survey) -> Option<String> {
+    let (last, _) = survey.by_database.last_key_value()?;
+    (*last >= DATABASES).then(|| {
+        format!(
+            "database {last} is selected: set `databases {}` or more",
+            last + 1
+        )
+    })
+}
+
+/// Servers look at the size of a packed block as they load it, and into those that they convert to a newer form.
+fn refused_value(target: Target, survey: &Survey) -> Option<String> {
+    let is_seen = |broken: &&Broken| match broken.error {
+        FormatError::Corrupt { what, .. } => {
+            matches!(what, BAD_SIZE | BAD_ZIPMAP)
+                || what == BAD_ZIPLIST && target != Target::Redis6_2
+        }
+        _ => false,
+    };
+    let seen = survey.inside.iter().find(is_seen)?;
+    Some(seen.error.to_string())
+}
+
+fn refused_module(target: Target, survey: &Survey) -> Option<String> {
+    if survey.modules.contains(OWN_SERIES) {
+        let what = "time series stand in it as in Holdfast's snapshots: `convert` writes them as Redis's module does";
+        return Some(what.to_owned());
+    }
+    let is_built_in = |name: &str| target == Target::Redis8 && BUILT_INTO_REDIS_8.contains(&name);
+    let missing = survey.modules.iter().find(|name| !is_built_in(name))?;
+    let what = if survey.codes.contains(&TYPE_MODULE) {
+        "keys"
+    } else {
+        "fields"
+    };
+    Some(format!(
+        "unless the module is loaded that {what} of type {missing} belong to"
+    ))
+}

@@ -1,0 +1,610 @@
+//! `Walk`: one pass over a damaged file that finds what of it is good.
+//!
+//! Called by `collect`, with a stretch of the file and what is known of it. The result says which parts of it
+//! are whole records, which records were made anew, and what was damaged. Bounded memory:
+//! stretches grow together, and values are read part by part. Always holds: pieces come in the file's
+//! order and do not overlap; a record directly before damage is never called good, since it may end
+//! where it does only because a length in it was changed.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Seek};
+use std::ops::Range;
+
+use holdfast_engine::saved::FIELD_DEADLINES;
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{BlockMark, Content, KeyRecord, RdbReader, Record};
+
+mod recover;
+
+use super::digest::{Digest, Hashes, hash_of};
+use super::findings::{Findings, Piece};
+use super::header::Header;
+use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::resync::{Scanner, Search};
+use crate::base::error::DoctorError;
+use crate::base::progress::Progress;
+use crate::base::report::Trust;
+
+/// A record of an empty string and its neighbour are shorter than this.
+const ZEROS_MIN: usize = 6;
+/// Keys that come twice are noticed among the first so many keys of a file.
+const KEYS_TOLD_APART_MAX: usize = 7_000_000;
+/// The bar moves, and signals are looked at, once in so many records.
+const RECORDS_PER_STEP: u64 = 4096;
+
+/// What is wrong with the second record of a key.
+pub(super) const KEY_TWICE: &str = "a key that the file holds already";
+
+/// The record that was read last: whether it is good shows with the next one.
+#[derive(Debug)]
+struct Pending {
+    piece: Piece,
+    key: Option<KeyRecord>,
+    /// Where the deadlines of its fields begin, which stand before it and go with it.
+    deadlines_at: Option<u64>,
+    hash: u64,
+    /// The database before it, if it selected another one.
+    database_before: u64,
+    is_odd: bool,
+}
+
+/// What is known of the database that is being read.
+#[derive(Debug, Default)]
+struct DatabaseSize {
+    announced: Option<u64>,
+    found: u64,
+    /// The end of its first damage of unknown extent.
+    damaged_at: Option<u64>,
+}
+
+/// Why a record could not be read.
+struct Failure {
+    error: FormatError,
+    key: Option<KeyRecord>,
+    /// Where reading goes on, if that is known: within the record.
+    goes_on_at: Option<u64>,
+}
+
+impl Failure {
+    /// Up to where the bytes of the record at `at` made sense.
+    fn read_until(&self, at: u64, profile: &Profile) -> u64 {
+        match (self.is_of_a_likely_key(profile), &self.error) {
+            (
+                true,
+                FormatError::Truncated { at }
+                | FormatError::Corrupt { at, .. }
+                | FormatError::Refused { at, .. },
+            ) => *at,
+            _ => at,
+        }
+    }
+
+    /// Whether it is the value of a key like the file's keys.
+    fn is_of_a_likely_key(&self, profile: &Profile) -> bool {
+        let is_like = |key: &KeyRecord| profile.plausibility(key) >= PLAUSIBLE_MIN;
+        self.key.as_ref().is_some_and(is_like)
+    }
+}
+
+/// What is walked through, and what is known of it.
+#[derive(Clone, Debug)]
+pub(crate) struct Stretch<'k> {
+    /// Its bytes. A record begins with the first, and none goes on behind the last.
+    pub(crate) part: Range<u64>,
+    /// Size of the whole file.
+    pub(crate) file_bytes: u64,
+    pub(crate) header: Header,
+    /// Whether sizes may follow all selections: since version 7 servers write them, other programs may not.
+    pub(crate) has_sizes: bool,
+    /// The database that is selected where it begins.
+    pub(crate) database: u64,
+    /// What the rest of the file holds.
+    pub(crate) others: &'k Others,
+}
+
+impl Stretch<'_> {
+    /// Whether the file ends with it.
+    pub(super) const fn is_last(&self) -> bool {
+        self.part.end >= self.file_bytes
+    }
+}
+
+/// What is known of the rest of a file while a stretch of it is walked through.
+#[derive(Debug, Default)]
+pub(crate) struct Others {
+    pub(crate) keys: Hashes,
+    pub(crate) databases: BTreeSet<u64>,
+}
+
+impl Others {
+    /// Takes the keys of a stretch for known.
+    pub(crate) fn take(&mut self, findings: &mut Findings) {
+        let keys = std::mem::take(&mut findings.keys);
+        match self.keys.is_empty() {
+            true => self.keys = keys,
+            false => self.keys.extend(keys),
+        }
+        self.databases.append(&mut findings.databases);
+    }
+}
+
+/// The keys of a file so far.
+struct Keys<'k> {
+    others: &'k Hashes,
+    own: Hashes,
+}
+
+impl Keys<'_> {
+    fn contains(&self, hash: &u64) -> bool {
+        self.own.contains(hash) || self.others.contains(hash)
+    }
+
+    fn insert(&mut self, hash: u64) {
+        if self.own.len() + self.others.len() < KEYS_TOLD_APART_MAX {
+            self.own.insert(hash);
+        }
+    }
+}
+
+pub(crate) struct Walk<'a, R> {
+    reader: RdbReader<R>,
+    scanner: Scanner<R>,
+    header: Header,
+    /// Where the stretch ends, and whether the file does.
+    size: u64,
+    is_last: bool,
+    profile: Profile,
+    /// What the suspect keys look like: it says something where hardly a key is good.
+    suspects_profile: Profile,
+    keys: Keys<'a>,
+    database: u64,
+    pending: Option<Pending>,
+    /// Where the deadlines begin that belong to the next key.
+    deadlines_at: Option<u64>,
+    /// The next record stands behind damage that may have been part of it.
+    doubts_next: bool,
+    /// No key like those before the damage has been met behind it.
+    doubts_unlike: bool,
+    /// The databases that were selected, whether this one was before, and whether its number is in doubt.
+    selected: BTreeSet<u64>,
+    is_selected_again: bool,
+    doubts_database: bool,
+    /// Every value is searched for records in it, not just those that look odd.
+    looks_inside: bool,
+    /// The checksum is right: what is read was written so, however odd it is.
+    is_as_written: bool,
+    has_sizes: bool,
+    sized: DatabaseSize,
+    findings: Findings,
+    progress: &'a Progress,
+}
+
+impl<'a, R: Read + Seek> Walk<'a, R> {
+    /// Three streams of the same stretch: one is read, the others are looked at.
+    pub(crate) fn new(streams: [R; 3], stretch: Stretch<'a>, progress: &'a Progress) -> Self {
+        let header = stretch.header;
+        let (version, dialect) = (header.version, header.dialect);
+        let Range { start, end } = stretch.part;
+        let [stream, raw, records] = streams;
+        Self {
+            reader: RdbReader::resume(stream, Some(end), start, version, dialect),
+            scanner: Scanner::new(raw, records, &stretch),
+            header,
+            size: end,
+            is_last: stretch.is_last(),
+            profile: Profile::default(),
+            suspects_profile: Profile::default(),
+            keys: Keys {
+                others: &stretch.others.keys,
+                own: Hashes::default(),
+            },
+            database: stretch.database,
+            pending: None,
+            deadlines_at: None,
+            doubts_next: false,
+            doubts_unlike: false,
+            selected: stretch.others.databases.clone(),
+            is_selected_again: false,
+            doubts_database: false,
+            looks_inside: false,
+            is_as_written: false,
+            has_sizes: stretch.has_sizes,
+            sized: DatabaseSize::default(),
+            findings: Findings::default(),
+            progress,
+        }
+    }
+
+    /// Knows from an earlier walk what keys look like.
+    pub(crate) fn knowing(self, profile: Profile) -> Self {
+        Self { profile, ..self }
+    }
+
+    /// Searches every value for records in it.
+    pub(crate) fn looking_inside(self) -> Self {
+        Self {
+            looks_inside: true,
+            ..self
+        }
+    }
+
+    /// Takes every byte for what the writer wrote.
+    pub(crate) fn trusting(self) -> Self {
+        Self {
+            is_as_written: true,
+            ..self
+        }
+    }
+
+    /// Finds all that is good.
+    pub(crate) fn run(mut self) -> Result<Findings, DoctorError> {
+        let mut at = self.reader.position();
+        let mut records = 0u64;
+        self.reader.seek(at).map_err(stream_error)?;
+        loop {
+            records += 1;
+            if records.is_multiple_of(RECORDS_PER_STEP) {
+                self.progress.at(at)?;
+            }
+            if at >= self.size {
+                self.end(at, false);
+                break;
+            }
+            match self.record(at)? {
+                Ok(Some(end)) => at = end,
+                Ok(None) => {
+                    self.end(at, true);
+                    break;
+                }
+                Err(failure) => match self.recover(at, failure)? {
+                    Some(next) => at = next,
+                    None => {
+                        let size = self.size;
+                        self.end(size, false);
+                        break;
+                    }
+                },
+            }
+        }
+        self.findings.profile = match self.profile.knows_keys() {
+            true => self.profile,
+            false => self.suspects_profile,
+        };
+        self.findings.keys = self.keys.own;
+        self.findings.databases = self.selected;
+        self.findings.last_database = self.database;
+        Ok(self.findings)
+    }
+
+    /// Reads the record at `at`: where it ends, or `None` at the file's end mark.
+    fn record(&mut self, at: u64) -> Result<Result<Option<u64>, Failure>, DoctorError> {
+        let record = match self.reader.next_record() {
+            Ok(record) => record,
+            Err(FormatError::Truncated { .. }) if self.is_cut_trailer(at)? => return Ok(Ok(None)),
+            Err(error) => return failed(error, None),
+        };
+        let Some(record) = record else {
+            if self.is_end(at)? {
+                return Ok(Ok(None));
+            }
+            return corrupt(at, "an end mark in the middle of the file", None);
+        };
+        let mut pending = self.pending_at(at);
+        let is_copied = is_copied(&record);
+        let deadlines_at = self.deadlines_at.take();
+        if is_deadlines(&record) {
+            self.deadlines_at = deadlines_at.or(Some(at));
+        }
+        let taken = match record {
+            Record::Key(key) => self.take_key(at, key, &mut pending)?,
+            other => self.take_other(at, &other)?,
+        };
+        if let Err(failure) = taken {
+            return Ok(Err(failure));
+        }
+        pending.piece.end = self.reader.position();
+        pending.deadlines_at = deadlines_at.filter(|_| pending.key.is_some());
+        if !is_copied {
+            pending.piece.start = pending.piece.end;
+        }
+        let end = pending.piece.end;
+        self.settle(Trust::Good);
+        self.pending = Some(pending);
+        Ok(Ok(Some(end)))
+    }
+
+    /// A record that begins at `at`, nothing known of it yet.
+    fn pending_at(&mut self, at: u64) -> Pending {
+        let trust = if std::mem::take(&mut self.doubts_next) {
+            Trust::Suspect
+        } else {
+            Trust::Good
+        };
+        Pending {
+            piece: Piece {
+                start: at,
+                end: at,
+                database: self.database,
+                keys: 0,
+                trust,
+                replacement: None,
+            },
+            key: None,
+            deadlines_at: None,
+            hash: 0,
+            database_before: self.database,
+            is_odd: false,
+        }
+    }
+
+    /// Reads the value of a key, which must not be one that the file holds already.
+    fn take_key(
+        &mut self,
+        at: u64,
+        key: KeyRecord,
+        pending: &mut Pending,
+    ) -> Result<Result<(), Failure>, DoctorError> {
+        let mut digest = Digest::default();
+        let content = match self.reader.read_value(&mut digest) {
+            Ok(content) => content,
+            Err(error) => return failed(error, Some(key)),
+        };
+        let is_likely = self.is_as_written || self.profile.plausibility(&key) >= PLAUSIBLE_MIN;
+        if !self.is_as_written
+            && (digest.is_odd || !is_likely || self.looks_inside)
+            && let Some(next) = self.record_within(at, self.reader.position(), &key)?
+        {
+            let what = "a record that reaches over whole ones";
+            return Ok(Err(Failure {
+                error: FormatError::Corrupt { at, what },
+                key: Some(key),
+                goes_on_at: Some(next),
+            }));
+        }
+        if key.key.is_empty() && self.is_zeros(at)? {
+            return corrupt(at, "zero bytes", None);
+        }
+        pending.hash = hash_of(&(self.database, &key.key));
+        let last = self.pending.as_ref().filter(|last| last.key.is_some());
+        let is_first = std::mem::take(&mut self.is_selected_again);
+        let is_twice = last.is_some_and(|last| last.hash == pending.hash);
+        if is_twice || self.keys.contains(&pending.hash) {
+            if !is_first || self.is_as_written {
+                return corrupt(at, KEY_TWICE, Some(key));
+            }
+            self.leave_doubtful_database();
+            pending.piece.database = self.database;
+            pending.database_before = self.database;
+            pending.hash = hash_of(&(self.database, &key.key));
+        }
+        if self.doubts_database {
+            pending.piece.trust = Trust::Suspect;
+        }
+        self.needs(key.type_code);
+        if is_likely {
+            self.doubts_unlike = false;
+        } else if self.doubts_unlike {
+            pending.piece.trust = Trust::Suspect;
+        }
+        pending.piece.keys = u64::from(content == Content::Some);
+        pending.is_odd = digest.is_odd;
+        pending.key = Some(key);
+        Ok(Ok(()))
+    }
+
+    /// Takes note of a record that is no key.
+    fn take_other(&mut self, at: u64, record: &Record) -> Result<Result<(), Failure>, DoctorError> {
+        match record {
+            Record::SelectDb(database) => {
+                if !self.is_plausible_selection(*database)? {
+                    return corrupt(at, "a database that no file selects here", None);
+                }
+                self.settle(Trust::Good);
+                self.end_database();
+                self.database = *database;
+                self.is_selected_again = !self.selected.insert(*database);
+                self.doubts_database = false;
+            }
+            Record::ResizeDb { keys, .. } => {
+                self.findings.announced = self.findings.announced.saturating_add(*keys);
+                self.sized.announced = Some(*keys);
+            }
+            Record::Function(_) => self.needs(245),
+            Record::SlotInfo { .. } => self.needs(244),
+            Record::Key(_) | Record::Aux { .. } | Record::ModuleAux { .. } | Record::NotKept(_) => {
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// The same database was selected twice, and its keys come twice: one number was changed, nobody
+    /// can tell which. What comes now goes where nothing is.
+    fn leave_doubtful_database(&mut self) {
+        for piece in &mut self.findings.pieces {
+            if piece.database == self.database && piece.keys > 0 {
+                piece.trust = Trust::Suspect;
+            }
+        }
+        let unused = (0..).find(|number| !self.selected.contains(number));
+        self.database = unused.expect("there are more numbers than bytes");
+        self.selected.insert(self.database);
+        self.doubts_database = true;
+    }
+
+    /// Whether many zero bytes stand at `at`: they would read as strings without name and value.
+    fn is_zeros(&mut self, at: u64) -> Result<bool, DoctorError> {
+        let bytes = self.scanner.window(at, ZEROS_MIN)?;
+        Ok(bytes.iter().all(|byte| *byte == 0))
+    }
+
+    fn needs(&mut self, code: u8) {
+        self.findings.needs(code, self.header.dialect);
+    }
+
+    /// The size of a database follows its selection, or does so nowhere in a file; and databases rise.
+    fn is_plausible_selection(&mut self, database: u64) -> Result<bool, DoctorError> {
+        let at = self.reader.position();
+        let next = self.scanner.window(at, 1)?.first().copied();
+        let is_followed = matches!(next, Some(251 | 255));
+        let is_first = self.selected.is_empty();
+        if is_first && self.findings.damages.is_empty() {
+            self.has_sizes &= is_followed;
+        }
+        let is_rising = is_first || database > self.database;
+        Ok(self.is_as_written || !self.has_sizes || is_followed || (is_rising && database < 64))
+    }
+
+    /// Whether the file ends at `at` within its checksum.
+    fn is_cut_trailer(&mut self, at: u64) -> Result<bool, DoctorError> {
+        let is_end_mark = self.scanner.window(at, 1)?.first() == Some(&255);
+        Ok(is_end_mark && self.is_last && self.size - at <= 8)
+    }
+
+    /// Whether the end mark at `at` is the file's own.
+    fn is_end(&mut self, at: u64) -> Result<bool, DoctorError> {
+        if self.is_as_written || !self.is_last {
+            return Ok(self.is_last);
+        }
+        let trailer = if self.header.has_checksum() { 8 } else { 0 };
+        let behind = at + 1 + trailer;
+        if behind >= self.size {
+            return Ok(true);
+        }
+        let next = self.scanner.window(behind, 6)?;
+        if next.starts_with(b"REDIS") || next == b"VALKEY" || next.starts_with(b"*") {
+            return Ok(true);
+        }
+        let keys = &self.keys;
+        let known = |database: u64, key: &[u8]| keys.contains(&hash_of(&(database, key)));
+        let found = self.scanner.find(
+            Search {
+                from: at + 1,
+                failed_at: at,
+                read_until: at,
+                database_before: self.database,
+                database: self.database,
+            },
+            &self.profile,
+            &known,
+            self.progress,
+        )?;
+        Ok(found.is_none())
+    }
+
+    /// Where a database holds more keys than it announced and was damaged, those behind the damage may
+    /// belong to another one, or be none.
+    fn end_database(&mut self) {
+        let sized = std::mem::take(&mut self.sized);
+        let has_surplus = sized
+            .announced
+            .is_some_and(|announced| sized.found > announced);
+        if let Some(damaged) = sized.damaged_at.filter(|_| has_surplus) {
+            let behind = self.findings.pieces.iter_mut().rev();
+            for piece in behind.take_while(|piece| piece.start >= damaged) {
+                piece.trust = Trust::Suspect;
+            }
+        }
+    }
+
+    /// The file, or what can be read of it, ends at `at`.
+    fn end(&mut self, at: u64, has_end_mark: bool) {
+        self.settle(Trust::Good);
+        self.end_database();
+        self.findings.end = at;
+        self.findings.has_end_mark = has_end_mark;
+    }
+
+    /// Decides about the record before.
+    fn settle(&mut self, trust: Trust) {
+        let Some(Pending {
+            mut piece,
+            key,
+            deadlines_at,
+            hash,
+            is_odd,
+            ..
+        }) = self.pending.take()
+        else {
+            return;
+        };
+        let trust = trust.max(piece.trust);
+        if let Some(key) = &key {
+            match trust {
+                Trust::Good => self.profile.learn(key),
+                _ => self.suspects_profile.learn(key),
+            }
+        }
+        if key.is_some() {
+            self.keys.insert(hash);
+        }
+        self.findings.found += piece.keys;
+        self.sized.found += piece.keys;
+        piece.trust = trust;
+        piece.start = deadlines_at.unwrap_or(piece.start);
+        if is_odd {
+            self.findings.odd.push(piece.clone());
+        }
+        self.push(piece);
+    }
+
+    /// Adds a piece, to the one before if they are one.
+    fn push(&mut self, piece: Piece) {
+        if piece.start == piece.end {
+            return;
+        }
+        if let Some(last) = self.findings.pieces.last_mut()
+            && last.end == piece.start
+            && last.database == piece.database
+            && last.trust == piece.trust
+            && last.replacement.is_none()
+            && piece.replacement.is_none()
+        {
+            last.end = piece.end;
+            last.keys += piece.keys;
+            return;
+        }
+        self.findings.pieces.push(piece);
+    }
+}
+
+/// Selections and hints on sizes are written anew, marks are of the blocks of this file, and deadlines go with their
+/// key; all else is copied.
+fn is_copied(record: &Record) -> bool {
+    match record {
+        Record::SelectDb(_) | Record::ResizeDb { .. } => false,
+        Record::Aux { name, .. } => name != BlockMark::NAME && !is_deadlines(record),
+        _ => true,
+    }
+}
+
+fn is_deadlines(record: &Record) -> bool {
+    matches!(record, Record::Aux { name, .. } if name == FIELD_DEADLINES)
+}
+
+fn failed<T>(
+    error: FormatError,
+    key: Option<KeyRecord>,
+) -> Result<Result<T, Failure>, DoctorError> {
+    Ok(Err(Failure {
+        error,
+        key,
+        goes_on_at: None,
+    }))
+}
+
+fn corrupt<T>(
+    at: u64,
+    what: &'static str,
+    key: Option<KeyRecord>,
+) -> Result<Result<T, Failure>, DoctorError> {
+    failed(FormatError::Corrupt { at, what }, key)
+}
+
+/// The stream itself failed, which is no damage of the file's.
+pub(super) fn stream_error(error: FormatError) -> DoctorError {
+    let source = match error {
+        FormatError::Io { source, .. } => source,
+        other => std::io::Error::other(other.to_string()),
+    };
+    DoctorError::io("read", "the input".as_ref())(source)
+}

@@ -1,0 +1,280 @@
+//! What happens at damage: where reading goes on, what is kept of the record that it is in, and how far
+//! its neighbours are to be trusted.
+
+use std::io::{Read, Seek};
+
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{Completeness, KeyRecord, Record};
+
+use super::{Failure, KEY_TWICE, Walk, stream_error};
+use crate::base::error::DoctorError;
+use crate::base::report::{KeyName, Trust};
+use crate::inputs::rdb::digest::hash_of;
+use crate::inputs::rdb::findings::{Damage, Piece};
+use crate::inputs::rdb::partial_record;
+use crate::inputs::rdb::resync::{BACK_BYTES_MAX, Search};
+
+/// Elements of one damaged value are kept up to this size.
+const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+impl<R: Read + Seek> Walk<'_, R> {
+    /// Finds where reading goes on after the record at `at` could not be read.
+    pub(super) fn recover(
+        &mut self,
+        at: u64,
+        failure: Failure,
+    ) -> Result<Option<u64>, DoctorError> {
+        if let FormatError::Io { at, source } = failure.error {
+            return Err(DoctorError::io(
+                "read",
+                format!("the input at byte {at}").as_ref(),
+            )(source));
+        }
+        // Without their key, deadlines would be taken for those of the next one.
+        self.deadlines_at = None;
+        if let Some((end, certainty)) = self.end_without_search(at, &failure)? {
+            if certainty == Certainty::EndKnown || failure.is_of_a_likely_key(&self.profile) {
+                self.settle(Trust::Good);
+            } else {
+                self.settle_before_damage(at);
+            }
+            self.keep_damaged(at, end, failure, certainty)?;
+            self.doubts_unlike |= certainty == Certainty::EndGuessed;
+            self.reader.seek(end).map_err(stream_error)?;
+            return Ok(Some(end));
+        }
+        let from = self.pending.as_ref().map_or(at, |pending| {
+            let start = pending.piece.start.max(at.saturating_sub(BACK_BYTES_MAX));
+            start.min(at)
+        });
+        self.findings.is_damaged_early |= self.profile.is_young();
+        let database_before = self
+            .pending
+            .as_ref()
+            .map_or(self.database, |p| p.database_before);
+        let (keys, last) = (
+            &self.keys,
+            self.pending.as_ref().map(|pending| pending.hash),
+        );
+        let known = |database: u64, key: &[u8]| {
+            let hash = hash_of(&(database, key));
+            keys.contains(&hash) && last != Some(hash)
+        };
+        let found = self.scanner.find(
+            Search {
+                from: from + 1,
+                failed_at: at,
+                read_until: failure.read_until(at, &self.profile),
+                database_before,
+                database: self.database,
+            },
+            &self.profile,
+            &known,
+            self.progress,
+        )?;
+        let next = found.unwrap_or(self.size);
+        if next < at {
+            self.drop_pending(next)?;
+        } else {
+            self.settle_before_damage(at);
+            self.keep_damaged(at, next, failure, Certainty::EndGuessed)?;
+        }
+        if found.is_some() {
+            if let Some(database) = self.scanner.database_of_size(next)? {
+                self.database = database;
+            }
+            self.doubts_unlike = true;
+            self.doubts_next = self.is_behind_deadline(at, next)?;
+            self.reader.seek(next).map_err(stream_error)?;
+        }
+        Ok(found)
+    }
+
+    /// Where reading goes on if the damaged record itself says so: behind it or within it.
+    fn end_without_search(
+        &mut self,
+        at: u64,
+        failure: &Failure,
+    ) -> Result<Option<(u64, Certainty)>, DoctorError> {
+        if let Some(next) = failure.goes_on_at {
+            return Ok(Some((next, Certainty::EndGuessed)));
+        }
+        match &failure.key {
+            Some(key) => self.end_by_lengths(at, key),
+            None => Ok(None),
+        }
+    }
+
+    /// Where the record at `at` ends if only its content is damaged: the next records tell.
+    fn end_by_lengths(
+        &mut self,
+        at: u64,
+        key: &KeyRecord,
+    ) -> Result<Option<(u64, Certainty)>, DoctorError> {
+        self.reader.seek(at).map_err(stream_error)?;
+        if !matches!(self.reader.next_record(), Ok(Some(Record::Key(_)))) {
+            return Ok(None);
+        }
+        if self.reader.pass_over_value().is_err() {
+            return Ok(None);
+        }
+        let end = self.reader.position();
+        if self.is_as_written {
+            return Ok(Some((end, Certainty::EndKnown)));
+        }
+        if let Some(next) = self.record_within(at, end, key)? {
+            return Ok(Some((next, Certainty::EndGuessed)));
+        }
+        let keys = &self.keys;
+        let known = |database: u64, key: &[u8]| keys.contains(&hash_of(&(database, key)));
+        let goes_on = self
+            .scanner
+            .goes_on_at(end, self.database, &self.profile, &known)?;
+        Ok(goes_on.then_some((end, Certainty::EndKnown)))
+    }
+
+    /// The first record beyond doubt that begins within the record of `own` from byte `at` to `end`.
+    pub(super) fn record_within(
+        &mut self,
+        at: u64,
+        end: u64,
+        own: &KeyRecord,
+    ) -> Result<Option<u64>, DoctorError> {
+        let last = self.pending.as_ref().map(|pending| pending.hash);
+        let keys = &self.keys;
+        let known = |database: u64, key: &[u8]| {
+            let hash = hash_of(&(database, key));
+            keys.contains(&hash) || last == Some(hash) || key == own.key
+        };
+        self.scanner
+            .find_certain(at + 1..end, self.database, &self.profile, &known)
+    }
+
+    /// The record before damage ends where it does by its own account only.
+    fn settle_before_damage(&mut self, at: u64) {
+        let is_selection = self
+            .pending
+            .as_ref()
+            .is_some_and(|pending| pending.key.is_none());
+        if is_selection {
+            self.settle(Trust::Good);
+        } else if let Some(pending) = &self.pending {
+            debug_assert!(pending.piece.end == at, "records are adjacent");
+            self.settle(Trust::Suspect);
+        }
+    }
+
+    /// A record was found within the one before: that one is longer than it is to be.
+    fn drop_pending(&mut self, next: u64) -> Result<(), DoctorError> {
+        let Some(pending) = self.pending.take() else {
+            return Ok(());
+        };
+        self.database = pending.database_before;
+        let failure = Failure {
+            error: FormatError::Corrupt {
+                at: pending.piece.start,
+                what: "a value that reaches into the next record",
+            },
+            key: pending.key,
+            goes_on_at: None,
+        };
+        self.keep_damaged(pending.piece.start, next, failure, Certainty::EndGuessed)
+    }
+
+    /// Notes damage, and keeps what is certain of the value that it is in.
+    fn keep_damaged(
+        &mut self,
+        start: u64,
+        end: u64,
+        failure: Failure,
+        certainty: Certainty,
+    ) -> Result<(), DoctorError> {
+        let mut damage = Damage {
+            start,
+            end,
+            found: failure.error.to_string(),
+            key: None,
+        };
+        if let Some(key) = failure.key
+            && self.profile.plausibility(&key) >= 0
+        {
+            let hash = hash_of(&(self.database, &key.key));
+            let name = KeyName {
+                database: self.database,
+                key: key.key.clone(),
+            };
+            if self.keys.contains(&hash) {
+                damage.found = KEY_TWICE.into();
+                damage.key = Some((name, Trust::Suspect));
+            } else {
+                let trust = self.rebuild(start, end, &key, certainty)?;
+                if trust != Trust::Lost {
+                    self.keys.insert(hash);
+                    self.findings.found += 1;
+                    self.sized.found += 1;
+                }
+                damage.key = Some((name, trust));
+            }
+        }
+        if certainty == Certainty::EndGuessed {
+            self.sized.damaged_at.get_or_insert(end);
+            self.findings.is_loss_unknown |= self.sized.announced.is_none();
+        }
+        self.findings.damages.push(damage);
+        Ok(())
+    }
+
+    /// Makes a record of what is certain of a damaged one; how far that is to be trusted.
+    fn rebuild(
+        &mut self,
+        start: u64,
+        end: u64,
+        key: &KeyRecord,
+        certainty: Certainty,
+    ) -> Result<Trust, DoctorError> {
+        self.reader.seek(start).map_err(stream_error)?;
+        if !matches!(self.reader.next_record(), Ok(Some(Record::Key(_)))) {
+            return Ok(Trust::Lost);
+        }
+        let salvaged = self.reader.salvage_value(end, SALVAGED_BYTES_MAX);
+        let Some(record) = salvaged.and_then(|salvaged| partial_record::record(key, salvaged))
+        else {
+            return Ok(Trust::Lost);
+        };
+        let trust = match (record.completeness, certainty) {
+            (Completeness::Whole, Certainty::EndKnown) => Trust::Good,
+            _ => Trust::Suspect,
+        };
+        self.push(Piece {
+            start,
+            end,
+            database: self.database,
+            keys: 1,
+            trust,
+            replacement: Some(record.bytes),
+        });
+        Ok(trust)
+    }
+
+    /// Whether the record at `next` may have lost the mark of its deadline.
+    fn is_behind_deadline(&mut self, at: u64, next: u64) -> Result<bool, DoctorError> {
+        let from = at.max(next.saturating_sub(8)).min(next);
+        let count = usize::try_from(next - from).unwrap_or(0);
+        Ok(is_deadline(self.scanner.window(from, count)?))
+    }
+}
+
+/// What looks like a deadline: seconds, or milliseconds, of the years 2001 to 2100.
+fn is_deadline(before: &[u8]) -> bool {
+    let ms = before.last_chunk().map(|bytes| i64::from_le_bytes(*bytes));
+    let seconds = before.last_chunk().map(|bytes| i32::from_le_bytes(*bytes));
+    ms.is_some_and(|ms| (978_307_200_000..4_102_444_800_000).contains(&ms))
+        || seconds.is_some_and(|seconds| seconds >= 978_307_200)
+}
+
+/// Whether a damaged record's end is known from its lengths.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Certainty {
+    EndKnown,
+    EndGuessed,
+}

@@ -1,0 +1,166 @@
+//! What RDB files hold in fields of their own rather than in records: loaded scripts, as Redis before 7.0
+//! and Holdfast write them, and Holdfast's ACL users and deadlines of hash fields.
+//!
+//! `source` reads them, `convert` keeps them where the output is an RDB file. Fields that say something
+//! of the file itself (its place in a log, its digest) are not among them: they are not true of another file.
+
+use std::collections::HashMap;
+
+use holdfast_engine::Keyspace;
+use holdfast_engine::saved::field_deadlines;
+
+use super::value::Value;
+
+const SCRIPT: &[u8] = b"lua";
+const USER: &[u8] = b"hf-acl-user";
+const SEEDED: &[u8] = b"hf-acl-seeded";
+
+/// A field that is data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Beside {
+    /// The field's name.
+    pub name: Vec<u8>,
+    /// What it holds.
+    pub value: Vec<u8>,
+}
+
+impl Beside {
+    /// Whether a field of this name is data.
+    pub(crate) fn is_one(name: &[u8]) -> bool {
+        [SCRIPT, USER, SEEDED].contains(&name)
+    }
+
+    /// All that an engine holds of it.
+    pub(crate) fn all_of(keyspace: &Keyspace) -> Vec<Self> {
+        let of = |name: &[u8], value: Vec<u8>| Self {
+            name: name.to_vec(),
+            value,
+        };
+        let scripts = keyspace.scripts.scripts();
+        let scripts = scripts.map(|(_, body)| of(SCRIPT, body.to_vec()));
+        let users = keyspace.users.iter();
+        let users = users.map(|(name, rules)| of(USER, [name, rules].join(&b' ')));
+        let seeded = keyspace.users.seeded();
+        let seeded = seeded.map(|digest| of(SEEDED, digest.to_vec()));
+        scripts.chain(users).chain(seeded).collect()
+    }
+
+    /// Gives it to an engine.
+    pub(crate) fn put(&self, keyspace: &mut Keyspace) {
+        match self.name.as_slice() {
+            SCRIPT => {
+                keyspace.scripts.put_script(&self.value);
+            }
+            USER => {
+                let mut parts = self.value.splitn(2, |&byte| byte == b' ');
+                let (name, rules) = (parts.next(), parts.next());
+                let name = name.unwrap_or_default();
+                keyspace.users.set(name, rules.unwrap_or_default());
+            }
+            _ => {
+                keyspace.users.note_seeded(&self.value);
+            }
+        }
+    }
+
+    /// What no two of a file have in common.
+    pub(crate) fn full_name(&self) -> Vec<u8> {
+        let value = match self.name.as_slice() {
+            USER => self.value.split(|byte| *byte == b' ').next(),
+            _ => Some(self.value.as_slice()),
+        };
+        [&self.name, value.unwrap_or_default()].concat()
+    }
+
+    /// What is lost with it.
+    #[must_use]
+    pub fn what(&self) -> &'static str {
+        match self.name.as_slice() {
+            SCRIPT => "a loaded script",
+            USER => "a user with its rights (ACL): a server without users lets everybody in",
+            _ => "the note that a definition of users was taken over",
+        }
+    }
+}
+
+/// Deadlines of fields that came before the hash to which they belong.
+#[derive(Debug, Default)]
+pub(crate) struct Deadlines(Vec<Vec<u8>>);
+
+impl Deadlines {
+    pub(crate) fn take(&mut self, piece: Vec<u8>) {
+        self.0.push(piece);
+    }
+
+    /// Gives them to the value that came behind them; what is wrong if they are not its own.
+    pub(crate) fn give(&mut self, value: Option<&mut Value>) -> Result<(), &'static str> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let pieces = std::mem::take(&mut self.0);
+        let Some(Value::Hash(fields)) = value else {
+            return Err("deadlines of fields before something else");
+        };
+        let names = fields.iter().zip(0..);
+        let places: HashMap<Vec<u8>, usize> =
+            names.map(|(field, at)| (field.name.clone(), at)).collect();
+        for piece in pieces {
+            for (at_ms, name) in field_deadlines(&piece).ok_or("a deadline cut short")? {
+                let place = places.get(name).and_then(|at| fields.get_mut(*at));
+                let field = place.ok_or("a deadline without its field")?;
+                field.expires_at_ms = u64::try_from(at_ms).ok();
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::value::Field;
+
+    fn piece(at_ms: i64, name: &[u8]) -> Vec<u8> {
+        let length = u32::try_from(name.len()).expect("short").to_le_bytes();
+        [&at_ms.to_le_bytes()[..], &length, name].concat()
+    }
+
+    fn hash() -> Value {
+        let field = |name: &[u8]| Field {
+            name: name.to_vec(),
+            value: b"v".to_vec(),
+            expires_at_ms: None,
+        };
+        Value::Hash(vec![field(b"one"), field(b"two")])
+    }
+
+    #[test]
+    fn deadlines_go_to_the_fields_that_they_name() {
+        let mut deadlines = Deadlines::default();
+        let mut value = hash();
+        deadlines.take(piece(7, b"two"));
+        assert_eq!(deadlines.give(Some(&mut value)), Ok(()));
+        let Value::Hash(fields) = &value else {
+            panic!("{value:?}");
+        };
+        let found: Vec<_> = fields.iter().map(|field| field.expires_at_ms).collect();
+        assert_eq!(found, [None, Some(7)]);
+        // They were given: the next value gets none.
+        assert_eq!(deadlines.give(None), Ok(()));
+    }
+
+    #[test]
+    fn deadlines_of_nothing_are_damage() {
+        for (bytes, value) in [
+            (piece(7, b"three"), Some(hash())),
+            (piece(7, b"two"), Some(Value::String(b"two".to_vec()))),
+            (piece(7, b"two")[..9].to_vec(), Some(hash())),
+            (piece(7, b"two"), None),
+        ] {
+            let mut deadlines = Deadlines::default();
+            deadlines.take(bytes);
+            let mut value = value;
+            assert!(deadlines.give(value.as_mut()).is_err(), "{value:?}");
+        }
+    }
+}

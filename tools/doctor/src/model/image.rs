@@ -1,0 +1,133 @@
+//! Reads an intact RDB image into items. The image may be a file of its own, a snapshot, or the preamble
+//! of an append-only file. Damage ends the read with an error; `inputs::rdb` has the tolerant reader.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use holdfast_engine::saved::FIELD_DEADLINES;
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{Content, RdbReader, Record};
+
+use super::aux_fields::{Beside, Deadlines};
+use super::item::{Item, Sink};
+use super::value::{Key, ValueBuilder};
+use crate::base::error::DoctorError;
+use crate::base::report::printable;
+
+/// Why an image was not read.
+pub(crate) enum ImageError {
+    /// It is damaged.
+    Format(FormatError),
+    /// Someone wishes to stop.
+    Doctor(DoctorError),
+}
+
+impl ImageError {
+    pub(crate) fn at(self, path: &Path) -> DoctorError {
+        match self {
+            Self::Format(error) => damaged(path)(error),
+            Self::Doctor(error) => error,
+        }
+    }
+}
+
+pub(crate) fn damaged(path: &Path) -> impl Fn(FormatError) -> DoctorError {
+    let path = path.to_path_buf();
+    move |error| DoctorError::NothingDone {
+        path: path.clone(),
+        what: format!("{error}; repair it first"),
+    }
+}
+
+/// Hands over what an RDB image holds.
+///
+/// # Errors
+/// At damage, and what `step` and `sink` say.
+pub(crate) fn read_image<R: std::io::Read>(
+    reader: &mut RdbReader<R>,
+    step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
+    sink: Sink<'_>,
+) -> Result<(), ImageError> {
+    read_image_and_fields(reader, step, sink, &mut |_, _| {})
+}
+
+/// The same, and to `field` the fields that say something of the file itself, by name and value.
+///
+/// # Errors
+/// As `read_image`.
+pub(crate) fn read_image_and_fields<R: std::io::Read>(
+    reader: &mut RdbReader<R>,
+    step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
+    sink: Sink<'_>,
+    field: &mut dyn FnMut(Vec<u8>, Vec<u8>),
+) -> Result<(), ImageError> {
+    let mut database = 0;
+    let mut deadlines = Deadlines::default();
+    loop {
+        step(reader.position()).map_err(ImageError::Doctor)?;
+        let item = match reader.next_record().map_err(ImageError::Format)? {
+            None => return Ok(()),
+            Some(Record::SelectDb(number)) => {
+                database = number;
+                continue;
+            }
+            Some(Record::Key(record)) => {
+                let mut builder = ValueBuilder::default();
+                let content = reader
+                    .read_value(&mut builder)
+                    .map_err(ImageError::Format)?;
+                let mut value = builder.finish();
+                let at = reader.position();
+                deadlines
+                    .give(value.as_mut())
+                    .map_err(|what| ImageError::Format(FormatError::Corrupt { at, what }))?;
+                match (content, value) {
+                    (Content::Some, Some(value)) => Item::Key(Key {
+                        database,
+                        name: record.key,
+                        expires_at_ms: record.expires_at_ms,
+                        idle_seconds: record.idle_seconds,
+                        frequency: record.frequency,
+                        metadata: record.metadata,
+                        value,
+                    }),
+                    _ => Item::Note(format!("key {} is empty", printable(&record.key))),
+                }
+            }
+            Some(Record::Function(source)) => Item::Function(source),
+            Some(Record::ModuleAux { .. }) => Item::Note("what a module saved".to_owned()),
+            Some(Record::NotKept(what)) => Item::Note(what.to_owned()),
+            Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
+                deadlines.take(value);
+                continue;
+            }
+            Some(Record::Aux { name, value }) if Beside::is_one(&name) => {
+                Item::Beside(Beside { name, value })
+            }
+            Some(Record::Aux { name, value }) => {
+                field(name, value);
+                continue;
+            }
+            Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {
+                continue;
+            }
+        };
+        sink(item).map_err(ImageError::Doctor)?;
+    }
+}
+
+/// Whether an RDB file says that it is the preamble of an append-only file.
+pub(crate) fn has_commands_behind(path: &Path) -> Result<bool, DoctorError> {
+    let file = File::open(path).map_err(DoctorError::io("open", path))?;
+    let Ok(mut reader) = RdbReader::new(BufReader::new(file), None) else {
+        // What is wrong is told by whoever reads it.
+        return Ok(false);
+    };
+    while let Ok(Some(Record::Aux { name, value })) = reader.next_record() {
+        if name == b"aof-preamble" && value == b"1" {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,321 @@
+//! Keys from JSON lines, as `convert --to json` writes them: bytes are the characters U+0000 to U+00FF.
+//!
+//! Always holds: members that are not known are ignored, what a key needs and lacks is an error, and the
+//! value is one that a server can hold.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+
+use holdfast_formats::LISTPACK_BYTES_MAX;
+use holdfast_formats::rdb::{Part, Refused, StreamCounters, StreamId, StreamMeta, ValueSink as _};
+use serde::de::{DeserializeOwned, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use super::stream::{Entry, NodePacker};
+use super::value::{Key, ValueBuilder};
+
+/// Bytes as characters.
+#[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(try_from = "String")]
+struct Bytes(Vec<u8>);
+
+impl TryFrom<String> for Bytes {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let bytes = text.chars().map(u8::try_from).collect::<Result<_, _>>();
+        bytes.map(Self).map_err(|_| "a character beyond U+00FF")
+    }
+}
+
+/// The id of a stream's entry, as `ms-sequence`.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "String")]
+struct Id(StreamId);
+
+impl TryFrom<String> for Id {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let parts = text.split_once('-');
+        let number = |part: &str| part.parse::<u64>().ok();
+        let id = parts.and_then(|(ms, sequence)| {
+            Some(StreamId {
+                ms: number(ms)?,
+                sequence: number(sequence)?,
+            })
+        });
+        id.map(Self).ok_or("an id that is not `ms-sequence`")
+    }
+}
+
+/// The members of an object, in their order: one that comes twice does so here, too.
+#[derive(Debug)]
+struct Pairs<T>(Vec<(Bytes, T)>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Members<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Members<T> {
+            type Value = Pairs<T>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+                let mut pairs = Vec::new();
+                while let Some(pair) = map.next_entry()? {
+                    pairs.push(pair);
+                }
+                Ok(Pairs(pairs))
+            }
+        }
+        deserializer.deserialize_map(Members(PhantomData))
+    }
+}
+
+/// A line.
+#[derive(Debug, Deserialize)]
+struct Line<'l> {
+    db: u64,
+    key: Bytes,
+    #[serde(rename = "type")]
+    type_name: String,
+    #[serde(borrow)]
+    value: &'l RawValue,
+    expires_at_ms: Option<i64>,
+    idle_seconds: Option<u64>,
+    frequency: Option<u8>,
+    #[serde(default)]
+    field_expires_at_ms: BTreeMap<Bytes, u64>,
+    module_id: Option<u64>,
+    last_id: Option<Id>,
+    entries_added: Option<u64>,
+    max_deleted_id: Option<Id>,
+    #[serde(default)]
+    groups: Vec<Group>,
+}
+
+/// A consumer group.
+#[derive(Debug, Deserialize)]
+struct Group {
+    name: Bytes,
+    last_id: Id,
+    entries_read: Option<u64>,
+    consumers: Vec<Consumer>,
+    pending: Vec<Pending>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Consumer {
+    name: Bytes,
+    seen_ms: i64,
+    active_ms: Option<i64>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Pending {
+    id: Id,
+    consumer: usize,
+    delivered_ms: i64,
+    deliveries: u64,
+}
+
+/// The key of one line.
+///
+/// # Errors
+/// In words, what is wrong with it.
+pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
+    let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    let mut builder = ValueBuilder::default();
+    put(&line, &mut builder)?;
+    let value = builder.finish().ok_or("a value without elements")?;
+    Ok(Key {
+        database: line.db,
+        name: line.key.0,
+        expires_at_ms: line.expires_at_ms,
+        idle_seconds: line.idle_seconds,
+        frequency: line.frequency,
+        metadata: Vec::new(),
+        value,
+    })
+}
+
+fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
+    let value = line.value;
+    let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
+    match line.type_name.as_str() {
+        "string" => part(Part::String(&read::<Bytes>(value)?.0)),
+        "list" => {
+            let elements: Vec<Bytes> = read(value)?;
+            let mut elements = elements.iter();
+            elements.try_for_each(|element| part(Part::ListElement(&element.0)))
+        }
+        "set" => {
+            let members: Vec<Bytes> = some(read(value)?, Vec::is_empty)?;
+            part(Part::SetStart { count_hint: 0 })?;
+            let mut members = members.iter();
+            members.try_for_each(|member| part(Part::SetMember(&member.0)))
+        }
+        "hash" => {
+            let fields = some(read::<Pairs<Bytes>>(value)?.0, Vec::is_empty)?;
+            part(Part::HashStart { count_hint: 0 })?;
+            fields.iter().try_for_each(|(field, value)| {
+                part(Part::HashField {
+                    field: &field.0,
+                    value: &value.0,
+                    expires_at_ms: line.field_expires_at_ms.get(field).copied(),
+                })
+            })
+        }
+        "zset" => {
+            let members = some(read::<Pairs<String>>(value)?.0, Vec::is_empty)?;
+            part(Part::ZsetStart { count_hint: 0 })?;
+            members.iter().try_for_each(|(member, score)| {
+                let score = score.parse().ok().filter(|score: &f64| !score.is_nan());
+                let score = score.ok_or("a score that is no number")?;
+                let member = &member.0;
+                part(Part::ZsetMember { member, score })
+            })
+        }
+        "stream" => put_stream(line, builder),
+        other => {
+            let id = line.module_id;
+            let id =
+                id.ok_or_else(|| format!("`{other}` is no type, and there is no module_id"))?;
+            let payload = &read::<Bytes>(value)?.0;
+            part(Part::Module { id, payload })
+        }
+    }
+}
+
+fn read<T: DeserializeOwned>(value: &RawValue) -> Result<T, String> {
+    serde_json::from_str(value.get()).map_err(|error| format!("its value: {error}"))
+}
+
+/// No server has an empty collection.
+fn some<T>(elements: T, is_empty: impl Fn(&T) -> bool) -> Result<T, String> {
+    match is_empty(&elements) {
+        true => Err("a collection without elements".to_owned()),
+        false => Ok(elements),
+    }
+}
+
+fn refused(reason: Refused) -> String {
+    reason.0.to_owned()
+}
+
+fn put_stream(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
+    let entries: Vec<(Id, Vec<Bytes>)> = read(line.value)?;
+    let (mut packer, mut ids) = (NodePacker::default(), Vec::new());
+    let length = u64::try_from(entries.len()).unwrap_or(u64::MAX);
+    for (id, words) in entries {
+        let size: usize = words.iter().map(|word| word.0.len()).sum();
+        if words.is_empty() || !words.len().is_multiple_of(2) || size > LISTPACK_BYTES_MAX / 2 {
+            return Err("an entry whose fields and values are no pairs, or too long".to_owned());
+        }
+        if ids.last().is_some_and(|last| *last >= id.0) {
+            return Err("entries whose ids do not rise".to_owned());
+        }
+        ids.push(id.0);
+        let mut words = words.into_iter().map(|word| word.0);
+        let pairs = std::iter::from_fn(|| Some((words.next()?, words.next()?))).collect();
+        packer.push(&Entry { id: id.0, pairs });
+    }
+    let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
+    for (master_id, entries) in packer.finish() {
+        part(Part::StreamNode { master_id, entries })?;
+    }
+    let last_id = line.last_id.map(|id| id.0);
+    let last_id = last_id.max(ids.last().copied()).unwrap_or_default();
+    let counters = line.entries_added.map(|entries_added| StreamCounters {
+        first_id: ids.first().copied().unwrap_or_default(),
+        max_deleted_id: line.max_deleted_id.map_or(StreamId::default(), |id| id.0),
+        entries_added,
+    });
+    part(Part::StreamMeta(StreamMeta {
+        length,
+        last_id,
+        counters,
+    }))?;
+    let mut groups = line.groups.iter();
+    groups.try_for_each(|group| put_group(group, &mut part))
+}
+
+fn put_group(
+    group: &Group,
+    part: &mut dyn FnMut(Part<'_>) -> Result<(), String>,
+) -> Result<(), String> {
+    part(Part::StreamGroup {
+        name: &group.name.0,
+        last_id: group.last_id.0,
+        entries_read: group.entries_read,
+    })?;
+    for consumer in &group.consumers {
+        part(Part::StreamConsumer {
+            name: &consumer.name.0,
+            seen_ms: consumer.seen_ms,
+            active_ms: consumer.active_ms,
+        })?;
+    }
+    let mut last = None;
+    for pending in &group.pending {
+        if pending.consumer >= group.consumers.len() || last >= Some(pending.id.0) {
+            return Err("a pending entry without a consumer, or out of order".to_owned());
+        }
+        last = Some(pending.id.0);
+        part(Part::StreamPending {
+            id: pending.id.0,
+            delivered_ms: pending.delivered_ms,
+            deliveries: pending.deliveries,
+            consumer: pending.consumer,
+        })?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Value;
+
+    #[test]
+    fn a_line_is_a_key() {
+        let line = br#"{"db":3,"expires_at_ms":7,"key":"\u0000\u00ff","type":"zset","value":{"a":"-inf","b":"1.5"}}"#;
+        let key = key(line).expect("a key");
+        assert_eq!((key.database, key.expires_at_ms), (3, Some(7)));
+        assert_eq!(key.name, [0, 255]);
+        let members = vec![(b"a".to_vec(), f64::NEG_INFINITY), (b"b".to_vec(), 1.5)];
+        assert_eq!(key.value, Value::Zset(members));
+    }
+
+    #[test]
+    fn what_no_server_can_hold_is_refused_with_the_reason() {
+        let begin = r#"{"db":0,"key":"a","#;
+        for (rest, want) in [
+            (r#""type":"set","value":["x","x"]}"#, "an element twice"),
+            (
+                r#""type":"hash","value":{"x":"1","x":"2"}}"#,
+                "an element twice",
+            ),
+            (r#""type":"set","value":[]}"#, "without elements"),
+            (r#""type":"list","value":[]}"#, "without elements"),
+            (r#""type":"string","value":"\u0100"}"#, "beyond U+00FF"),
+            (r#""type":"zset","value":{"a":"nan"}}"#, "no number"),
+            (r#""type":"vector","value":""}"#, "no type"),
+            (
+                r#""type":"stream","value":[["2-1",["a","b"]],["2-1",["a","b"]]]}"#,
+                "do not rise",
+            ),
+            (r#""type":"stream","value":[["2-1",["a"]]]}"#, "no pairs"),
+            (r#""type":"string"}"#, "value"),
+            ("", "EOF"),
+        ] {
+            let error = key(format!("{begin}{rest}").as_bytes()).expect_err(rest);
+            assert!(error.contains(want), "{rest}: {error}");
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! What `inspect` tells of keys, one by one and as a whole, whatever they were read from.
+//!
+//! RDB files give the bytes and encodings that stand in them; where keys come from commands or text, they are what
+//! Redis 7 would take in memory. Always holds: constant memory.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::io::{self, Write};
+
+use holdfast_engine::{hashing, pattern};
+use serde::Serialize;
+
+use super::memory_estimate::{encoding_of, memory_of};
+use super::{Key, Kind};
+use crate::base::clock::now_ms;
+use crate::base::report::{Printable, characters, printable};
+
+/// A key as it is told.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Seen<'k> {
+    pub(crate) database: u64,
+    pub(crate) name: &'k [u8],
+    pub(crate) kind: Kind,
+    pub(crate) encoding: &'static str,
+    pub(crate) expires_at_ms: Option<i64>,
+    pub(crate) bytes: u64,
+    /// Where it stands in the file; `None` if these are bytes in memory.
+    pub(crate) offset: Option<u64>,
+}
+
+impl<'k> Seen<'k> {
+    /// A key as Redis 7 would hold it.
+    pub(crate) fn in_memory(key: &'k Key) -> Self {
+        Self {
+            database: key.database,
+            name: &key.name,
+            kind: Kind::of(&key.value),
+            encoding: encoding_of(&key.value),
+            expires_at_ms: key.expires_at_ms,
+            bytes: memory_of(key),
+            offset: None,
+        }
+    }
+}
+
+/// Which keys are listed.
+#[derive(Clone, Debug, Default)]
+pub struct KeyFilter {
+    /// Only names that this matches.
+    pub pattern: Option<Vec<u8>>,
+    /// Only values of this type.
+    pub kind: Option<Kind>,
+    /// Only this database.
+    pub database: Option<u64>,
+    /// Only these cluster slots, the first and the last of them.
+    pub slots: Option<(u16, u16)>,
+    /// Only keys of at least so many bytes.
+    pub bytes_min: u64,
+    /// Only keys with a deadline, or only those without.
+    pub expiry: Option<Expiry>,
+    /// Only keys that expire within so many seconds.
+    pub expires_within: Option<u32>,
+}
+
+/// Whether keys have a deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expiry {
+    /// They have one.
+    Set,
+    /// They never expire.
+    Never,
+}
+
+impl KeyFilter {
+    pub(crate) fn takes(&self, key: &Seen<'_>) -> bool {
+        let expiry = match key.expires_at_ms {
+            Some(_) => Expiry::Set,
+            None => Expiry::Never,
+        };
+        let matches = |pattern: &Vec<u8>| pattern::matches(pattern, key.name);
+        self.pattern.as_ref().is_none_or(matches)
+            && self.kind.is_none_or(|kind| kind == key.kind)
+            && self
+                .database
+                .is_none_or(|database| database == key.database)
+            && self
+                .slots
+                .is_none_or(|(first, last)| (first..=last).contains(&hashing::hash_slot(key.name)))
+            && self.expiry.is_none_or(|wanted| wanted == expiry)
+            && self.expires_within.is_none_or(|seconds| {
+                let latest_ms = now_ms().saturating_add(i64::from(seconds) * 1000);
+                key.expires_at_ms.is_some_and(|at| at <= latest_ms)
+            })
+            && key.bytes >= self.bytes_min
+    }
+}
+
+/// How results are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// For people.
+    Text,
+    /// One JSON value; of lists, one a line.
+    Json,
+}
+
+/// A key in a list.
+#[derive(Debug, Serialize)]
+struct Listed {
+    database: u64,
+    key: String,
+    #[serde(rename = "type")]
+    kind: Kind,
+    encoding: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offset: Option<u64>,
+    bytes: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at_ms: Option<i64>,
+}
+
+/// Prints a key as a line of a list.
+///
+/// # Errors
+/// What `out` says.
+pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &Seen<'_>) -> io::Result<()> {
+    if form == Form::Json {
+        let listed = Listed {
+            database: key.database,
+            key: characters(key.name),
+            kind: key.kind,
+            encoding: key.encoding,
+            offset: key.offset,
+            bytes: key.bytes,
+            expires_at_ms: key.expires_at_ms,
+        };
+        serde_json::to_writer(&mut *out, &listed)?;
+        return writeln!(out);
+    }
+    let (name, kind) = (Printable(key.name), key.kind.name());
+    let (database, encoding, bytes) = (key.database, key.encoding, key.bytes);
+    write!(
+        out,
+        "{database}: {name} ({kind}, {encoding}, {bytes} bytes "
+    )?;
+    match key.offset {
+        Some(offset) => write!(out, "at {offset}")?,
+        None => out.write_all(b"in memory")?,
+    }
+    if let Some(at) = key.expires_at_ms {
+        write!(out, ", expires at {at} ms")?;
+    }
+    out.write_all(b")\n")
+}
+
+/// What the keys of one type and encoding are together.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Sum {
+    pub(crate) keys: u64,
+    pub(crate) bytes: u64,
+}
+
+/// What all keys are together.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Overview {
+    pub(crate) keys: u64,
+    pub(crate) expiring: u64,
+    pub(crate) expired: u64,
+    by_database: BTreeMap<u64, u64>,
+    /// By type and encoding. Its owner fills it: RDB files have a shorter name for both.
+    by_type: BTreeMap<String, Sum>,
+    /// How many keys have how long to live.
+    by_time_left: Vec<(&'static str, u64)>,
+    /// How many keys have up to how many bytes; the bounds are powers of two.
+    by_bytes: BTreeMap<u64, u64>,
+    largest: Vec<(u64, u64, String)>,
+    /// How many keys have up to two to this power bytes, before the bounds have names.
+    #[serde(skip)]
+    by_power: [u64; 64],
+    /// The database of the newest key, and how many keys of it came in a row.
+    #[serde(skip)]
+    newest: (u64, u64),
+    #[serde(skip)]
+    now_ms: i64,
+}
+
+/// The bounds of times left, in milliseconds, and what to call them.
+const TIMES_LEFT: &[(i64, &str)] = &[
+    (0, "none, it is over"),
+    (60_000, "up to a minute"),
+    (3_600_000, "up to an hour"),
+    (86_400_000, "up to a day"),
+    (604_800_000, "up to a week"),
+    (i64::MAX, "longer"),
+];
+/// So many of the largest keys are named.
+const LARGEST: usize = 10;
+
+impl Overview {
+    /// No key yet, at this Unix time.
+    pub(crate) fn new(now_ms: i64) -> Self {
+        Self {
+            keys: 0,
+            expiring: 0,
+            expired: 0,
+            by_database: BTreeMap::new(),
+            by_type: BTreeMap::new(),
+            by_time_left: TIMES_LEFT.iter().map(|(_, name)| (*name, 0)).collect(),
+            by_bytes: BTreeMap::new(),
+            largest: Vec::new(),
+            by_power: [0; 64],
+            newest: (0, 0),
+            now_ms,
+        }
+    }
+
+    /// Adds a key to everything but the types.
+    pub(crate) fn add(&mut self, key: &Seen<'_>) {
+        self.keys += 1;
+        // Most keys are of the database of the one before.
+        if self.newest.0 != key.database {
+            self.end_database();
+            self.newest.0 = key.database;
+        }
+        self.newest.1 += 1;
+        let power = key.bytes.next_power_of_two().trailing_zeros();
+        let power = usize::try_from(power).unwrap_or(usize::MAX);
+        if let Some(count) = self.by_power.get_mut(power) {
+            *count += 1;
+        }
+        if let Some(at) = key.expires_at_ms {
+            self.expiring += 1;
+            let left = at.saturating_sub(self.now_ms);
+            self.expired += u64::from(left < 0);
+            let place = TIMES_LEFT.iter().position(|(bound, _)| left <= *bound);
+            if let Some((_, count)) = place.and_then(|place| self.by_time_left.get_mut(place)) {
+                *count += 1;
+            }
+        }
+        let smallest = self.largest.last().map_or(0, |(bytes, ..)| *bytes);
+        if self.largest.len() < LARGEST || key.bytes > smallest {
+            let at = |(other, ..): &(u64, u64, String)| *other >= key.bytes;
+            let place = self.largest.partition_point(at);
+            let named = (key.bytes, key.database, printable(key.name));
+            self.largest.insert(place, named);
+            self.largest.truncate(LARGEST);
+        }
+    }
+
+    /// Adds a key as Redis 7 would hold it.
+    pub(crate) fn add_in_memory(&mut self, key: &Key) {
+        let seen = Seen::in_memory(key);
+        self.add(&seen);
+        let sum = Sum {
+            keys: 1,
+            bytes: seen.bytes,
+        };
+        self.add_to_type(seen.kind, seen.encoding, &sum);
+    }
+
+    /// Counts the keys since the database changed.
+    fn end_database(&mut self) {
+        let (database, keys) = &mut self.newest;
+        if *keys > 0 {
+            *self.by_database.entry(*database).or_default() += std::mem::take(keys);
+        }
+    }
+
+    /// To be called behind the last key.
+    pub(crate) fn finish(&mut self) {
+        self.end_database();
+        let powers = (0u32..).zip(self.by_power);
+        let used = powers.filter(|(_, keys)| *keys > 0);
+        self.by_bytes = used.map(|(power, keys)| (1 << power, keys)).collect();
+    }
+
+    /// Adds keys to those of their type.
+    pub(crate) fn add_to_type(&mut self, kind: Kind, encoding: &str, sum: &Sum) {
+        let name = format!("{}, {encoding}", kind.name());
+        let named = self.by_type.entry(name).or_default();
+        named.keys += sum.keys;
+        named.bytes += sum.bytes;
+    }
+
+    /// All of it for people, of keys that were added as Redis 7 would hold them.
+    pub(crate) fn to_text_in_memory(&self) -> String {
+        let (keys, expiring, expired) = (self.keys, self.expiring, self.expired);
+        let head = format!("keys: {keys}, of which {expiring} expire, {expired} are over\n");
+        head + &self.to_text("in Redis 7's memory")
+    }
+
+    /// The sums for people; `place` is where the bytes are.
+    pub(crate) fn to_text(&self, place: &str) -> String {
+        let mut text = String::new();
+        for (database, keys) in &self.by_database {
+            let _ = writeln!(text, "  database {database}: {keys} keys");
+        }
+        text += "types:\n";
+        for (name, Sum { keys, bytes }) in &self.by_type {
+            let _ = writeln!(text, "  {name}: {keys} keys, {bytes} bytes {place}");
+        }
+        text += "time left:\n";
+        for (name, keys) in self.by_time_left.iter().filter(|(_, keys)| *keys > 0) {
+            let _ = writeln!(text, "  {name}: {keys} keys");
+        }
+        let _ = writeln!(text, "sizes {place}:");
+        for (bytes, keys) in &self.by_bytes {
+            let _ = writeln!(text, "  up to {bytes} bytes: {keys} keys");
+        }
+        let _ = writeln!(text, "largest {place}:");
+        for (bytes, database, name) in &self.largest {
+            let _ = writeln!(text, "  {bytes} bytes: {name} of database {database}");
+        }
+        text
+    }
+}

@@ -1,0 +1,218 @@
+//! Keys on their way out of one form into another.
+//!
+//! | file | what |
+//! |---|---|
+//! | `selection` | which keys are wanted |
+//! | `form` | the forms, and the writer of each with its losses |
+//! | `split` | several files of one |
+//! | `names` | which keys have been written, so that none comes twice |
+//! | `write_value` | values in the type codes of each RDB version |
+//! | `commands`, `json`, `csv` | keys as commands and as text |
+//! | `series` | time series of modules |
+//! | `text` | one key for people |
+
+mod split;
+mod written_keys;
+
+use std::collections::HashMap;
+use std::io::{self, Write};
+use std::path::Path;
+
+use super::selection::Selection;
+use super::source::Source;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::{Interrupt, Progress};
+use crate::encode::format::{Form, FormWriter, Losses};
+use crate::encode::{json, time_series};
+use crate::inputs::detect::InputKind;
+use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
+use crate::model::{Item, Key};
+use written_keys::{Known, Names};
+
+pub use split::{Division, split};
+
+/// A key as one line of JSON.
+#[must_use]
+pub fn json_of(key: &Key) -> Vec<u8> {
+    let mut line = Vec::new();
+    json::line(key, &mut line);
+    line
+}
+
+/// What a conversion wrote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Converted {
+    /// How many keys were written.
+    pub keys: u64,
+    /// What was lost on the way.
+    pub losses: Losses,
+}
+
+/// What is to be written, whatever to.
+#[derive(Clone, Copy, Debug)]
+pub struct Conversion<'c> {
+    /// Where the keys are, one input after the other.
+    pub inputs: &'c [&'c Path],
+    /// Which of them are wanted.
+    pub selection: &'c Selection,
+    /// The form to write.
+    pub form: Form,
+    /// What keys may take while commands are executed.
+    pub bound: MemoryBound,
+    /// Whether to go on.
+    pub interrupt: &'c Interrupt,
+}
+
+impl Conversion<'_> {
+    /// Writes a file.
+    ///
+    /// # Errors
+    /// If an input is damaged or cannot be read, or the output cannot be written.
+    pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
+        let write = |note: Note<'_>| self.write(OutputFile::create(output)?, output, note);
+        let written = match self.inputs {
+            _ if self.is_built()? => Some(write(&mut |_| Ok(Known::New))?),
+            [_] if self.bound.bytes_max.0 >= HASHES_BYTES_MAX => write_distinct(write)?,
+            _ => None,
+        };
+        let (file, converted) = match written {
+            Some(written) => written,
+            None => {
+                let mut names = self.names();
+                write(&mut |key| names.note(key))?
+            }
+        };
+        finish(file, output, self.form, converted.keys, self.interrupt)?;
+        Ok(converted)
+    }
+
+    /// Writes to a stream, which takes nothing back; `name` is what errors call it.
+    ///
+    /// # Errors
+    /// As `to_file`.
+    pub fn to_stream<W: Write>(
+        &self,
+        stream: W,
+        name: &Path,
+    ) -> Result<(W, Converted), DoctorError> {
+        let may_look = self.selection.is_all() && self.bound.bytes_max.0 >= HASHES_BYTES_MAX;
+        let are_distinct = match self.inputs {
+            [input] if may_look && Source::open(input)?.kind() == InputKind::Rdb => {
+                rdb::has_distinct_keys(input, self.interrupt)?
+            }
+            _ => self.is_built()?,
+        };
+        let mut names = self.names();
+        let note: Note<'_> = match are_distinct {
+            true => &mut |_| Ok(Known::New),
+            false => &mut |key| names.note(key),
+        };
+        self.write(stream, name, note)
+    }
+
+    /// Whether commands build the keys up, so that none comes twice.
+    fn is_built(&self) -> Result<bool, DoctorError> {
+        match self.inputs {
+            [input] => Ok(Source::open(input)?.kind().is_append_only()),
+            _ => Ok(false),
+        }
+    }
+
+    fn names(&self) -> Names<'_> {
+        Names::new(self.inputs, self.selection, self.bound, self.interrupt)
+    }
+
+    fn write<W: Write>(
+        &self,
+        stream: W,
+        name: &Path,
+        note: Note<'_>,
+    ) -> Result<(W, Converted), DoctorError> {
+        let failed = || DoctorError::io("write", name);
+        let mut writer = FormWriter::new(stream, self.form).map_err(failed())?;
+        let mut named = HashMap::new();
+        for input in self.inputs {
+            Source::open(input)?
+                .within(self.bound)
+                .for_each(self.interrupt, &mut |mut item| {
+                    if let Item::Key(key) = &item {
+                        if !self.selection.wants(key) {
+                            return Ok(());
+                        }
+                        match note(key)? {
+                            Known::New => {}
+                            Known::Same => return Ok(()),
+                            Known::Other => {
+                                writer.leave_out(key);
+                                return Ok(());
+                            }
+                        }
+                    }
+                    // No server loads a file that has a library or a user twice.
+                    if let Some((name, content)) = item.name_and_content() {
+                        match named.get(&name) {
+                            Some(before) if *before == content => return Ok(()),
+                            Some(_) => {
+                                writer.leave_out_named();
+                                return Ok(());
+                            }
+                            None => drop(named.insert(name, content)),
+                        }
+                    }
+                    time_series::for_redis(&mut item);
+                    writer.item(&item).map_err(failed())
+                })?;
+        }
+        let (stream, keys, losses) = writer.finish().map_err(failed())?;
+        Ok((stream, Converted { keys, losses }))
+    }
+}
+
+/// Is told of each wanted key, and says whether its name was written before.
+type Note<'n> = &'n mut dyn FnMut(&Key) -> Result<Known, DoctorError>;
+
+/// Writes an input as if no key came twice, and looks at the names meanwhile. `None` if one did, or there are too many.
+fn write_distinct<T>(
+    write: impl FnOnce(Note<'_>) -> Result<T, DoctorError>,
+) -> Result<Option<T>, DoctorError> {
+    let (mut names, mut are_told) = (NameHashes::default(), true);
+    let written = write(&mut |key| {
+        are_told = names.add(key.database, &key.name);
+        // What comes behind is of no interest.
+        are_told
+            .then_some(Known::New)
+            .ok_or(DoctorError::Interrupted)
+    });
+    match written {
+        Err(DoctorError::Interrupted) if !are_told => Ok(None),
+        Err(error) => Err(error),
+        Ok(_) if names.any_twice() => Ok(None),
+        Ok(written) => Ok(Some(written)),
+    }
+}
+
+/// Gives a written file its name; an RDB file is read back before.
+fn finish(
+    mut file: OutputFile,
+    output: &Path,
+    form: Form,
+    keys: u64,
+    interrupt: &Interrupt,
+) -> Result<(), DoctorError> {
+    if form.version().is_none() {
+        return file.finish();
+    }
+    file.flush().map_err(write_failed(output))?;
+    let size = file
+        .temporary_path()
+        .metadata()
+        .map_or(0, |file| file.len());
+    let progress = Progress::new("Reading back", size, interrupt);
+    rdb::read_back_and_finish(file, output, keys, &progress)
+}
+
+fn write_failed(path: &Path) -> impl FnOnce(io::Error) -> DoctorError {
+    DoctorError::io("write", path)
+}

@@ -1,0 +1,120 @@
+//! One input into several files.
+
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum as _;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::keyspace::SLOTS;
+use holdfast_engine::pattern;
+
+use super::{Converted, finish, write_failed};
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Interrupt;
+use crate::encode::format::{Form, FormWriter};
+use crate::encode::time_series;
+use crate::model::{Item, Key};
+use crate::ops::selection::{Selection, Type, type_of};
+use crate::ops::source::Source;
+
+/// How the keys of an input are shared among files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Division {
+    /// So many files, each with an even share of the hash slots.
+    Slots(u16),
+    /// A file for each type that occurs.
+    Types,
+    /// A file for the keys of each pattern, and one for the others. The first pattern that matches counts.
+    Patterns(Vec<String>),
+}
+
+impl Division {
+    /// What tells the names of the files apart.
+    fn parts(&self) -> Vec<String> {
+        let numbers = |count: usize| (0..count).map(|number| number.to_string());
+        match self {
+            Self::Slots(count) => numbers(usize::from(*count)).collect(),
+            Self::Types => {
+                let values = Type::value_variants().iter().map(Type::to_possible_value);
+                values
+                    .flatten()
+                    .map(|one| one.get_name().to_owned())
+                    .collect()
+            }
+            Self::Patterns(patterns) => {
+                let rest = std::iter::once("rest".to_owned());
+                numbers(patterns.len()).chain(rest).collect()
+            }
+        }
+    }
+
+    /// The number of the file that a key goes to.
+    fn part_of(&self, key: &Key) -> usize {
+        match self {
+            Self::Slots(count) => usize::from(hash_slot(&key.name)) * usize::from(*count) / SLOTS,
+            Self::Types => {
+                let is_its = |one: &Type| *one == type_of(key);
+                Type::value_variants().iter().position(is_its).unwrap_or(0)
+            }
+            Self::Patterns(patterns) => {
+                let matches = |one: &String| pattern::matches(one.as_bytes(), &key.name);
+                patterns.iter().position(matches).unwrap_or(patterns.len())
+            }
+        }
+    }
+}
+
+/// Writes the wanted keys of an input to several files, and what stands beside the keys (libraries of functions,
+/// users) to each. Their names are the prefix, what tells them apart, and the ending of the form. Returns
+/// those that were written.
+///
+/// # Errors
+/// If the input is damaged or cannot be read, or an output cannot be written.
+pub fn split(
+    input: &Path,
+    selection: &Selection,
+    division: &Division,
+    form: Form,
+    prefix: &Path,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Vec<(PathBuf, Converted)>, DoctorError> {
+    let mut writers = Vec::new();
+    for part in division.parts() {
+        let mut name = prefix.to_path_buf().into_os_string();
+        name.push(format!("-{part}.{}", form.ending()));
+        let output = PathBuf::from(name);
+        let file = OutputFile::create(&output)?;
+        let writer = FormWriter::new(file, form).map_err(write_failed(&output))?;
+        writers.push((output, writer));
+    }
+    Source::open(input)?
+        .within(bound)
+        .for_each(interrupt, &mut |mut item| {
+            time_series::for_redis(&mut item);
+            let share = match &item {
+                Item::Key(key) if !selection.wants(key) => return Ok(()),
+                Item::Key(key) => {
+                    let part = division.part_of(key);
+                    part..part + 1
+                }
+                Item::Function(_) | Item::Beside(_) | Item::Note(_) => 0..writers.len(),
+            };
+            for (output, writer) in writers.get_mut(share).into_iter().flatten() {
+                writer.item(&item).map_err(write_failed(output))?;
+            }
+            Ok(())
+        })?;
+    let mut written = Vec::new();
+    for (output, writer) in writers {
+        let (file, keys, losses) = writer.finish().map_err(write_failed(&output))?;
+        let has_lost_keys = losses.values().any(|lost| !lost.keys.is_empty());
+        if keys == 0 && !has_lost_keys && *division == Division::Types {
+            continue;
+        }
+        finish(file, &output, form, keys, interrupt)?;
+        written.push((output, Converted { keys, losses }));
+    }
+    Ok(written)
+}

@@ -1,0 +1,137 @@
+//! `Names`: which keys have been written, as no server loads a file that has a key twice.
+//!
+//! Most inputs have no such keys, which is found out for less (`convert`). Else, in bounded memory, the digests of all
+//! names are kept as long as they fit. Then the inputs are looked through for the few names that come twice, by way of
+//! temporary files, and only those are watched from there on.
+
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasherDefault;
+use std::path::Path;
+
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::progress::Interrupt;
+use crate::base::report::KeyName;
+use crate::inputs::rdb::FirstBytes;
+use crate::model::{Item, Key, digest as value_digest, name_digest};
+use crate::ops::diff::Side;
+use crate::ops::selection::Selection;
+use crate::ops::source::Source;
+
+/// Digests, which need no second hashing.
+type Digests = HashSet<u128, BuildHasherDefault<FirstBytes>>;
+
+/// What a digest takes while its table grows.
+const BYTES_PER_DIGEST: u64 = 48;
+
+/// What is known of a key that is to be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Known {
+    /// None of its name was.
+    New,
+    /// The same one was.
+    Same,
+    /// Another one of its name was.
+    Other,
+}
+
+pub(super) struct Names<'i> {
+    inputs: &'i [&'i Path],
+    selection: &'i Selection,
+    bound: MemoryBound,
+    interrupt: &'i Interrupt,
+    /// The digests of names.
+    written: Digests,
+    /// Of several inputs: those of their values, too.
+    values: HashMap<u128, u128, BuildHasherDefault<FirstBytes>>,
+    /// Once not all names fit: those that come twice. Of no others the tables tell then.
+    repeated: Option<Digests>,
+}
+
+impl<'i> Names<'i> {
+    /// No key of these inputs has been written.
+    pub(super) fn new(
+        inputs: &'i [&'i Path],
+        selection: &'i Selection,
+        bound: MemoryBound,
+        interrupt: &'i Interrupt,
+    ) -> Self {
+        Self {
+            inputs,
+            selection,
+            bound,
+            interrupt,
+            written: Digests::default(),
+            values: HashMap::default(),
+            repeated: None,
+        }
+    }
+
+    /// Notes that a wanted key is to be written.
+    pub(super) fn note(&mut self, key: &Key) -> Result<Known, DoctorError> {
+        let name = name_digest(key);
+        if matches!(&self.repeated, Some(repeated) if !repeated.contains(&name)) {
+            return Ok(Known::New);
+        }
+        let known = match self.inputs {
+            // Of one file, a key that comes twice is worth telling whatever its values are.
+            [_] if self.written.insert(name) => Known::New,
+            [_] => Known::Other,
+            _ => self.compare(name, value_digest(key)),
+        };
+        let digests_count = self.written.len() + 2 * self.values.len();
+        let digests_bytes = (digests_count as u64).saturating_mul(BYTES_PER_DIGEST);
+        if self.repeated.is_none() && digests_bytes > self.bound.bytes_max.0 {
+            let repeated = self.look_ahead()?;
+            self.written.retain(|name| repeated.contains(name));
+            self.written.shrink_to_fit();
+            self.values.retain(|name, _| repeated.contains(name));
+            self.values.shrink_to_fit();
+            self.repeated = Some(repeated);
+        }
+        Ok(known)
+    }
+
+    fn compare(&mut self, name: u128, value: u128) -> Known {
+        match self.values.entry(name) {
+            Entry::Vacant(place) => {
+                place.insert(value);
+                Known::New
+            }
+            Entry::Occupied(before) if *before.get() == value => Known::Same,
+            Entry::Occupied(_) => Known::Other,
+        }
+    }
+
+    /// The names that come twice among the wanted keys of all inputs.
+    fn look_ahead(&self) -> Result<Digests, DoctorError> {
+        let mut side = Side::new(self.bound);
+        for input in self.inputs {
+            let source = Source::open(input)?.within(self.bound.half());
+            source.for_each(self.interrupt, &mut |item| match item {
+                Item::Key(key) if self.selection.wants(&key) => {
+                    let digest = name_digest(&key);
+                    // Equal names are in one part.
+                    let name = KeyName {
+                        database: key.database,
+                        key: key.name,
+                    };
+                    side.add(&name, digest)
+                }
+                _ => Ok(()),
+            })?;
+        }
+        let mut repeated = Digests::default();
+        for records in side.into_parts() {
+            self.interrupt.check()?;
+            let (mut records, mut names) = (records?, Digests::default());
+            while let Some((_, digest)) = records.next()? {
+                if !names.insert(digest) {
+                    repeated.insert(digest);
+                }
+            }
+        }
+        Ok(repeated)
+    }
+}

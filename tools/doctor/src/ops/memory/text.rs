@@ -1,0 +1,150 @@
+//! The memory report as text and as CSV.
+
+use std::fmt::Write as _;
+
+use super::tally::{MemoryReport, Sum};
+use crate::base::report::printable;
+
+/// So many prefixes are printed.
+const PREFIXES_MAX: usize = 20;
+
+/// A number of bytes for people.
+pub(super) fn bytes_text(bytes: u64) -> String {
+    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
+    let (mut whole, mut tenths, mut unit) = (bytes, 0, 0);
+    while whole >= 1024 && unit + 1 < UNITS.len() {
+        tenths = (whole % 1024) * 10 / 1024;
+        whole /= 1024;
+        unit += 1;
+    }
+    match unit {
+        0 => format!("{whole} B"),
+        _ => format!("{whole}.{tenths} {}", UNITS[unit]),
+    }
+}
+
+/// What stands for the keys without a prefix.
+pub(super) fn prefix_text(prefix: &str) -> &str {
+    match prefix {
+        "" => "(no prefix)",
+        prefix => prefix,
+    }
+}
+
+/// The report for people.
+#[must_use]
+pub fn to_text(report: &MemoryReport) -> String {
+    let mut text = String::new();
+    put(&mut text, "all keys", &report.total);
+    text.push_str("\nby type:\n");
+    for (name, sum) in &report.types {
+        put(&mut text, name, sum);
+    }
+    text.push_str("\nby prefix:\n");
+    for (name, sum) in report.prefixes.iter().take(PREFIXES_MAX) {
+        put(&mut text, prefix_text(name), sum);
+    }
+    if report.prefixes.len() > PREFIXES_MAX {
+        let more = report.prefixes.len() - PREFIXES_MAX;
+        let _ = writeln!(text, "  … and {more} more");
+    }
+    text.push_str("\nprefixes with keys that never expire, though others of them do:\n");
+    let mixed = report.prefixes.iter().filter(|(_, sum)| is_mixed(sum));
+    for (name, sum) in mixed.take(PREFIXES_MAX) {
+        let _ = writeln!(
+            text,
+            "  {}: {} of {}",
+            prefix_text(name),
+            sum.persistent(),
+            sum.keys
+        );
+    }
+    text.push_str("\nlargest keys:\n");
+    for one in &report.largest {
+        let _ = writeln!(
+            text,
+            "  {:>12}  {} (database {}, {}, length {})",
+            bytes_text(one.bytes),
+            printable(&one.key),
+            one.database,
+            one.value_type,
+            one.length
+        );
+    }
+    text.push_str("\nby time to live, less than:\n");
+    for (name, sum) in &report.ttls {
+        put(&mut text, name, sum);
+    }
+    text
+}
+
+/// Whether some keys expire and others do not.
+pub(super) const fn is_mixed(sum: &Sum) -> bool {
+    sum.expiring > 0 && sum.persistent() > 0
+}
+
+fn put(text: &mut String, name: &str, sum: &Sum) {
+    let _ = writeln!(
+        text,
+        "  {:>12}  {:>10} keys, {:>10} of them expire  {name}",
+        bytes_text(sum.bytes),
+        sum.keys,
+        sum.expiring
+    );
+}
+
+/// The report as comma-separated values: what is summed up, its name, keys, bytes, keys that expire.
+#[must_use]
+pub fn to_csv(report: &MemoryReport) -> String {
+    let mut text = String::from("by,name,keys,bytes,expiring\n");
+    let mut put = |by: &str, name: &str, sum: &Sum| {
+        let name = name.replace('"', "\"\"");
+        let _ = writeln!(
+            text,
+            "{by},\"{name}\",{},{},{}",
+            sum.keys, sum.bytes, sum.expiring
+        );
+    };
+    put("all", "", &report.total);
+    for (name, sum) in &report.types {
+        put("type", name, sum);
+    }
+    for (number, sum) in &report.databases {
+        put("database", &number.to_string(), sum);
+    }
+    for (name, sum) in &report.prefixes {
+        put("prefix", name, sum);
+    }
+    for (size, sum) in &report.sizes {
+        put("size", &size.to_string(), sum);
+    }
+    for (name, sum) in &report.ttls {
+        put("ttl", name, sum);
+    }
+    for one in &report.largest {
+        let sum = Sum {
+            keys: 1,
+            bytes: one.bytes,
+            expiring: 0,
+        };
+        put("key", &crate::base::report::characters(&one.key), &sum);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_are_told_in_units() {
+        for (bytes, want) in [
+            (0, "0 B"),
+            (1023, "1023 B"),
+            (1536, "1.5 KiB"),
+            (3 << 30, "3.0 GiB"),
+        ] {
+            assert_eq!(bytes_text(bytes), want);
+        }
+    }
+}

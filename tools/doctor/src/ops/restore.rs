@@ -1,0 +1,186 @@
+//! A state of the past, rebuilt from a snapshot and the log behind it, archived or not.
+//!
+//! Called by `restore`, and by `repair` for data directories whose log or snapshots are damaged. The
+//! rules are the server's own: `holdfast_wal` reads the log, `holdfast_engine::lineage` says which
+//! batches count, and `holdfast_engine::replay` executes them.
+//!
+//! | file | what |
+//! |---|---|
+//! | `origin` | the snapshots, the archive and the log that there are |
+//! | `place` | where in the log a snapshot stands |
+//! | `rebuild` | the state while it is built |
+//! | `moment` | points in time, as people write them |
+//! | `report` | what was rebuilt, and what is missing |
+//!
+//! Always holds: nothing is written but the output, which is read back before it has its name; a
+//! state that is not exactly the one that was asked for is never called complete.
+
+mod rebuild;
+mod report;
+mod timestamp;
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use super::source::{Source, hand_over};
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Interrupt;
+use crate::encode::format::{Form, FormWriter, Losses};
+use crate::inputs::log::Origin;
+use crate::model::{Item, digest, name_digest};
+
+pub use report::{Restored, Snapshot};
+pub use timestamp::parse as parse_moment;
+
+/// Up to where the log is executed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Until {
+    /// The entry with this index is the last.
+    Index(u64),
+    /// The last batch is the last one of this Unix millisecond.
+    TimeMs(i64),
+    /// All that there is.
+    #[default]
+    End,
+}
+
+/// What to make of a log that is damaged before the state that was asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnDamage {
+    /// Nothing is written.
+    Refuse,
+    /// The state before the damage is good enough, and marked as lossy.
+    KeepWhatIsBefore,
+}
+
+/// What to rebuild, and where to.
+#[derive(Clone, Debug)]
+pub struct Wish {
+    /// Up to where.
+    pub until: Until,
+    /// What to do about damage.
+    pub on_damage: OnDamage,
+    /// The file to write; without one there is only a report.
+    pub output: Option<PathBuf>,
+    /// Its form.
+    pub form: Form,
+    /// What its keys may take of memory at once.
+    pub bound: MemoryBound,
+}
+
+/// Rebuilds a state and writes it.
+///
+/// # Errors
+/// If there is nothing to begin with, if the state that was asked for cannot be reached and `wish`
+/// does not take less, or if the output cannot be written.
+pub fn restore(
+    origin: &Origin,
+    wish: &Wish,
+    interrupt: &Interrupt,
+) -> Result<Restored, DoctorError> {
+    let (state, mut restored) = rebuild::rebuild(origin, wish, interrupt)?;
+    let has_nothing = restored.last_index == 0;
+    if !restored.is_complete() && (has_nothing || wish.on_damage == OnDamage::Refuse) {
+        return Err(DoctorError::NothingDone {
+            path: origin.path().to_path_buf(),
+            what: restored.why_incomplete(),
+        });
+    }
+    match &wish.output {
+        None => state.finish(origin, &mut restored, &mut |_, _| interrupt.check())?,
+        Some(path) => {
+            restored.losses = write(origin, state, wish.form, path, &mut restored, interrupt)?;
+            restored.output = Some(path.clone());
+        }
+    }
+    Ok(restored)
+}
+
+/// Hands over the newest state that a data directory, its log or an archive gives.
+///
+/// # Errors
+/// If it is not whole, and what `sink` says.
+pub(crate) fn for_each_item(
+    path: &Path,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+    sink: &mut dyn FnMut(Item) -> Result<(), DoctorError>,
+) -> Result<(), DoctorError> {
+    let origin = Origin::open(path, None, &[])?;
+    let wish = Wish {
+        until: Until::End,
+        on_damage: OnDamage::Refuse,
+        output: None,
+        form: Form::Rdb12,
+        bound,
+    };
+    let (state, mut restored) = rebuild::rebuild(&origin, &wish, interrupt)?;
+    if !restored.is_complete() {
+        return Err(DoctorError::NothingDone {
+            path: path.to_path_buf(),
+            what: restored.why_incomplete(),
+        });
+    }
+    state.finish(&origin, &mut restored, &mut |part, is_first| {
+        hand_over(part, is_first, sink)
+    })
+}
+
+/// Writes what was rebuilt, and reads it back where the form lost nothing. Returns what it lost.
+fn write(
+    origin: &Origin,
+    state: rebuild::State,
+    form: Form,
+    path: &Path,
+    restored: &mut Restored,
+    interrupt: &Interrupt,
+) -> Result<Losses, DoctorError> {
+    let failed = || DoctorError::io("write", path);
+    let file = OutputFile::create(path)?;
+    let mut writer = FormWriter::new(file, form).map_err(failed())?;
+    let mut want = Sum::default();
+    state.finish(origin, restored, &mut |part, is_first| {
+        hand_over(part, is_first, &mut |item| {
+            want.add(&item);
+            interrupt.check()?;
+            writer.item(&item).map_err(failed())
+        })
+    })?;
+    let (mut file, _, losses) = writer.finish().map_err(failed())?;
+    file.flush().map_err(failed())?;
+    if form.version().is_some() && losses.is_empty() {
+        let mut found = Sum::default();
+        let written = file.temporary_path();
+        Source::open(written)?.for_each(interrupt, &mut |item| {
+            found.add(&item);
+            Ok(())
+        })?;
+        if found != want {
+            return Err(DoctorError::NothingDone {
+                path: path.to_path_buf(),
+                what: "what was written was read back and is not the same".to_owned(),
+            });
+        }
+    }
+    file.finish()?;
+    Ok(losses)
+}
+
+/// What keys come to, in whatever order.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Sum {
+    keys: u64,
+    digest: u128,
+}
+
+impl Sum {
+    fn add(&mut self, item: &crate::model::Item) {
+        if let crate::model::Item::Key(key) = item {
+            self.keys += 1;
+            let one = digest(key) ^ name_digest(key).rotate_left(1);
+            self.digest = self.digest.wrapping_add(one);
+        }
+    }
+}

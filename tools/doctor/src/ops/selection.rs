@@ -1,0 +1,173 @@
+//! Which keys of an input are wanted: the options that conversions, filters and reports share.
+
+use std::path::Path;
+
+use clap::{Args, ValueEnum};
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::pattern;
+
+use crate::model::Key;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Type {
+    /// Strings
+    String,
+    /// Lists
+    List,
+    /// Sets
+    Set,
+    /// Hashes
+    Hash,
+    /// Sorted sets
+    Zset,
+    /// Streams
+    Stream,
+    /// Values of modules
+    Module,
+}
+
+/// Which keys are wanted; without any option all are.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// Only keys that match this glob pattern, as in KEYS
+    #[arg(long, value_name = "GLOB")]
+    pub pattern: Option<String>,
+    /// Only values of this type; may be given several times
+    #[arg(long = "type", value_name = "TYPE")]
+    pub types: Vec<Type>,
+    /// Only keys of this database; may be given several times
+    #[arg(long = "db", visible_alias = "database", value_name = "NUMBER")]
+    pub databases: Vec<u64>,
+    /// Only keys of these hash slots, as in 0-8191
+    #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", value_parser = slot_range)]
+    pub slots: Option<(u16, u16)>,
+    /// Only keys that expire
+    #[arg(long, conflicts_with = "persistent")]
+    pub expiring: bool,
+    /// Only keys that never expire
+    #[arg(long)]
+    pub persistent: bool,
+    /// Only values with at least so many elements, or strings with so many bytes
+    #[arg(long, value_name = "NUMBER")]
+    pub min_length: Option<u64>,
+}
+
+/// Reads hash slots as in `0-8191`, or one of them.
+///
+/// # Errors
+/// In words, what is wrong.
+pub fn slot_range(text: &str) -> Result<(u16, u16), String> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let slot = |text: &str| {
+        let slot = text.parse::<u16>().map_err(|error| error.to_string())?;
+        match slot {
+            0..16_384 => Ok(slot),
+            _ => Err("slots are 0 to 16383".to_owned()),
+        }
+    };
+    match (slot(first)?, slot(last)?) {
+        (first, last) if first > last => Err("the first slot is behind the last one".to_owned()),
+        range => Ok(range),
+    }
+}
+
+impl Selection {
+    /// Whether every key is wanted.
+    #[must_use]
+    pub fn is_all(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Whether a key is wanted.
+    #[must_use]
+    pub fn wants(&self, key: &Key) -> bool {
+        let pattern = self.pattern.as_deref().map(str::as_bytes);
+        let is_matched = pattern.is_none_or(|pattern| pattern::matches(pattern, &key.name));
+        let is_typed = self.types.is_empty() || self.types.contains(&type_of(key));
+        let is_in = self.databases.is_empty() || self.databases.contains(&key.database);
+        let is_slotted = self.slots.is_none_or(|(first, last)| {
+            let slot = hash_slot(&key.name);
+            (first..=last).contains(&slot)
+        });
+        let expires = key.expires_at_ms.is_some();
+        let is_timed = !(self.expiring && !expires || self.persistent && expires);
+        let is_long = self.min_length.is_none_or(|min| key.value.len() >= min);
+        is_matched && is_typed && is_in && is_slotted && is_timed && is_long
+    }
+}
+
+/// The type of a key's value.
+#[must_use]
+pub fn type_of(key: &Key) -> Type {
+    use crate::model::Value;
+    match &key.value {
+        Value::String(_) => Type::String,
+        Value::List(_) => Type::List,
+        Value::Set(_) => Type::Set,
+        Value::Hash(_) => Type::Hash,
+        Value::Zset(_) => Type::Zset,
+        Value::Stream(_) => Type::Stream,
+        Value::Module { .. } => Type::Module,
+    }
+}
+
+/// Says whether a path is that of standard output.
+#[must_use]
+pub fn is_standard_output(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Value;
+
+    #[test]
+    fn slots_are_a_range_that_holds_some() {
+        assert_eq!(slot_range("3-9"), Ok((3, 9)));
+        assert_eq!(slot_range("7"), Ok((7, 7)));
+        for wrong in ["9-3", "16384", "0-16384", "a", "3-", ""] {
+            assert!(slot_range(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    /// Sets one option.
+    type Narrow<'n> = &'n dyn Fn(&mut Selection);
+
+    #[test]
+    fn each_option_narrows_the_choice() {
+        let key = Key {
+            database: 2,
+            name: b"user:1".to_vec(),
+            expires_at_ms: Some(5),
+            idle_seconds: None,
+            frequency: None,
+            metadata: Vec::new(),
+            value: Value::String(b"text".to_vec()),
+        };
+        let slot = hash_slot(&key.name);
+        let job = "job:*".to_owned();
+        let user = "user:*".to_owned();
+        let cases: [(Narrow<'_>, bool); 13] = [
+            (&|_| {}, true),
+            (&|all| all.pattern = Some(user.clone()), true),
+            (&|all| all.pattern = Some(job.clone()), false),
+            (&|all| all.types = vec![Type::String], true),
+            (&|all| all.types = vec![Type::Hash], false),
+            (&|all| all.databases = vec![2, 3], true),
+            (&|all| all.databases = vec![0], false),
+            (&|all| all.slots = Some((slot, slot)), true),
+            (&|all| all.slots = Some((slot + 1, slot + 1)), false),
+            (&|all| all.expiring = true, true),
+            (&|all| all.persistent = true, false),
+            (&|all| all.min_length = Some(4), true),
+            (&|all| all.min_length = Some(5), false),
+        ];
+        for (narrow, want) in cases {
+            let mut selection = Selection::default();
+            narrow(&mut selection);
+            assert_eq!(selection.wants(&key), want, "{selection:?}");
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The keys of any input, one after the other: an RDB file as it is read, append-only files after
+//! they were executed, a DUMP payload as its one value.
+//!
+//! Always holds: damage ends the reading with an error that says where; nothing is passed over that
+//! makes a difference to the data without being handed over as `Item::Note`.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+
+use holdfast_formats::rdb::{RdbReader, restore};
+
+use super::restore as past;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::os_memory::FileBytes;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::{Finding, printable};
+use crate::inputs::aof::build::Build;
+use crate::inputs::aof::first_layout_damage;
+use crate::inputs::aof::item::Item as AofItem;
+use crate::inputs::aof::layout::Layout;
+use crate::inputs::aof::replay::Replay;
+use crate::inputs::aof::scan::{Piece, Scan};
+use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::model::{
+    Item, Key, Sink, ValueBuilder, damaged, has_commands_behind, json_lines, read_image,
+};
+
+/// The bar moves once in so many records.
+const RECORDS_PER_STEP: u64 = 1024;
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// An input whose keys can be read.
+#[derive(Debug)]
+pub struct Source {
+    path: PathBuf,
+    kind: InputKind,
+    bound: MemoryBound,
+}
+
+impl Source {
+    /// Looks at an input.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is of no kind that holds keys.
+    pub fn open(path: &Path) -> Result<Self, DoctorError> {
+        let path = &place_of(path)?;
+        let kind = kind_of(path, recognise(path)?)?;
+        match kind {
+            // A file of commands or text may be empty and whole, an image never.
+            InputKind::Empty if path.extension().is_some_and(|ending| ending == "rdb") => {
+                Err(DoctorError::NothingDone {
+                    path: path.to_path_buf(),
+                    what: "it is empty: no server writes such a file".to_owned(),
+                })
+            }
+            InputKind::Rdb
+            | InputKind::Aof
+            | InputKind::AofDirectory
+            | InputKind::DumpPayload
+            | InputKind::JsonLines
+            | InputKind::Log
+            | InputKind::Archive
+            | InputKind::DataDirectory
+            | InputKind::Empty => Ok(Self {
+                path: path.to_path_buf(),
+                kind,
+                bound: MemoryBound::NONE,
+            }),
+            InputKind::RdbWithoutHeader => Err(DoctorError::NothingDone {
+                path: path.to_path_buf(),
+                what: "its header is lost; repair it first".to_owned(),
+            }),
+            _ => Err(DoctorError::Unsupported {
+                path: path.to_path_buf(),
+                what: format!("{} has no keys that can be read", kind.name()),
+            }),
+        }
+    }
+
+    /// Bounds the memory that keys take while they are built up from commands.
+    #[must_use]
+    pub fn within(mut self, bound: MemoryBound) -> Self {
+        self.bound = bound;
+        self
+    }
+
+    /// What it is.
+    #[must_use]
+    pub fn kind(&self) -> InputKind {
+        self.kind
+    }
+
+    /// Hands over everything.
+    ///
+    /// # Errors
+    /// If it is damaged or cannot be read, and what `sink` says.
+    pub fn for_each(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+        match self.kind {
+            InputKind::Rdb if !has_commands_behind(&self.path)? => self.read_image(interrupt, sink),
+            InputKind::DumpPayload => self.read_payload(sink),
+            InputKind::JsonLines => self.read_lines(interrupt, sink),
+            InputKind::Log | InputKind::Archive | InputKind::DataDirectory => {
+                past::for_each_item(&self.path, self.bound, interrupt, sink)
+            }
+            InputKind::Empty => Ok(()),
+            _ => self.read_commands(interrupt, sink),
+        }
+    }
+
+    fn read_image(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+        let path = &self.path;
+        let file = File::open(path).map_err(DoctorError::io("open", path))?;
+        let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
+        let size = metadata.len();
+        let stream = BufReader::with_capacity(BUFFER_BYTES, file);
+        let mut reader = RdbReader::new(stream, Some(size)).map_err(damaged(path))?;
+        let progress = Progress::new("Reading", size, interrupt);
+        let mut records = 0u64;
+        let mut step = |position| {
+            records += 1;
+            match records.is_multiple_of(RECORDS_PER_STEP) {
+                true => progress.at(position),
+                false => Ok(()),
+            }
+        };
+        read_image(&mut reader, &mut step, sink).map_err(|error| error.at(path))?;
+        let behind = size.saturating_sub(reader.position());
+        match behind {
+            0 => Ok(()),
+            _ => sink(Item::Note(format!(
+                "{behind} bytes behind the end of the image"
+            ))),
+        }
+    }
+
+    fn read_lines(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+        let path = &self.path;
+        let file = File::open(path).map_err(DoctorError::io("open", path))?;
+        let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
+        let progress = Progress::new("Reading", metadata.len(), interrupt);
+        let mut stream = BufReader::with_capacity(BUFFER_BYTES, file);
+        let (mut line, mut at) = (Vec::new(), 0u64);
+        for number in 1u64.. {
+            line.clear();
+            let read = stream.read_until(b'\n', &mut line);
+            let count = read.map_err(DoctorError::io("read", path))?;
+            if count == 0 {
+                break;
+            }
+            at = at.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
+            progress.at(at)?;
+            if line.trim_ascii().is_empty() {
+                continue;
+            }
+            let key = json_lines::key(&line).map_err(|what| DoctorError::NothingDone {
+                path: path.clone(),
+                what: format!("line {number}: {what}"),
+            })?;
+            sink(Item::Key(key))?;
+        }
+        Ok(())
+    }
+
+    fn read_payload(&self, sink: Sink<'_>) -> Result<(), DoctorError> {
+        let path = &self.path;
+        let payload = fs::read(path).map_err(DoctorError::io("read", path))?;
+        let mut builder = ValueBuilder::default();
+        let nothing = |what: String| DoctorError::NothingDone {
+            path: path.clone(),
+            what,
+        };
+        restore(&payload, &mut builder).map_err(|error| nothing(error.to_string()))?;
+        let value = builder.finish();
+        let value = value.ok_or_else(|| nothing("the payload holds no value".to_owned()))?;
+        // A payload has no name: the file's own stands in for it.
+        let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+        sink(Item::Key(Key {
+            database: 0,
+            name: name.to_vec(),
+            expires_at_ms: None,
+            idle_seconds: None,
+            frequency: None,
+            metadata: Vec::new(),
+            value,
+        }))
+    }
+
+    fn read_commands(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+        let layout = Layout::of(&self.path)?;
+        // What servers would load of these is half the data, without a word.
+        if let Some(Finding {
+            file,
+            expected,
+            found,
+            ..
+        }) = first_layout_damage(&layout)
+        {
+            return Err(DoctorError::NothingDone {
+                path: file,
+                what: format!("expected {expected}, found {found}; repair it first"),
+            });
+        }
+        let mut build = Build::new(self.bound, interrupt);
+        let mut not_built = NotBuilt::new();
+        for part in layout.parts.iter().filter(|part| part.is_named) {
+            execute_file(&layout.path(part), &mut build, &mut not_built, interrupt)?;
+        }
+        for (what, (first, count)) in not_built {
+            let first = printable(&first);
+            sink(Item::Note(format!(
+                "{what}, of {count} keys from {first} on"
+            )))?;
+        }
+        let mut is_first = true;
+        build
+            .finish()?
+            .for_each_part(&mut |replay| hand_over(replay, std::mem::take(&mut is_first), sink))
+    }
+}
+
+/// Hands over a part of what commands have built up. All parts have the same beside keys: it comes with the first.
+///
+/// # Errors
+/// What `sink` says.
+pub(crate) fn hand_over(part: &Replay, is_first: bool, sink: Sink<'_>) -> Result<(), DoctorError> {
+    if is_first {
+        hand_over_others(part, sink)?;
+    }
+    hand_over_keys(part, sink)
+}
+
+fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
+    for beside in replay.fields() {
+        sink(Item::Beside(beside))?;
+    }
+    for source in replay.functions() {
+        sink(Item::Function(source.to_vec()))?;
+    }
+    Ok(())
+}
+
+fn hand_over_keys(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
+    replay.for_each_key(&mut |key| sink(Item::Key(key)))?;
+    let count = replay.not_executed_count();
+    if count > 0 {
+        sink(Item::Note(format!(
+            "{count} commands that only a server can execute"
+        )))?;
+    }
+    for (database, key) in replay.not_executed() {
+        let key = printable(key);
+        sink(Item::Note(format!(
+            "key {key} of database {database}: its value may be another"
+        )))?;
+    }
+    Ok(())
+}
+
+/// What keys of images have that is lost when commands are executed on them: the first key, and how many.
+type NotBuilt = BTreeMap<&'static str, (Vec<u8>, u64)>;
+
+/// Executes a whole and undamaged file.
+fn execute_file(
+    path: &Path,
+    build: &mut Build,
+    not_built: &mut NotBuilt,
+    interrupt: &Interrupt,
+) -> Result<(), DoctorError> {
+    let bytes = FileBytes::open(path)?;
+    let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+    let progress = Progress::new("Executing", size, interrupt);
+    build.begin_file()?;
+    let mut at = 0;
+    if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+        let mut reader = RdbReader::new(&*bytes, Some(size)).map_err(damaged(path))?;
+        let mut step = |at| {
+            bytes.passed(usize::try_from(at).unwrap_or(0));
+            progress.at(at)
+        };
+        let mut put = |item| {
+            if let Item::Key(key) = &item {
+                for what in key.only_of_newest() {
+                    let entry = not_built.entry(what);
+                    entry.or_insert_with(|| (key.name.clone(), 0)).1 += 1;
+                }
+            }
+            build.put_item(item)
+        };
+        read_image(&mut reader, &mut step, &mut put).map_err(|error| error.at(path))?;
+        at = usize::try_from(reader.position()).unwrap_or(bytes.len());
+    }
+    let mut scan = Scan::new(&bytes, at);
+    let nothing = |what: String| DoctorError::NothingDone {
+        path: path.to_path_buf(),
+        what,
+    };
+    while let Some(piece) = scan.next_piece() {
+        match piece {
+            Piece::Damage(damage) => {
+                let at = damage.fault.at;
+                return Err(nothing(format!("damaged at byte {at}; repair it first")));
+            }
+            Piece::Item(AofItem::Command, range) => {
+                progress.at(u64::try_from(range.end).unwrap_or(u64::MAX))?;
+                bytes.passed(range.end);
+                let words: Vec<&[u8]> = scan.words().collect();
+                build.execute(&words)?;
+            }
+            Piece::Item(AofItem::Timestamp(_) | AofItem::Annotation, _) => {}
+        }
+    }
+    match build.in_transaction() {
+        true => Err(nothing(
+            "it ends within a transaction; repair it first".to_owned(),
+        )),
+        false => Ok(()),
+    }
+}
