@@ -18,7 +18,7 @@ use holdfast_doctor::base::report::KeyName;
 use holdfast_doctor::inputs::aof::item::Item;
 use holdfast_doctor::inputs::aof::layout::Layout;
 use holdfast_doctor::inputs::aof::replay::Replay;
-use holdfast_doctor::inputs::aof::salvage::{Wish, salvage};
+use holdfast_doctor::inputs::aof::salvage::{SalvageOptions, salvage};
 use holdfast_doctor::inputs::aof::scan::{Piece, Scan};
 use holdfast_doctor::model::{Key, digest};
 
@@ -112,8 +112,13 @@ fn contents(each_key: impl Fn(EachKey<'_>) -> Result<(), DoctorError>) -> HashMa
 fn score(base: &Path, damaged: &Path) -> Score {
     let possible = contents(|each| without_damage(base, damaged).for_each_key(each));
     let layout = Layout::of(damaged).expect("append-only files");
-    let salvage =
-        salvage(&layout, Wish::ALL, MemoryBound::NONE, &Interrupt::default()).expect("readable");
+    let salvage = salvage(
+        &layout,
+        SalvageOptions::ALL,
+        MemoryBound::NONE,
+        &Interrupt::default(),
+    )
+    .expect("readable");
     let found = contents(|each| salvage.state.for_each_key(each));
     let mut score = Score {
         files: 1,
@@ -154,8 +159,13 @@ fn without_damage(base: &Path, damaged: &Path) -> Replay {
         let path = whole.path(part);
         let bytes = read(&path);
         let alone = Layout::of(&path).expect("an append-only file");
-        let of_file =
-            salvage(&alone, Wish::ALL, MemoryBound::NONE, &Interrupt::default()).expect("whole");
+        let of_file = salvage(
+            &alone,
+            SalvageOptions::ALL,
+            MemoryBound::NONE,
+            &Interrupt::default(),
+        )
+        .expect("whole");
         let at = of_file.files.first().map_or(0, |file| file.at);
         state.begin_file();
         put_image(&bytes[..at], &mut state);

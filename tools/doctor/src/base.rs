@@ -1,4 +1,13 @@
-//! What every subcommand uses: errors, reports, output files and process services.
+//! What every subcommand uses. Nothing here knows a file format.
+//!
+//! | file | job |
+//! |---|---|
+//! | `error`, `outcome` | why a subcommand failed, and its exit status |
+//! | `report`, `target` | the findings about an input, and what each server would do with it |
+//! | `output_file`, `output_folder` | atomic creation of outputs |
+//! | `stdio`, `progress` | printing, the progress bar, and interruption by signals |
+//! | `memory_bound`, `os_memory` | the `--memory` limit, memory-mapped files and the counting allocator |
+//! | `clock` | the wall clock |
 
 pub(crate) mod clock;
 pub mod error;

@@ -1,7 +1,7 @@
-//! The command line: which subcommands there are, and what the program's exit status means.
+//! The command line.
 //!
-//! Each subcommand's arguments stand beside its function, in its file below `commands`. Help, man
-//! page and completions come from these definitions.
+//! Each subcommand has a file with its arguments, its help text and its function. `--help`, the
+//! manual pages and the shell completions are generated from these definitions.
 
 mod check;
 mod convert;

@@ -1,4 +1,12 @@
 //! Writes keys in each output format.
+//!
+//! | file | job |
+//! |---|---|
+//! | `format` | the list of formats, and the writer that counts what each one loses |
+//! | `rdb_value` | a value in the type codes of an RDB version |
+//! | `commands`, `json`, `csv` | a key as commands, JSON or CSV |
+//! | `text` | a key in human-readable form |
+//! | `time_series` | time series in the encoding of Redis's module |
 
 mod commands;
 mod csv;

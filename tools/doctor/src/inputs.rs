@@ -1,4 +1,12 @@
 //! Checks, inspects and repairs each kind of input.
+//!
+//! | module | job |
+//! |---|---|
+//! | `detect` | finds out what a path holds |
+//! | `rdb` | RDB files and Holdfast snapshots |
+//! | `aof` | append-only files |
+//! | `log` | Holdfast's Raft log, its archives and data directories |
+//! | `payload` | DUMP payloads |
 
 pub mod aof;
 pub mod detect;

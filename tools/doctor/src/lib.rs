@@ -1,25 +1,19 @@
-//! `holdfast-doctor`: looks into RDB, AOF and log files offline, and repairs them.
+//! `holdfast-doctor` checks, inspects, converts and repairs RDB, AOF and Holdfast log files
+//! offline.
 //!
-//! Always holds: an input is opened for reading only; an output is written beside its place, synced
-//! and then renamed, and never replaces a file that exists; what cannot be vouched for is said.
+//! Inputs are opened read-only. An output is written under a temporary name, fsynced and renamed,
+//! and never replaces an existing file. Data that cannot be verified is reported as suspect.
 //!
-//! | file | what |
+//! A folder may import only the folders above it in this table.
+//!
+//! | folder | job |
 //! |---|---|
-//! | `cli` | the command line; `commands/` has one file a subcommand |
-//! | `input` | what a path holds, by its content |
-//! | `report`, `target` | what was found, and what each server would make of it |
-//! | `output`, `output_folder` | files and folders that appear whole or not at all |
-//! | `standard` | what is printed, and to whom |
-//! | `progress` | the bar, and the wish to stop |
-//! | `bytes`, `bound` | a file's bytes, however large it is; what is allocated, and its bound |
-//! | `contents/` | keys and values, whatever they were read from; `convert/` into other forms |
-//! | `keys` | what `inspect` tells of keys, whatever they were read from |
-//! | `memory/` | what keys take in a server |
-//! | `aof/` | checking, showing and repairing append-only files |
-//! | `log/` | Holdfast's own log: shown and checked |
-//! | `restore/` | states of the past from snapshots and the log |
-//! | `payload` | DUMP payloads, looked at as RDB files with one key |
-//! | `rdb/` | checking, showing and repairing RDB files |
+//! | `base` | errors, reports, atomic output files and process services |
+//! | `model` | keys and values, independent of any file format |
+//! | `encode` | writes keys in each output format |
+//! | `inputs` | checks, inspects and repairs each kind of input: RDB, AOF, log, DUMP payload |
+//! | `ops` | operations on the keys of any input: convert, diff, memory, restore |
+//! | `cli` | the command line, with one file for each subcommand |
 
 pub mod base;
 pub mod cli;
@@ -44,13 +38,21 @@ pub use {
 
 #[doc(hidden)]
 pub mod aof {
-    pub use crate::inputs::aof::{server_behavior as server, suspect_keys as doubt, *};
+    pub use crate::inputs::aof::{server_behavior as server, *};
     pub use crate::inputs::detect::kind_of;
+
+    pub mod doubt {
+        pub use crate::inputs::aof::suspect_keys::SuspectKeys as Doubt;
+    }
+
+    pub mod salvage {
+        pub use crate::inputs::aof::salvage::{SalvageOptions as Wish, *};
+    }
 }
 
 #[doc(hidden)]
 pub mod contents {
-    pub use crate::model::*;
+    pub use crate::model::{AuxField as Beside, *};
     pub use crate::ops::source::Source;
 }
 
@@ -75,5 +77,5 @@ pub mod rdb {
 #[doc(hidden)]
 pub mod restore {
     pub use crate::inputs::log::Origin;
-    pub use crate::ops::restore::*;
+    pub use crate::ops::restore::{RestoreOptions as Wish, *};
 }

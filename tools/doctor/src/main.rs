@@ -1,4 +1,4 @@
-//! The program: reads the command line, runs one command, and ends with its status.
+//! The binary: parses the command line, runs one subcommand, and exits with its status.
 
 use std::process::ExitCode;
 

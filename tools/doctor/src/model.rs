@@ -1,13 +1,13 @@
-//! What files hold, whatever their kind: keys with their values, and libraries of functions.
+//! Keys, values and function libraries, independent of the file they came from.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `value` | a value by itself, built from the parts that readers hand over |
-//! | `stream` | the entries of a stream's packed nodes |
-//! | `digest` | what is equal for equal contents |
-//! | `beside` | what files hold in fields of their own: scripts, users, deadlines of fields |
-//! | `json` | keys from JSON lines |
-//! | `source` | the keys of any input, one after the other |
+//! | `item` | what every reader yields |
+//! | `value`, `kind`, `stream` | a decoded value, its type, and the entries of a stream |
+//! | `aux_fields` | scripts, users and hash field TTLs, which RDB files keep in auxiliary fields |
+//! | `image`, `json_lines` | decode items from an intact RDB image, and keys from JSON |
+//! | `digest` | a hash that is equal for equal contents |
+//! | `key_stats`, `memory_estimate` | key listings and statistics, and a key's memory use in Redis |
 
 mod aux_fields;
 mod digest;
@@ -20,7 +20,7 @@ pub mod memory_estimate;
 mod stream;
 mod value;
 
-pub use aux_fields::Beside;
+pub use aux_fields::AuxField;
 pub use digest::{digest, name_digest};
 pub(crate) use image::{
     ImageError, damaged, has_commands_behind, read_image, read_image_and_fields,

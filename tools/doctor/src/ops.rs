@@ -1,4 +1,13 @@
 //! Operations on the keys of any kind of input.
+//!
+//! | module | job |
+//! |---|---|
+//! | `source` | reads the items of any input |
+//! | `selection` | filters keys by the command line's options |
+//! | `convert` | `convert`, `merge` and `split` |
+//! | `diff` | compares two inputs |
+//! | `memory` | reports memory use |
+//! | `restore` | point-in-time recovery from a snapshot and the log |
 
 pub mod convert;
 pub mod diff;

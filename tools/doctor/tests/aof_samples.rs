@@ -12,7 +12,7 @@ use holdfast_doctor::base::report::KeyName;
 use holdfast_doctor::base::target::Target;
 use holdfast_doctor::inputs::aof::layout::Layout;
 use holdfast_doctor::inputs::aof::loader::start;
-use holdfast_doctor::inputs::aof::salvage::{Salvage, Wish, salvage};
+use holdfast_doctor::inputs::aof::salvage::{Salvage, SalvageOptions, salvage};
 
 use samples::{bundled_or_external, rows};
 use truth::Truth;
@@ -94,7 +94,7 @@ fn equal_and_wrong(salvage: &Salvage, truth: &Truth) -> (u64, u64) {
 }
 
 /// Everything that can be had of a sample.
-fn salvaged(folder: &Path, wish: Wish) -> Salvage {
+fn salvaged(folder: &Path, wish: SalvageOptions) -> Salvage {
     let layout = Layout::of(folder).expect("append-only files");
     salvage(&layout, wish, MemoryBound::NONE, &Interrupt::default()).expect("readable")
 }
@@ -111,7 +111,7 @@ fn repairs_give_what_dropping_only_damaged_commands_can_give() {
             "{}.truth.json",
             row["base_for_score"]
         )));
-        let salvage = salvaged(&samples::path(file), Wish::ALL);
+        let salvage = salvaged(&samples::path(file), SalvageOptions::ALL);
         let (equal, undoubted) = equal_and_wrong(&salvage, &truth);
         found += equal;
         possible += want;
@@ -139,7 +139,8 @@ fn manifests_that_are_damaged_or_lost_cost_no_key() {
             "{}.truth.json",
             row["base_for_score"]
         )));
-        let (equal, wrong) = equal_and_wrong(&salvaged(&samples::path(file), Wish::ALL), &truth);
+        let (equal, wrong) =
+            equal_and_wrong(&salvaged(&samples::path(file), SalvageOptions::ALL), &truth);
         assert_eq!((equal as usize, wrong), (truth.0.len(), 0), "{file}");
         count += 1;
     }
@@ -156,9 +157,9 @@ fn a_state_of_the_past_is_that_of_its_second() {
                 .and_then(|rest| rest.strip_suffix(".json"))
                 .and_then(|seconds| seconds.parse().ok())
                 .expect("a second");
-            let wish = Wish {
+            let wish = SalvageOptions {
                 until_seconds: Some(seconds),
-                ..Wish::ALL
+                ..SalvageOptions::ALL
             };
             let salvage = salvaged(&samples::path(&row["file"]), wish);
             let truth = Truth::read(&samples::path(truth));

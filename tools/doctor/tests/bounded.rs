@@ -11,7 +11,7 @@ use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::aof;
-use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::aof::salvage::SalvageOptions;
 use holdfast_doctor::inputs::rdb::RepairPaths;
 use holdfast_doctor::model::{Item, digest};
 use holdfast_doctor::ops::convert::Conversion;
@@ -120,7 +120,7 @@ fn a_state_larger_than_the_bound_is_the_same_in_parts() {
         suspects: None,
         ..RepairPaths::default()
     };
-    let repair = aof::repair(&path, &paths, Wish::ALL, BOUND, &interrupt);
+    let repair = aof::repair(&path, &paths, SalvageOptions::ALL, BOUND, &interrupt);
     let repair = repair.expect("what was written reads back");
     assert_eq!(repair.not_executed.len(), KEYS as usize / 1000);
     assert_eq!(sum(&output, MemoryBound::NONE), whole);

@@ -6,7 +6,7 @@ use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::inputs::aof;
 use holdfast_doctor::inputs::aof::repair;
-use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::aof::salvage::SalvageOptions;
 use holdfast_doctor::inputs::rdb::RepairPaths;
 use proptest::prelude::*;
 
@@ -66,7 +66,7 @@ proptest! {
         std::fs::write(&input, &bytes).expect("a file");
         let interrupt = Interrupt::default();
         aof::check(&input, MemoryBound::NONE, &interrupt).expect("readable");
-        let wish = Wish { past_damage, ..Wish::default() };
+        let wish = SalvageOptions { past_damage, ..SalvageOptions::default() };
         let paths = RepairPaths {
             output: Some(output.clone()),
             suspects: past_damage.then(|| folder.path().join("suspects.rdb")),

@@ -14,7 +14,7 @@ use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::log;
 use holdfast_doctor::inputs::log::Origin;
 use holdfast_doctor::ops::diff::diff;
-use holdfast_doctor::ops::restore::{OnDamage, Restored, Until, Wish, restore};
+use holdfast_doctor::ops::restore::{OnDamage, RestoreOptions, Restored, Until, restore};
 use holdfast_wal::Method;
 use holdfast_wal::scan::Scan;
 use holdfast_wal::storage::FileStorage;
@@ -22,8 +22,8 @@ use world::{Dice, World};
 
 const STATES: usize = 100;
 
-fn wish(until: Until) -> Wish {
-    Wish {
+fn wish(until: Until) -> RestoreOptions {
+    RestoreOptions {
         until,
         on_damage: OnDamage::Refuse,
         output: None,
@@ -32,7 +32,7 @@ fn wish(until: Until) -> Wish {
     }
 }
 
-fn run(origin: &Origin, wish: &Wish) -> Result<Restored, DoctorError> {
+fn run(origin: &Origin, wish: &RestoreOptions) -> Result<Restored, DoctorError> {
     restore(origin, wish, &Interrupt::default())
 }
 
@@ -69,7 +69,7 @@ fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
     let origin = open(&world.data, &world.archive);
     let index = world.last_index() / 2;
     let output = folder.path().join("then.rdb");
-    let wish = Wish {
+    let wish = RestoreOptions {
         output: Some(output.clone()),
         ..wish(Until::Index(index))
     };
@@ -82,7 +82,7 @@ fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
     fs::copy(first, &moved).expect("copied");
     let archive = Origin::open(&world.archive, None, &[moved]).expect("an archive");
     let again = folder.path().join("again.rdb");
-    let of_archive = Wish {
+    let of_archive = RestoreOptions {
         output: Some(again.clone()),
         ..wish.clone()
     };
@@ -167,7 +167,7 @@ fn damage_in_the_log_is_refused_or_kept_as_lossy() {
         "{refused:?}"
     );
     let output = folder.path().join("saved.rdb");
-    let keep = Wish {
+    let keep = RestoreOptions {
         on_damage: OnDamage::KeepWhatIsBefore,
         output: Some(output.clone()),
         ..wish(Until::End)
@@ -187,7 +187,7 @@ fn a_segment_that_lost_its_end_gives_what_is_before() {
     let file = File::options().write(true).open(&segment);
     let cut = file.expect("a segment").set_len(frame as u64 + 70);
     cut.expect("shorter");
-    let keep = Wish {
+    let keep = RestoreOptions {
         on_damage: OnDamage::KeepWhatIsBefore,
         ..wish(Until::End)
     };
@@ -213,7 +213,7 @@ fn damage_in_what_a_snapshot_holds_already_costs_nothing_behind_it() {
     bytes[4096 + 70] ^= 0x40;
     fs::write(first, bytes).expect("damaged");
     let origin = Origin::open(&world.data, None, &[]).expect("a log");
-    let keep = Wish {
+    let keep = RestoreOptions {
         on_damage: OnDamage::KeepWhatIsBefore,
         ..wish(Until::End)
     };
@@ -242,7 +242,7 @@ fn a_snapshot_whose_checksum_tells_what_was_changed_is_undone_by_a_repair() {
     // Without the archive, the log begins behind the older snapshot: there is no other way.
     let origin = Origin::open(&world.data, None, &[]).expect("a data directory");
     assert!(run(&origin, &wish(Until::End)).is_err());
-    let keep = Wish {
+    let keep = RestoreOptions {
         on_damage: OnDamage::KeepWhatIsBefore,
         ..wish(Until::End)
     };

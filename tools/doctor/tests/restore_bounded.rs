@@ -11,7 +11,7 @@ use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::log::Origin;
 use holdfast_doctor::ops::diff::diff;
-use holdfast_doctor::ops::restore::{OnDamage, Until, Wish, restore};
+use holdfast_doctor::ops::restore::{OnDamage, RestoreOptions, Until, restore};
 use world::{Dice, World};
 
 #[global_allocator]
@@ -32,7 +32,7 @@ fn states_that_do_not_fit_are_the_same_in_parts() {
     let world = World::copy_into(folder.path());
     let origin = Origin::open(&world.data, Some(&world.archive), &[]).expect("a data directory");
     let interrupt = Interrupt::default();
-    let wish = |index, bound, name: &str| Wish {
+    let wish = |index, bound, name: &str| RestoreOptions {
         until: Until::Index(index),
         on_damage: OnDamage::Refuse,
         output: Some(folder.path().join(name)),

@@ -17,7 +17,7 @@ use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::log;
 use holdfast_doctor::inputs::log::Origin;
 use holdfast_doctor::ops::convert::Conversion;
-use holdfast_doctor::ops::restore::{OnDamage, Until, Wish, restore};
+use holdfast_doctor::ops::restore::{OnDamage, RestoreOptions, Until, restore};
 use holdfast_doctor::ops::selection::Selection;
 use tempfile::TempDir;
 
@@ -117,7 +117,7 @@ fn look(choice: u8) {
     let interrupt = Interrupt::default();
     let World { data, archive, .. } = &LEFT.world;
     let past = |place: &Path, on_damage| {
-        let wish = Wish {
+        let wish = RestoreOptions {
             until: Until::End,
             on_damage,
             output: None,

@@ -10,7 +10,7 @@ use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::outcome::Outcome;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::inputs::aof;
-use holdfast_doctor::inputs::aof::salvage::Wish;
+use holdfast_doctor::inputs::aof::salvage::SalvageOptions;
 use holdfast_doctor::inputs::detect::{InputKind, kind_of, recognise};
 use holdfast_doctor::inputs::rdb::{self, RepairPaths};
 use tempfile::TempDir;
@@ -39,9 +39,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         Err(error) => panic!("{error}"),
     }
     let repaired = if is_aof {
-        let wish = Wish {
+        let wish = SalvageOptions {
             past_damage: bytes.len().is_multiple_of(2),
-            ..Wish::default()
+            ..SalvageOptions::default()
         };
         aof::repair(&input, &paths, wish, MemoryBound::NONE, &interrupt).map(drop)
     } else {

@@ -1,4 +1,4 @@
-//! Why a command could not do its work. Damage in an input is no error: it is a finding.
+//! Why a subcommand could not do its work. Damage in an input is a finding, not an error.
 
 use std::io;
 use std::path::{Path, PathBuf};

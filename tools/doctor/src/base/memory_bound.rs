@@ -1,7 +1,6 @@
-//! `MemoryBound`: how much memory keys may take while append-only files and logs are executed or files compared.
+//! `MemoryBound`: the `--memory` limit for keys while commands are replayed or files are compared.
 //!
-//! Always holds: what does not fit goes to temporary files, which have no name from the beginning on, so
-//! that nothing is left of them however the process ends.
+//! Keys that do not fit spill to anonymous temporary files, which vanish however the process ends.
 
 use std::fmt;
 use std::str::FromStr;

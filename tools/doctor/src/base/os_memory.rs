@@ -1,7 +1,6 @@
-//! The memory that the program takes from the operating system, as far as that is measured or given back:
-//! files mapped rather than read, and the count of what is allocated, which `--memory` bounds.
+//! Read-only memory-mapped files, and the counting allocator that enforces `--memory`.
 //!
-//! Always holds: a file is opened for reading only. It is the one place with `unsafe`.
+//! This is the only file of the crate with `unsafe`.
 
 #![expect(
     unsafe_code,

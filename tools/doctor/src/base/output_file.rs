@@ -1,8 +1,8 @@
-//! Files that appear whole or not at all.
+//! Atomic creation of an output file.
 //!
-//! Used by every command that writes. Always holds: bytes go to a file with a temporary name in the
-//! same directory, which is synced, then renamed, then the directory is synced; nothing that exists
-//! is replaced; a file that was not finished is removed, also when the work is interrupted.
+//! The data goes to a temporary file in the target directory. The file is fsynced and renamed, and
+//! then the directory is fsynced. An existing file is never replaced. An unfinished file is
+//! removed, also after an interrupt.
 
 use std::fs::{File, Permissions};
 use std::io::{self, BufWriter, Write};

@@ -1,8 +1,8 @@
-//! Folders that appear whole or not at all, as `output` makes files.
+//! Atomic creation of an output directory.
 //!
-//! Always holds: files are written below a temporary name in the same parent folder and synced; then
-//! the folder is synced and renamed, and its parent synced; nothing that exists is replaced; a folder
-//! that was not finished is removed.
+//! Files are written and fsynced in a temporary directory beside the target. That directory is
+//! fsynced and renamed, and then its parent is fsynced. Nothing existing is replaced. An unfinished
+//! directory is removed.
 
 use std::fs::{self, File};
 use std::io::Write;

@@ -1,8 +1,8 @@
-//! The bar of long work, and the wish to stop it.
+//! The progress bar, and interruption by signals.
 //!
-//! Always holds: nothing is drawn where standard error is no terminal. SIGINT, SIGTERM and SIGHUP set a mark
-//! that every step of the work looks at, so that files in the making are removed on the way out; a
-//! second signal ends the process at once, and leaves at most a file with a temporary name.
+//! The bar is drawn only if standard error is a terminal. SIGINT, SIGTERM and SIGHUP set a flag
+//! that each step polls, so unfinished outputs are removed on exit. A second signal ends the
+//! process at once and leaves at most a temporary file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,17 +27,17 @@ impl Interrupt {
     /// # Errors
     /// If the operating system refuses.
     pub fn install() -> Result<Self, DoctorError> {
-        let wish = Self::default();
+        let options = Self::default();
         for signal in [SIGINT, SIGTERM, SIGHUP] {
             // The order matters: the first signal finds the mark unset, the second one set.
-            flag::register_conditional_shutdown(signal, STATUS_INTERRUPTED, Arc::clone(&wish.0))
-                .and_then(|_| flag::register(signal, Arc::clone(&wish.0)))
+            flag::register_conditional_shutdown(signal, STATUS_INTERRUPTED, Arc::clone(&options.0))
+                .and_then(|_| flag::register(signal, Arc::clone(&options.0)))
                 .map_err(DoctorError::io(
                     "listen to signals as",
                     "this process".as_ref(),
                 ))?;
         }
-        Ok(wish)
+        Ok(options)
     }
 
     /// To be called at every step of long work.

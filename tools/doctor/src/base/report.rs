@@ -1,7 +1,7 @@
-//! What was found in an input, in the form that is printed or written as JSON.
+//! The findings of a check or repair, printed as text or JSON.
 //!
-//! Filled by checks and repairs of every kind of file. Always holds: a finding names its file and the
-//! bytes in question, what must stand there and what does; keys are either good, suspect or lost.
+//! A finding names its file, its byte range, what was expected and what was found. Each key counts
+//! as good, suspect or lost.
 
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};

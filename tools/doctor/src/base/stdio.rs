@@ -1,7 +1,6 @@
-//! Standard output and error, as far as a program may rely on them: whoever read them may have gone.
+//! Writes to standard output and standard error without panicking.
 //!
-//! Always holds: nothing here panics. A reader that has gone wants no more, which is no failure; a disk that is full
-//! behind standard output is one.
+//! A closed pipe is not a failure. A full disk behind standard output is.
 
 use std::io::{self, ErrorKind, Write as _};
 

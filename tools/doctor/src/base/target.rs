@@ -1,6 +1,6 @@
-//! The servers that a verdict is given for, and what each would do with an input.
+//! The servers that `check` gives a verdict for, and the verdicts.
 //!
-//! Filled by checks. Facts on versions and type codes are those of released servers, tried one by one.
+//! The supported RDB versions and type codes were tested against each released server.
 
 use std::fmt;
 

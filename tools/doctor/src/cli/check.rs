@@ -1,4 +1,4 @@
-//! `check`: is a file good, and what would each server do with it?
+//! `check`: validates an input, and predicts what each server would do with it.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! `convert`, `filter`: the keys of a file, all or some, in another form.
+//! `convert` and its alias `filter`: write all or some keys in another format.
 
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};

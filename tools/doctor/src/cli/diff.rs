@@ -1,4 +1,4 @@
-//! `diff`: do two files hold the same keys?
+//! `diff`: compares the keys of two inputs.
 
 use std::path::PathBuf;
 

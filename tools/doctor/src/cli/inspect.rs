@@ -1,4 +1,4 @@
-//! `inspect`: what is in a file?
+//! `inspect`: shows the contents of an input.
 
 use std::io::{self, BufWriter, Write, stdout};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
 use crate::inputs::payload::{AsImage, Undone};
 use crate::inputs::rdb::{self, Summary};
 use crate::inputs::{aof, log};
-use crate::model::key_stats::{Expiry, Form, KeyFilter, Overview, Seen, put_key};
+use crate::model::key_stats::{Expiry, Form, KeyFilter, KeyInfo, Overview, put_key};
 use crate::model::{Item, Key, Kind};
 use crate::ops::convert;
 use crate::ops::selection::slot_range;
@@ -245,7 +245,7 @@ fn list_in_memory(
 ) -> Result<Outcome, DoctorError> {
     let (filter, form) = (filter_of(arguments), form_of(arguments));
     for_each_key(arguments, path, interrupt, &mut |key| {
-        let seen = Seen::in_memory(key);
+        let seen = KeyInfo::in_memory(key);
         match filter.takes(&seen) {
             true => put_key(out, form, &seen).map_err(not_taken()),
             false => Ok(()),

@@ -1,4 +1,4 @@
-//! `man`, `completions`: made from the definitions of the command line, so that they say the same.
+//! `man` and `completions`: generated from the command line's definitions, so they always match it.
 
 use std::fs;
 use std::io::{self, Write as _};

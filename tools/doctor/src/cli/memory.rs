@@ -1,4 +1,4 @@
-//! `memory`: what would take how much memory in a server?
+//! `memory`: estimates the memory that the keys would take in a server.
 
 use std::io::Write as _;
 use std::path::PathBuf;

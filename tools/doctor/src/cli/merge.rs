@@ -1,4 +1,4 @@
-//! `merge`, `split`: one file of several, and several of one.
+//! `merge` and `split`: combine several files into one, or divide one into several.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
-//! The commands that come next, printed so that they can be run as they stand.
+//! Suggests the next commands to run, ready to paste.
 //!
-//! Each is a line of its own behind `run: `. Always holds: none of them deletes or overwrites anything.
+//! Each is on its own line after `run: `. None of them deletes or overwrites anything.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;

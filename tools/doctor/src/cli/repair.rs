@@ -1,4 +1,4 @@
-//! `repair`: writes what can be saved of a damaged file into a new one.
+//! `repair`: writes the recoverable data of a damaged input to a new file.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::base::report::suspects_text;
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::aof;
-use crate::inputs::aof::salvage::Wish;
+use crate::inputs::aof::salvage::SalvageOptions;
 use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
 use crate::inputs::log::Origin;
 use crate::inputs::payload::Undone;
@@ -207,7 +207,7 @@ fn repair_aof(
     paths: &RepairPaths,
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
-    let wish = Wish {
+    let options = SalvageOptions {
         past_damage: arguments.past_damage,
         before_flush: arguments.before_flush,
         until_seconds: arguments.until,
@@ -215,7 +215,7 @@ fn repair_aof(
     for output in [&paths.output, &paths.suspects].into_iter().flatten() {
         refuse_existing(output)?;
     }
-    let repair = aof::repair(&arguments.input, paths, wish, arguments.bound, interrupt)?;
+    let repair = aof::repair(&arguments.input, paths, options, arguments.bound, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &repair)?;
     }
@@ -231,14 +231,14 @@ fn repair_aof(
 fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
     let path = &arguments.input;
     let origin = Origin::open(path, arguments.archive.as_deref(), &[])?;
-    let wish = restore::Wish {
+    let options = restore::RestoreOptions {
         until: Until::End,
         on_damage: OnDamage::KeepWhatIsBefore,
         output: arguments.output.clone(),
         form: arguments.to.unwrap_or(Form::Rdb12),
         bound: arguments.bound,
     };
-    let restored = restore::restore(&origin, &wish, interrupt)?;
+    let restored = restore::restore(&origin, &options, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &restored)?;
     }

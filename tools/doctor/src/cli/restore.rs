@@ -1,4 +1,4 @@
-//! `restore`: a state of the past, from a snapshot and the log behind it.
+//! `restore`: point-in-time recovery from a snapshot and the log.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::log::Origin;
-use crate::ops::restore::{self, OnDamage, Until, Wish, parse_moment};
+use crate::ops::restore::{self, OnDamage, RestoreOptions, Until, parse_moment};
 
 const EXAMPLES: &str = "\
 The newest snapshot that is old enough is loaded, and the log behind it executed as Holdfast itself
@@ -63,7 +63,7 @@ pub(crate) fn run(
 ) -> Result<Outcome, DoctorError> {
     let archive = arguments.archive.as_deref();
     let origin = Origin::open(&arguments.input, archive, &arguments.snapshot)?;
-    let wish = Wish {
+    let options = RestoreOptions {
         until: match (arguments.to_index, arguments.to_time) {
             (Some(index), _) => Until::Index(index),
             (None, Some(time_ms)) => Until::TimeMs(time_ms),
@@ -74,7 +74,7 @@ pub(crate) fn run(
         form: arguments.to,
         bound: arguments.bound,
     };
-    let restored = restore::restore(&origin, &wish, interrupt)?;
+    let restored = restore::restore(&origin, &options, interrupt)?;
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&restored).expect("a report has no odd keys") + "\n",
         false => restored.to_text(),

@@ -1,6 +1,6 @@
-//! What a repair saved, on its way into the form of another server.
+//! Converts repaired files to another server's format, for `repair --to`.
 //!
-//! Always holds: until the converted file has its name, all stands in a hidden folder beside it, which is gone
+//! The intermediate files stay in a hidden directory beside the output, which is removed
 //! afterwards.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The commands that make a key what it is, as a server writes them that rewrites its append-only file.
+//! The commands that recreate a key, as in an AOF rewrite.
 
 use std::io;
 

@@ -1,5 +1,4 @@
-//! Keys as comma-separated values: one line for each element. Bytes stand as they are, in quotes where
-//! they must.
+//! Writes keys as CSV, one element per line. Bytes are written unchanged, quoted where necessary.
 
 use std::io::{self, Write};
 

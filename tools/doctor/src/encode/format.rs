@@ -1,7 +1,7 @@
-//! The forms that keys can be written in, and the one writer for all of them.
+//! The output formats, and the one writer for all of them.
 //!
-//! Always holds: what a form cannot hold is counted as a loss with a few of the keys that it
-//! concerns, never dropped silently.
+//! Data that a format cannot hold is never dropped silently: it is counted as a loss, with some
+//! example keys.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::commands::commands_of;
 use super::{csv, json, rdb_value};
 use crate::base::report::printable;
-use crate::model::{Beside, Item, Key, Value};
+use crate::model::{AuxField, Item, Key, Value};
 
 /// So many keys of one loss are named.
 const NAMED_KEYS_MAX: usize = 10;
@@ -230,7 +230,7 @@ impl<W: Write> FormWriter<W> {
     }
 
     /// Redis passes over fields that it does not know, and knows the one of scripts.
-    fn beside(&mut self, beside: &Beside) -> io::Result<()> {
+    fn beside(&mut self, beside: &AuxField) -> io::Result<()> {
         if let Stream::Rdb(writer, _) = &mut self.stream {
             return writer.aux(&beside.name, &beside.value);
         }

@@ -1,5 +1,5 @@
-//! Keys as JSON, one object a line. Bytes are the characters U+0000 to U+00FF, so nothing is lost:
-//! `contents::json` reads them back.
+//! Writes keys as JSON, one object per line. Each byte becomes a character from U+0000 to U+00FF,
+//! so `model::json_lines` reads them back without loss.
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;

@@ -1,7 +1,8 @@
-//! Values in the type codes of an RDB version, and what that version cannot hold of them.
+//! Writes values in the type codes of a given RDB version, and reports what that version cannot
+//! hold.
 //!
-//! Always holds: plain codes are written, which every server from the version on loads and packs as
-//! it likes; what is lost is said.
+//! It uses the plain encodings, which every server from that version on loads and compacts by its
+//! own settings.
 
 use std::io::{self, Write};
 

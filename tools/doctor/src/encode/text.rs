@@ -1,4 +1,4 @@
-//! One key for people, with its whole value.
+//! Prints one key with its whole value in human-readable form.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! Time series, which files hold as values of a module: for people, and for servers that have the module.
+//! Decodes time series, which files store as module values, and re-encodes them for Redis's module.
 
 use holdfast_engine::values::time_series::TimeSeries;
 

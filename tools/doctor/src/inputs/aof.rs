@@ -1,16 +1,15 @@
-//! Append-only files: checked, shown, repaired, and loaded as servers load them.
+//! Checks, inspects and repairs append-only files, and simulates how servers load them.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `layout` | which files make up the data |
-//! | `item`, `scan` | the commands of a file, and the stretches that are none |
-//! | `names` | which commands there are, in which server, and where their keys stand |
-//! | `replay` | executes commands on the engine |
-//! | `build`, `spill`, `groups` | the same within a bound on memory, by way of temporary files |
-//! | `scripts` | runs the scripts that stand in files of servers before 7.0 |
-//! | `server`, `loader` | what each server would do with the files |
-//! | `plan`, `doubt`, `salvage` | what of the files is kept and what is dropped; which keys that touches |
-//! | `check`, `inspect`, `repair` | the commands of these names |
+//! | `layout` | finds the files that make up the data set |
+//! | `item`, `scan` | parse a file into commands and damaged ranges |
+//! | `command_names` | which server knows which command, and where its keys are |
+//! | `replay`, `scripts` | execute commands on the engine, and the scripts in files from before Redis 7.0 |
+//! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
+//! | `loader`, `server_behavior` | predict what each server would load |
+//! | `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
+//! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
 pub mod build;
 mod check;

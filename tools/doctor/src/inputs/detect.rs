@@ -1,7 +1,7 @@
-//! What a path holds, told by content and never by name alone.
+//! Detects the kind of an input by its content, never by its name alone.
 //!
-//! Called by every command first. Always holds: only the first bytes of a file and the names in a
-//! directory are looked at; whether the rest is what the beginning promises is a check's to say.
+//! Every subcommand starts here. Detection reads the beginning of a file or the names in a
+//! directory; validating the rest is the job of `check`.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read, Seek, SeekFrom};

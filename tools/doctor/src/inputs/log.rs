@@ -1,12 +1,12 @@
-//! Holdfast's own log: its segments, one by one or all of a data directory.
+//! Reads Holdfast's Raft log: single segments, archives and whole data directories.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `check` | what a node would refuse or pass over: identity, snapshots, log |
-//! | `archive` | the same of segments that are archived |
-//! | `commands` | the commands in it, one by one |
-//! | `read_only` | a disk that cannot be written to |
-//! | `summary` | what the records are, and what a node would do at the log's end |
+//! | `origin`, `snapshot_position` | find the snapshots, archive and live log that belong together |
+//! | `summary` | counts the records, and classifies the end of the log |
+//! | `check`, `archive` | validate a data directory and an archive |
+//! | `commands` | lists the logged commands |
+//! | `read_only` | a disk for the log's reader that refuses writes |
 
 mod archive;
 mod check;

@@ -1,8 +1,8 @@
-//! DUMP payloads: one value without its name, with a version and a checksum behind it.
+//! DUMP payloads: one value without a key name, followed by an RDB version and a checksum.
 //!
-//! `check` and `inspect` look at one as an RDB file with one key, which is made of it beside everything
-//! and named after the file. Always holds: the payload's checksum was right, or made right again by the one small
-//! change that explains it; else it is not taken for one.
+//! `check` and `inspect` wrap a payload in a temporary RDB file with one key, named after the input
+//! file. An input counts as a payload only if its checksum matches, or matches after one small
+//! correction.
 
 use std::fs;
 use std::io::Write as _;

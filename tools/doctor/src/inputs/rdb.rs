@@ -1,17 +1,16 @@
-//! RDB files.
+//! Checks, inspects and repairs RDB files.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `survey` | what a good file holds, in numbers |
-//! | `check`, `verdict` | every byte looked at; what servers would do |
-//! | `inspect`, `show`, `types` | summaries and lists; one key, one place |
-//! | `repair` | the ladder of repair, and its report |
-//! | `syndrome`, `blocks` | what checksums say about changed bytes: of the file, and of a snapshot's blocks |
-//! | `collect`, `walk`, `findings`, `resync`, `profile` | what is good of a damaged file, and where reading goes on |
-//! | `rebuild`, `doubt`, `suspects` | records made anew; which keys are to be trusted; the names of the others |
-//! | `contents` | what a good file holds, to compare it by |
-//! | `header`, `stream` | first bytes; files as streams |
-//! | `digest`, `distinct`, `name_hashes` | values as numbers; members and keys that come twice |
+//! | `survey`, `check`, `verdict` | validate a file in one pass, and predict what each server would do |
+//! | `inspect`, `show`, `fields` | summaries and key listings, and the fields at one offset |
+//! | `repair` | tries the repair methods in order, and writes the result |
+//! | `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
+//! | `collect`, `walk`, `findings` | find the intact records of a damaged file |
+//! | `resync`, `key_profile` | find the next record after damage |
+//! | `partial_record`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
+//! | `contents`, `digest`, `duplicates`, `name_hashes` | hash values, and detect duplicate members and keys |
+//! | `header`, `stream` | the file header, and patched or checksummed readers |
 
 mod blocks;
 mod check;

@@ -1,8 +1,8 @@
-//! What RDB files hold in fields of their own rather than in records: loaded scripts, as Redis before 7.0
-//! and Holdfast write them, and Holdfast's ACL users and deadlines of hash fields.
+//! Data that RDB files keep in auxiliary fields: cached scripts (Holdfast, and Redis before 7.0),
+//! and Holdfast's ACL users and hash field TTLs.
 //!
-//! `source` reads them, `convert` keeps them where the output is an RDB file. Fields that say something
-//! of the file itself (its place in a log, its digest) are not among them: they are not true of another file.
+//! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
+//! its log position and digest, because those do not hold for another file.
 
 use std::collections::HashMap;
 
@@ -17,14 +17,14 @@ const SEEDED: &[u8] = b"hf-acl-seeded";
 
 /// A field that is data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Beside {
+pub struct AuxField {
     /// The field's name.
     pub name: Vec<u8>,
     /// What it holds.
     pub value: Vec<u8>,
 }
 
-impl Beside {
+impl AuxField {
     /// Whether a field of this name is data.
     pub(crate) fn is_one(name: &[u8]) -> bool {
         [SCRIPT, USER, SEEDED].contains(&name)
@@ -85,9 +85,9 @@ impl Beside {
 
 /// Deadlines of fields that came before the hash to which they belong.
 #[derive(Debug, Default)]
-pub(crate) struct Deadlines(Vec<Vec<u8>>);
+pub(crate) struct PendingFieldTtls(Vec<Vec<u8>>);
 
-impl Deadlines {
+impl PendingFieldTtls {
     pub(crate) fn take(&mut self, piece: Vec<u8>) {
         self.0.push(piece);
     }
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn deadlines_go_to_the_fields_that_they_name() {
-        let mut deadlines = Deadlines::default();
+        let mut deadlines = PendingFieldTtls::default();
         let mut value = hash();
         deadlines.take(piece(7, b"two"));
         assert_eq!(deadlines.give(Some(&mut value)), Ok(()));
@@ -157,7 +157,7 @@ mod tests {
             (piece(7, b"two")[..9].to_vec(), Some(hash())),
             (piece(7, b"two"), None),
         ] {
-            let mut deadlines = Deadlines::default();
+            let mut deadlines = PendingFieldTtls::default();
             deadlines.take(bytes);
             let mut value = value;
             assert!(deadlines.give(value.as_mut()).is_err(), "{value:?}");

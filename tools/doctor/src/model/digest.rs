@@ -1,7 +1,7 @@
-//! A digest of what a key is, in whatever order and form a file has it: equal for equal contents.
+//! A digest of a key that does not depend on encoding or element order.
 //!
-//! What differs between servers with the same data is left out: when a key or consumer was used, how
-//! many entries a stream ever had.
+//! It omits what differs between servers with equal data: access times of keys and consumers, and a
+//! stream's `entries-added`.
 
 use std::hash::Hasher;
 

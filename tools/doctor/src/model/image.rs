@@ -9,7 +9,7 @@ use holdfast_engine::saved::FIELD_DEADLINES;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Content, RdbReader, Record};
 
-use super::aux_fields::{Beside, Deadlines};
+use super::aux_fields::{AuxField, PendingFieldTtls};
 use super::item::{Item, Sink};
 use super::value::{Key, ValueBuilder};
 use crate::base::error::DoctorError;
@@ -63,7 +63,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
     field: &mut dyn FnMut(Vec<u8>, Vec<u8>),
 ) -> Result<(), ImageError> {
     let mut database = 0;
-    let mut deadlines = Deadlines::default();
+    let mut deadlines = PendingFieldTtls::default();
     loop {
         step(reader.position()).map_err(ImageError::Doctor)?;
         let item = match reader.next_record().map_err(ImageError::Format)? {
@@ -102,8 +102,8 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                 deadlines.take(value);
                 continue;
             }
-            Some(Record::Aux { name, value }) if Beside::is_one(&name) => {
-                Item::Beside(Beside { name, value })
+            Some(Record::Aux { name, value }) if AuxField::is_one(&name) => {
+                Item::Beside(AuxField { name, value })
             }
             Some(Record::Aux { name, value }) => {
                 field(name, value);

@@ -1,6 +1,6 @@
 //! `Item`: one key, function library or auxiliary field, as every reader yields them.
 
-use super::aux_fields::Beside;
+use super::aux_fields::AuxField;
 use super::value::Key;
 use crate::base::error::DoctorError;
 
@@ -12,7 +12,7 @@ pub enum Item {
     /// The source of a function library.
     Function(Vec<u8>),
     /// What stands in a field of the file.
-    Beside(Beside),
+    Beside(AuxField),
     /// Something that it cannot hand over, in words.
     Note(String),
 }

@@ -1,7 +1,8 @@
-//! Keys from JSON lines, as `convert --to json` writes them: bytes are the characters U+0000 to U+00FF.
+//! Parses keys from the JSON lines that `convert --to json` writes. Each character from U+0000 to
+//! U+00FF is one byte.
 //!
-//! Always holds: members that are not known are ignored, what a key needs and lacks is an error, and the
-//! value is one that a server can hold.
+//! Unknown members are ignored. A missing required member is an error, and so is a value that no
+//! server could hold.
 
 use std::collections::BTreeMap;
 use std::fmt;

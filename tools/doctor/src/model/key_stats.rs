@@ -1,7 +1,7 @@
-//! What `inspect` tells of keys, one by one and as a whole, whatever they were read from.
+//! The key listings, filters and statistics of `inspect`, in constant memory.
 //!
-//! RDB files give the bytes and encodings that stand in them; where keys come from commands or text, they are what
-//! Redis 7 would take in memory. Always holds: constant memory.
+//! For RDB files, sizes and encodings are those in the file. For other inputs they are estimates of
+//! Redis 7's memory.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,7 +17,7 @@ use crate::base::report::{Printable, characters, printable};
 
 /// A key as it is told.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen<'k> {
+pub(crate) struct KeyInfo<'k> {
     pub(crate) database: u64,
     pub(crate) name: &'k [u8],
     pub(crate) kind: Kind,
@@ -28,7 +28,7 @@ pub(crate) struct Seen<'k> {
     pub(crate) offset: Option<u64>,
 }
 
-impl<'k> Seen<'k> {
+impl<'k> KeyInfo<'k> {
     /// A key as Redis 7 would hold it.
     pub(crate) fn in_memory(key: &'k Key) -> Self {
         Self {
@@ -72,7 +72,7 @@ pub enum Expiry {
 }
 
 impl KeyFilter {
-    pub(crate) fn takes(&self, key: &Seen<'_>) -> bool {
+    pub(crate) fn takes(&self, key: &KeyInfo<'_>) -> bool {
         let expiry = match key.expires_at_ms {
             Some(_) => Expiry::Set,
             None => Expiry::Never,
@@ -106,7 +106,7 @@ pub enum Form {
 
 /// A key in a list.
 #[derive(Debug, Serialize)]
-struct Listed {
+struct ListedKey {
     database: u64,
     key: String,
     #[serde(rename = "type")]
@@ -123,9 +123,9 @@ struct Listed {
 ///
 /// # Errors
 /// What `out` says.
-pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &Seen<'_>) -> io::Result<()> {
+pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &KeyInfo<'_>) -> io::Result<()> {
     if form == Form::Json {
-        let listed = Listed {
+        let listed = ListedKey {
             database: key.database,
             key: characters(key.name),
             kind: key.kind,
@@ -155,7 +155,7 @@ pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &Seen<'_>) -> io::Re
 
 /// What the keys of one type and encoding are together.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Sum {
+pub(crate) struct TypeTotals {
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
 }
@@ -168,7 +168,7 @@ pub(crate) struct Overview {
     pub(crate) expired: u64,
     by_database: BTreeMap<u64, u64>,
     /// By type and encoding. Its owner fills it: RDB files have a shorter name for both.
-    by_type: BTreeMap<String, Sum>,
+    by_type: BTreeMap<String, TypeTotals>,
     /// How many keys have how long to live.
     by_time_left: Vec<(&'static str, u64)>,
     /// How many keys have up to how many bytes; the bounds are powers of two.
@@ -215,7 +215,7 @@ impl Overview {
     }
 
     /// Adds a key to everything but the types.
-    pub(crate) fn add(&mut self, key: &Seen<'_>) {
+    pub(crate) fn add(&mut self, key: &KeyInfo<'_>) {
         self.keys += 1;
         // Most keys are of the database of the one before.
         if self.newest.0 != key.database {
@@ -249,9 +249,9 @@ impl Overview {
 
     /// Adds a key as Redis 7 would hold it.
     pub(crate) fn add_in_memory(&mut self, key: &Key) {
-        let seen = Seen::in_memory(key);
+        let seen = KeyInfo::in_memory(key);
         self.add(&seen);
-        let sum = Sum {
+        let sum = TypeTotals {
             keys: 1,
             bytes: seen.bytes,
         };
@@ -275,7 +275,7 @@ impl Overview {
     }
 
     /// Adds keys to those of their type.
-    pub(crate) fn add_to_type(&mut self, kind: Kind, encoding: &str, sum: &Sum) {
+    pub(crate) fn add_to_type(&mut self, kind: Kind, encoding: &str, sum: &TypeTotals) {
         let name = format!("{}, {encoding}", kind.name());
         let named = self.by_type.entry(name).or_default();
         named.keys += sum.keys;
@@ -296,7 +296,7 @@ impl Overview {
             let _ = writeln!(text, "  database {database}: {keys} keys");
         }
         text += "types:\n";
-        for (name, Sum { keys, bytes }) in &self.by_type {
+        for (name, TypeTotals { keys, bytes }) in &self.by_type {
             let _ = writeln!(text, "  {name}: {keys} keys, {bytes} bytes {place}");
         }
         text += "time left:\n";

@@ -1,4 +1,4 @@
-//! The types of values, and the names of their encodings in RDB files.
+//! The data types, and the names of their RDB encodings.
 
 use clap::ValueEnum;
 use serde::Serialize;

@@ -1,8 +1,9 @@
-//! The memory that one key takes in a Redis 7 that has loaded it, as MEMORY USAGE counts it: the value's allocations,
-//! the key's text and its entry in the table of keys. While a key is written to, servers may give it more room.
+//! Estimates what MEMORY USAGE reports for a key that Redis 7 has just loaded: the value, the key
+//! name and its table entry. A key that is being written may take more.
 //!
-//! Facts: sizes of Redis 7.0's structures on 64-bit machines, its default thresholds, and the size
-//! classes of jemalloc. Allocations that vary (levels of skip lists) are taken at their mean.
+//! The estimate uses Redis 7.0's structure sizes on 64-bit machines, its default encoding limits
+//! and jemalloc's size classes. Allocations of random size, such as skip list nodes, count with
+//! their mean.
 
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::StreamId;

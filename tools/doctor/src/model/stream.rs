@@ -1,7 +1,7 @@
-//! The entries of a stream, from the nodes in which files pack them and back.
+//! Converts between stream entries and the listpack nodes that files store them in.
 //!
-//! Readers have checked the nodes by the time they come here; what does not add up ends the walk all
-//! the same, and is never a panic.
+//! The readers have already validated the nodes. A malformed one still only ends the iteration and
+//! never panics.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{Element, Listpack, ListpackIter};

@@ -1,7 +1,7 @@
-//! A value by itself: no encoding, no thresholds, nothing that a server is needed for.
+//! A decoded key and value, with no trace of its encoding.
 //!
-//! Conversions, comparisons and reports work on it. Always holds of a value that was built: a
-//! collection is not empty, and holds no element twice.
+//! Conversions, comparisons and reports work on this form. A built collection is never empty and
+//! has no duplicate element.
 
 use std::borrow::Cow;
 use std::collections::HashSet;

@@ -1,15 +1,7 @@
-//! Keys on their way out of one form into another.
+//! Converts or merges inputs into one output file.
 //!
-//! | file | what |
-//! |---|---|
-//! | `selection` | which keys are wanted |
-//! | `form` | the forms, and the writer of each with its losses |
-//! | `split` | several files of one |
-//! | `names` | which keys have been written, so that none comes twice |
-//! | `write_value` | values in the type codes of each RDB version |
-//! | `commands`, `json`, `csv` | keys as commands and as text |
-//! | `series` | time series of modules |
-//! | `text` | one key for people |
+//! `written_keys` keeps duplicate keys out of the output, and `split` writes several outputs. The
+//! formats are in `encode`.
 
 mod split;
 mod written_keys;
@@ -29,7 +21,7 @@ use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
 use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
 use crate::model::{Item, Key};
-use written_keys::{Known, Names};
+use written_keys::{Occurrence, WrittenKeys};
 
 pub use split::{Division, split};
 
@@ -71,9 +63,9 @@ impl Conversion<'_> {
     /// # Errors
     /// If an input is damaged or cannot be read, or the output cannot be written.
     pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
-        let write = |note: Note<'_>| self.write(OutputFile::create(output)?, output, note);
+        let write = |note: KeyObserver<'_>| self.write(OutputFile::create(output)?, output, note);
         let written = match self.inputs {
-            _ if self.is_built()? => Some(write(&mut |_| Ok(Known::New))?),
+            _ if self.is_built()? => Some(write(&mut |_| Ok(Occurrence::New))?),
             [_] if self.bound.bytes_max.0 >= HASHES_BYTES_MAX => write_distinct(write)?,
             _ => None,
         };
@@ -105,8 +97,8 @@ impl Conversion<'_> {
             _ => self.is_built()?,
         };
         let mut names = self.names();
-        let note: Note<'_> = match are_distinct {
-            true => &mut |_| Ok(Known::New),
+        let note: KeyObserver<'_> = match are_distinct {
+            true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
         self.write(stream, name, note)
@@ -120,15 +112,15 @@ impl Conversion<'_> {
         }
     }
 
-    fn names(&self) -> Names<'_> {
-        Names::new(self.inputs, self.selection, self.bound, self.interrupt)
+    fn names(&self) -> WrittenKeys<'_> {
+        WrittenKeys::new(self.inputs, self.selection, self.bound, self.interrupt)
     }
 
     fn write<W: Write>(
         &self,
         stream: W,
         name: &Path,
-        note: Note<'_>,
+        note: KeyObserver<'_>,
     ) -> Result<(W, Converted), DoctorError> {
         let failed = || DoctorError::io("write", name);
         let mut writer = FormWriter::new(stream, self.form).map_err(failed())?;
@@ -142,9 +134,9 @@ impl Conversion<'_> {
                             return Ok(());
                         }
                         match note(key)? {
-                            Known::New => {}
-                            Known::Same => return Ok(()),
-                            Known::Other => {
+                            Occurrence::New => {}
+                            Occurrence::Same => return Ok(()),
+                            Occurrence::Other => {
                                 writer.leave_out(key);
                                 return Ok(());
                             }
@@ -171,18 +163,18 @@ impl Conversion<'_> {
 }
 
 /// Is told of each wanted key, and says whether its name was written before.
-type Note<'n> = &'n mut dyn FnMut(&Key) -> Result<Known, DoctorError>;
+type KeyObserver<'n> = &'n mut dyn FnMut(&Key) -> Result<Occurrence, DoctorError>;
 
 /// Writes an input as if no key came twice, and looks at the names meanwhile. `None` if one did, or there are too many.
 fn write_distinct<T>(
-    write: impl FnOnce(Note<'_>) -> Result<T, DoctorError>,
+    write: impl FnOnce(KeyObserver<'_>) -> Result<T, DoctorError>,
 ) -> Result<Option<T>, DoctorError> {
     let (mut names, mut are_told) = (NameHashes::default(), true);
     let written = write(&mut |key| {
         are_told = names.add(key.database, &key.name);
         // What comes behind is of no interest.
         are_told
-            .then_some(Known::New)
+            .then_some(Occurrence::New)
             .ok_or(DoctorError::Interrupted)
     });
     match written {

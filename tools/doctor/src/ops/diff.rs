@@ -1,6 +1,6 @@
-//! The difference of two inputs of any kinds, by their contents.
+//! Compares the contents of two inputs of any kind.
 //!
-//! Always holds: of either input only names and digests are kept, and of those only a part in memory.
+//! It keeps only names and digests, and only one partition of them needs to fit in memory.
 
 mod partitions;
 
@@ -16,8 +16,8 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::{KeyName, printable};
 use crate::model::{Item, digest};
+pub(crate) use partitions::Partitions;
 use partitions::Records;
-pub(crate) use partitions::Side;
 
 /// So many keys of each sort are named.
 const NAMED_KEYS_MAX: usize = 100;
@@ -108,7 +108,7 @@ impl Difference {
 }
 
 /// What a server has beside keys, by name.
-type Others = HashMap<Vec<u8>, Vec<u8>>;
+type NamedItems = HashMap<Vec<u8>, Vec<u8>>;
 
 /// Compares two inputs. Half of the bound is for the keys of append-only files while they are built up.
 ///
@@ -121,8 +121,8 @@ pub fn diff(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Difference, DoctorError> {
-    let side_of = |path: &Path| -> Result<(Side, Others), DoctorError> {
-        let (mut side, mut others) = (Side::new(bound), Others::new());
+    let side_of = |path: &Path| -> Result<(Partitions, NamedItems), DoctorError> {
+        let (mut side, mut others) = (Partitions::new(bound), NamedItems::new());
         let source = Source::open(path)?.within(bound.half());
         source.for_each(interrupt, &mut |item| match item {
             Item::Function(_) | Item::Beside(_) if selection.is_all() => {

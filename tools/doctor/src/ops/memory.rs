@@ -1,11 +1,10 @@
-//! `memory`: how much memory keys take in a server, by key, type and prefix.
+//! `memory`: reports how much memory keys would take in a server, by key, type and prefix.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `estimate` | the memory of one key in Redis 7 |
-//! | `tally` | sums and the largest keys, in constant memory |
-//! | `text` | the report as text, CSV and JSON |
-//! | `treemap`, `html` | the report as one page that needs nothing else |
+//! | `tally` | totals and the largest keys, in constant memory |
+//! | `text` | the report as text or CSV |
+//! | `html`, `treemap` | the report as a self-contained page |
 
 mod html;
 mod tally;

@@ -1,19 +1,17 @@
-//! A state of the past, rebuilt from a snapshot and the log behind it, archived or not.
+//! Point-in-time recovery from a snapshot and the live or archived log after it. `repair` uses it
+//! too, for damaged data directories.
 //!
-//! Called by `restore`, and by `repair` for data directories whose log or snapshots are damaged. The
-//! rules are the server's own: `holdfast_wal` reads the log, `holdfast_engine::lineage` says which
-//! batches count, and `holdfast_engine::replay` executes them.
+//! It runs the server's own code: `holdfast_wal` reads the log, `holdfast_engine::lineage` decides
+//! which batches are valid, and `holdfast_engine::replay` applies them.
 //!
-//! | file | what |
+//! | file | job |
 //! |---|---|
-//! | `origin` | the snapshots, the archive and the log that there are |
-//! | `place` | where in the log a snapshot stands |
-//! | `rebuild` | the state while it is built |
-//! | `moment` | points in time, as people write them |
-//! | `report` | what was rebuilt, and what is missing |
+//! | `rebuild` | loads a snapshot and replays the log |
+//! | `timestamp` | parses `--to-time` |
+//! | `report` | what was restored, and what is missing |
 //!
-//! Always holds: nothing is written but the output, which is read back before it has its name; a
-//! state that is not exactly the one that was asked for is never called complete.
+//! Only the output is written, and it is verified before it gets its final name. A state is
+//! reported as complete only if it is exactly the requested one.
 
 mod rebuild;
 mod report;
@@ -57,7 +55,7 @@ pub enum OnDamage {
 
 /// What to rebuild, and where to.
 #[derive(Clone, Debug)]
-pub struct Wish {
+pub struct RestoreOptions {
     /// Up to where.
     pub until: Until,
     /// What to do about damage.
@@ -73,25 +71,25 @@ pub struct Wish {
 /// Rebuilds a state and writes it.
 ///
 /// # Errors
-/// If there is nothing to begin with, if the state that was asked for cannot be reached and `wish`
+/// If there is nothing to begin with, if the state that was asked for cannot be reached and `options`
 /// does not take less, or if the output cannot be written.
 pub fn restore(
     origin: &Origin,
-    wish: &Wish,
+    options: &RestoreOptions,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
-    let (state, mut restored) = rebuild::rebuild(origin, wish, interrupt)?;
+    let (state, mut restored) = rebuild::rebuild(origin, options, interrupt)?;
     let has_nothing = restored.last_index == 0;
-    if !restored.is_complete() && (has_nothing || wish.on_damage == OnDamage::Refuse) {
+    if !restored.is_complete() && (has_nothing || options.on_damage == OnDamage::Refuse) {
         return Err(DoctorError::NothingDone {
             path: origin.path().to_path_buf(),
             what: restored.why_incomplete(),
         });
     }
-    match &wish.output {
+    match &options.output {
         None => state.finish(origin, &mut restored, &mut |_, _| interrupt.check())?,
         Some(path) => {
-            restored.losses = write(origin, state, wish.form, path, &mut restored, interrupt)?;
+            restored.losses = write(origin, state, options.form, path, &mut restored, interrupt)?;
             restored.output = Some(path.clone());
         }
     }
@@ -109,14 +107,14 @@ pub(crate) fn for_each_item(
     sink: &mut dyn FnMut(Item) -> Result<(), DoctorError>,
 ) -> Result<(), DoctorError> {
     let origin = Origin::open(path, None, &[])?;
-    let wish = Wish {
+    let options = RestoreOptions {
         until: Until::End,
         on_damage: OnDamage::Refuse,
         output: None,
         form: Form::Rdb12,
         bound,
     };
-    let (state, mut restored) = rebuild::rebuild(&origin, &wish, interrupt)?;
+    let (state, mut restored) = rebuild::rebuild(&origin, &options, interrupt)?;
     if !restored.is_complete() {
         return Err(DoctorError::NothingDone {
             path: path.to_path_buf(),
@@ -140,7 +138,7 @@ fn write(
     let failed = || DoctorError::io("write", path);
     let file = OutputFile::create(path)?;
     let mut writer = FormWriter::new(file, form).map_err(failed())?;
-    let mut want = Sum::default();
+    let mut want = KeysDigest::default();
     state.finish(origin, restored, &mut |part, is_first| {
         hand_over(part, is_first, &mut |item| {
             want.add(&item);
@@ -151,7 +149,7 @@ fn write(
     let (mut file, _, losses) = writer.finish().map_err(failed())?;
     file.flush().map_err(failed())?;
     if form.version().is_some() && losses.is_empty() {
-        let mut found = Sum::default();
+        let mut found = KeysDigest::default();
         let written = file.temporary_path();
         Source::open(written)?.for_each(interrupt, &mut |item| {
             found.add(&item);
@@ -170,12 +168,12 @@ fn write(
 
 /// What keys come to, in whatever order.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Sum {
+struct KeysDigest {
     keys: u64,
     digest: u128,
 }
 
-impl Sum {
+impl KeysDigest {
     fn add(&mut self, item: &crate::model::Item) {
         if let crate::model::Item::Key(key) = item {
             self.keys += 1;

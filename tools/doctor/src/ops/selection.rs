@@ -1,4 +1,4 @@
-//! Which keys of an input are wanted: the options that conversions, filters and reports share.
+//! The key filter options that conversions, comparisons and reports share.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
-//! The keys of any input, one after the other: an RDB file as it is read, append-only files after
-//! they were executed, a DUMP payload as its one value.
+//! `Source`: yields the items of any input. An RDB file is streamed, append-only files and logs are
+//! replayed first, and a DUMP payload is one key.
 //!
-//! Always holds: damage ends the reading with an error that says where; nothing is passed over that
-//! makes a difference to the data without being handed over as `Item::Note`.
+//! Damage ends the read with an error that names its position. Data that cannot be represented is
+//! yielded as an `Item::Note`, never skipped silently.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -204,7 +204,7 @@ impl Source {
             });
         }
         let mut build = Build::new(self.bound, interrupt);
-        let mut not_built = NotBuilt::new();
+        let mut not_built = ReplayLosses::new();
         for part in layout.parts.iter().filter(|part| part.is_named) {
             execute_file(&layout.path(part), &mut build, &mut not_built, interrupt)?;
         }
@@ -260,13 +260,13 @@ fn hand_over_keys(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
 }
 
 /// What keys of images have that is lost when commands are executed on them: the first key, and how many.
-type NotBuilt = BTreeMap<&'static str, (Vec<u8>, u64)>;
+type ReplayLosses = BTreeMap<&'static str, (Vec<u8>, u64)>;
 
 /// Executes a whole and undamaged file.
 fn execute_file(
     path: &Path,
     build: &mut Build,
-    not_built: &mut NotBuilt,
+    not_built: &mut ReplayLosses,
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let bytes = FileBytes::open(path)?;

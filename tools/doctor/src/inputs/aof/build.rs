@@ -1,8 +1,8 @@
-//! `Build`: what commands build up, within a bound on memory.
+//! `Build`: replays commands within the memory limit, for both append-only files and logs.
 //!
-//! Called by all that executes append-only files or logs. A `Replay` holds the keys as long as they fit; then they
-//! and all further commands go to temporary files, are sorted into parts without common keys, and each
-//! part is built by itself, in the same way. Always holds: one `Replay` at a time has keys.
+//! One `Replay` holds the keys while they fit. After that, the keys and all further commands spill
+//! to temporary files. These are split into partitions with no key in common, and each partition is
+//! built in the same way. Only one `Replay` holds keys at a time.
 
 use holdfast_engine::hashing::HashSeed;
 
@@ -29,11 +29,11 @@ pub struct Build {
     seed: HashSeed,
     /// What was in use before there was any key.
     used_before: u64,
-    held: Held,
+    held: Storage,
 }
 
 #[derive(Debug)]
-enum Held {
+enum Storage {
     Keys(Box<Replay>),
     Commands(Box<Spill>),
 }
@@ -80,7 +80,7 @@ impl Build {
             times_sorted,
             seed,
             used_before: used_bytes(),
-            held: Held::Keys(replay),
+            held: Storage::Keys(replay),
         }
     }
 
@@ -91,8 +91,8 @@ impl Build {
     /// not fit.
     pub fn begin_file(&mut self) -> Result<(), DoctorError> {
         match &mut self.held {
-            Held::Keys(replay) => replay.begin_file(),
-            Held::Commands(spill) => spill.begin_file()?,
+            Storage::Keys(replay) => replay.begin_file(),
+            Storage::Commands(spill) => spill.begin_file()?,
         }
         Ok(())
     }
@@ -101,8 +101,8 @@ impl Build {
     #[must_use]
     pub const fn in_transaction(&self) -> bool {
         match &self.held {
-            Held::Keys(replay) => replay.in_transaction(),
-            Held::Commands(spill) => spill.in_transaction(),
+            Storage::Keys(replay) => replay.in_transaction(),
+            Storage::Commands(spill) => spill.in_transaction(),
         }
     }
 
@@ -112,8 +112,8 @@ impl Build {
     /// As `begin_file`.
     pub fn put_item(&mut self, item: Item) -> Result<(), DoctorError> {
         match &mut self.held {
-            Held::Keys(replay) => replay.put_item(item),
-            Held::Commands(spill) => return spill.put_item(item),
+            Storage::Keys(replay) => replay.put_item(item),
+            Storage::Commands(spill) => return spill.put_item(item),
         }
         self.make_room()
     }
@@ -125,8 +125,8 @@ impl Build {
     pub fn execute(&mut self, words: &[&[u8]]) -> Result<(), DoctorError> {
         self.refuse_reach(words)?;
         match &mut self.held {
-            Held::Keys(replay) => drop(replay.execute(words)),
-            Held::Commands(spill) => return spill.execute(words),
+            Storage::Keys(replay) => drop(replay.execute(words)),
+            Storage::Commands(spill) => return spill.execute(words),
         }
         self.make_room()
     }
@@ -138,10 +138,10 @@ impl Build {
     /// tells that.
     pub fn execute_batch(&mut self, body: &[u8], time_ms: i64) -> Result<usize, DoctorError> {
         let count = match &mut self.held {
-            Held::Keys(replay) => replay
+            Storage::Keys(replay) => replay
                 .execute_batch(body, time_ms)
                 .map_err(DoctorError::Diverged)?,
-            Held::Commands(spill) => return spill.execute_batch(body),
+            Storage::Commands(spill) => return spill.execute_batch(body),
         };
         self.make_room()?;
         Ok(count)
@@ -151,15 +151,15 @@ impl Build {
     #[must_use]
     pub fn in_memory(&self) -> Option<&Replay> {
         match &self.held {
-            Held::Keys(replay) => Some(replay),
-            Held::Commands(_) => None,
+            Storage::Keys(replay) => Some(replay),
+            Storage::Commands(_) => None,
         }
     }
 
     fn execute_in(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {
         match &mut self.held {
-            Held::Keys(replay) => replay.execute_in(database, words),
-            Held::Commands(spill) => return spill.execute_in(database, words),
+            Storage::Keys(replay) => replay.execute_in(database, words),
+            Storage::Commands(spill) => return spill.execute_in(database, words),
         }
         self.make_room()
     }
@@ -186,9 +186,9 @@ impl Build {
             let what = "a key, or all on which commands act together, must fit beside the tables of the databases";
             return Err(self.bound.exceeded(what.to_owned()));
         }
-        if let Held::Keys(replay) = &mut self.held {
+        if let Storage::Keys(replay) = &mut self.held {
             let spill = Spill::of(replay, self.bound, self.times_sorted)?;
-            self.held = Held::Commands(Box::new(spill));
+            self.held = Storage::Commands(Box::new(spill));
         }
         Ok(())
     }
@@ -199,8 +199,8 @@ impl Build {
     /// As `begin_file`.
     pub fn finish(self) -> Result<Built, DoctorError> {
         let state = match self.held {
-            Held::Keys(replay) => State::Keys(replay),
-            Held::Commands(spill) => State::Parts(spill.sort(&self.interrupt)?),
+            Storage::Keys(replay) => State::Keys(replay),
+            Storage::Commands(spill) => State::Parts(spill.sort(&self.interrupt)?),
         };
         Ok(Built {
             bound: self.bound,

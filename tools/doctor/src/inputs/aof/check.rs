@@ -1,11 +1,12 @@
-//! `check` of append-only files: every byte of them, what they hold, and what each server would do.
+//! `check` for append-only files: validates every byte, counts the keys, and predicts what each
+//! server would do.
 
 use std::path::Path;
 
 use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
 use super::plan::{Plan, Reason};
-use super::salvage::{Salvaged, Wish, salvage};
+use super::salvage::{SalvageOptions, Salvaged, salvage};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
@@ -33,7 +34,7 @@ pub fn check(
     for finding in layout_findings(&layout) {
         report.add(finding);
     }
-    let salvage = salvage(&layout, Wish::ALL, bound, interrupt)?;
+    let salvage = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
     for file in &salvage.files {
         for finding in file_findings(&layout, file) {
             report.add(finding);

@@ -1,5 +1,5 @@
-//! The names of commands that append-only files hold, and since when each server knows them. What the
-//! engine executes says so itself; here are only the others.
+//! The commands in append-only files that the engine does not execute, and the server version that
+//! introduced each.
 
 use std::sync::LazyLock;
 
@@ -10,11 +10,11 @@ use holdfast_formats::parse_i64;
 use crate::base::target::Target;
 
 /// Since which version of a server a command exists; `None`: never.
-type Since = Option<(u8, u8)>;
+type FirstVersion = Option<(u8, u8)>;
 
 /// Commands that the engine does not execute: name, since when in Redis, since when in Valkey, which
 /// began as Redis 7.2.
-const OTHERS: &[(&str, Since, Since)] = &[
+const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("client", Some((2, 4)), Some((7, 2))),
     ("cluster", Some((3, 0)), Some((7, 2))),
     ("debug", Some((1, 0)), Some((7, 2))),
@@ -342,14 +342,14 @@ fn spec(words: &[&[u8]]) -> Option<&'static Spec> {
     Some(&sub.unwrap_or(command).spec)
 }
 
-fn other(name: &[u8]) -> Option<&'static (&'static str, Since, Since)> {
+fn other(name: &[u8]) -> Option<&'static (&'static str, FirstVersion, FirstVersion)> {
     OTHERS
         .iter()
         .find(|(known, ..)| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 
 /// The version that a command's documentation names; those that replay alone knows name none.
-fn version_of(since: &str) -> Since {
+fn version_of(since: &str) -> FirstVersion {
     let mut parts = since.split('.').map(str::parse);
     match (parts.next(), parts.next()) {
         (Some(Ok(major)), Some(Ok(minor))) => Some((major, minor)),

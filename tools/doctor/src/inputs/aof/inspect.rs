@@ -1,4 +1,4 @@
-//! `inspect` of append-only files: their files, commands, times, and the keys that they build up.
+//! `inspect` for append-only files: summarizes the files, commands, timestamps and resulting keys.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::check::layout_findings;
 use super::item::Item;
 use super::layout::Layout;
-use super::salvage::{Salvaged, Wish, salvage};
+use super::salvage::{SalvageOptions, Salvaged, salvage};
 use super::scan::{Piece, Scan};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -61,7 +61,7 @@ pub fn summary(
     let missing = layout_findings(&layout)
         .into_iter()
         .filter(|finding| finding.severity == Severity::Damage);
-    let salvage = salvage(&layout, Wish::ALL, bound, interrupt)?;
+    let salvage = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
     let mut summary = AofSummary {
         files: Vec::new(),
         commands: BTreeMap::new(),

@@ -1,8 +1,7 @@
-//! One item of an append-only file, read strictly from bytes in memory. The scanner, the repair and
-//! the simulated servers call it.
+//! Strictly parses one command or annotation from bytes in memory.
 //!
-//! Always holds: no range lies outside the bytes; nothing is allocated by a length that the file
-//! states; the fault names the first byte that no server writes there.
+//! No returned range lies outside the input, and no allocation is sized by a length in the file. A
+//! fault names the first byte that no server would write there.
 
 use std::ops::Range;
 

@@ -1,7 +1,8 @@
-//! `Groups`: which keys must stay together, as commands act on several of them.
+//! `KeyGroups`: a union-find of the keys that must stay in one partition because a command uses
+//! them together.
 //!
-//! Always holds: keys that met are in one group. Bounded memory: a group is one of buckets, not of keys, so
-//! that keys which never met may be in one, too; with another seed they are in different ones.
+//! To bound memory it joins hash buckets rather than keys. Unrelated keys may therefore share a
+//! group; another seed separates them.
 
 use std::hash::BuildHasher as _;
 
@@ -12,7 +13,7 @@ const BUCKETS_MAX: u64 = 1 << 28;
 const BUCKETS_MIN: u64 = 1 << 10;
 
 #[derive(Debug)]
-pub(super) struct Groups {
+pub(super) struct KeyGroups {
     hashing: FixedState,
     buckets_count: usize,
     /// For each bucket the next one of its group towards the group's root, plus one; 0 is a root.
@@ -20,7 +21,7 @@ pub(super) struct Groups {
     next: Vec<u32>,
 }
 
-impl Groups {
+impl KeyGroups {
     /// No key has met another. The table takes an eighth to a quarter of `bytes_max`.
     pub(super) fn new(bytes_max: u64, seed: u64) -> Self {
         let buckets = (bytes_max / 16).clamp(BUCKETS_MIN, BUCKETS_MAX);
@@ -84,7 +85,7 @@ mod tests {
 
     #[test]
     fn keys_that_met_are_in_one_part_and_others_are_spread() {
-        let mut groups = Groups::new(1 << 24, 1);
+        let mut groups = KeyGroups::new(1 << 24, 1);
         let name = |number: u32| format!("key:{number}");
         for number in 0..100 {
             let (one, other) = (name(number), name(number + 1));

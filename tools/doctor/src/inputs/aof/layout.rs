@@ -1,7 +1,8 @@
-//! Which files make up append-only data, by the manifest where it can be believed and by names and
-//! contents where not.
+//! Finds the files of an append-only data set: from the manifest if it is valid, otherwise from
+//! file names and contents.
 //!
-//! Always holds: files are only looked at. What a manifest names is kept apart from what lies there.
+//! It only reads, and it distinguishes the files that the manifest lists from those that merely
+//! exist.
 
 use std::ffi::OsStr;
 use std::fs;

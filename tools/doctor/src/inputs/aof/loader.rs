@@ -1,9 +1,10 @@
-//! A simulated server start on append-only files: what is loaded, and what it does to the files.
+//! Simulates a server start on append-only files: what it would load, and how it would change the
+//! files. The files themselves are only read.
 //!
-//! It reads as servers do, which is not strictly: lengths are taken as the digits that are there, the
-//! line end behind a word is not looked at, and a file that ends too early is cut after its last whole
-//! command. Sources: the loaders of Redis 6.2 to 8.6 and Valkey 8 and 9, and trials of each kind of
-//! damage. Always holds: the files themselves are only read.
+//! It parses as leniently as servers do: a length is whatever digits are present, the CR LF after
+//! an argument is not checked, and a file that ends early is truncated after its last complete
+//! command. The behaviour follows the loaders of Redis 6.2 to 8.6 and Valkey 8 and 9, tested with
+//! each kind of damage.
 
 use std::ops::Range;
 
@@ -225,7 +226,7 @@ impl Loader {
         if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
             at = self.load_image(bytes)?;
         }
-        let mut cut = Cut::default();
+        let mut cut = Truncation::default();
         let mut words = Vec::new();
         loop {
             match self.step(bytes, at, &mut words) {
@@ -267,7 +268,7 @@ impl Loader {
         bytes: &[u8],
         at: usize,
         words: &[Range<usize>],
-        cut: &mut Cut,
+        cut: &mut Truncation,
     ) -> Result<(), Stop> {
         let words: Vec<&[u8]> = words
             .iter()
@@ -413,7 +414,7 @@ impl Loader {
 
 /// Where a file would be cut.
 #[derive(Default)]
-struct Cut {
+struct Truncation {
     /// After the last command. Servers do not count the image here: so they may cut it off.
     whole: usize,
     before_transaction: usize,

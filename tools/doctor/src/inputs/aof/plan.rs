@@ -1,8 +1,9 @@
-//! What of one append-only file is kept and what is dropped, and which keys that touches.
+//! Decides which ranges of one append-only file to keep, and which keys the dropped ranges affect.
+//! `check` reports the plan and `repair` carries it out.
 //!
-//! Checks report it, repairs carry it out. Always holds: only what no server can execute is dropped,
-//! and transactions that were never ended, whole; everything else stays byte by byte, in its order.
-//! An EXEC that was lost in damage is put back, as what stands behind it shows that it was written.
+//! Only two things are dropped: what no server can execute, and unfinished transactions as a whole.
+//! Everything else is kept byte for byte and in order. An EXEC lost in damage is restored when the
+//! commands after it show that it was written.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -10,7 +11,7 @@ use std::ops::Range;
 use super::command_names;
 use super::item::{Fault, FaultKind, Item};
 use super::scan::{Damage, Piece, Scan};
-use super::suspect_keys::Doubt;
+use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
 use crate::base::report::KeyName;
 
@@ -73,7 +74,7 @@ pub struct Plan {
     /// What is dropped, in the order of the file.
     pub dropped: Vec<Dropped>,
     /// What is known of keys at the end of the file.
-    pub doubt: Doubt,
+    pub doubt: SuspectKeys,
     /// How many commands are kept.
     pub commands: u64,
     /// Where each FLUSHALL and FLUSHDB stands.
@@ -93,7 +94,7 @@ impl Plan {
     pub fn of(
         bytes: &[u8],
         at: usize,
-        doubt: Doubt,
+        doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
         let mut planner = Planner {
@@ -160,7 +161,7 @@ impl Plan {
 }
 
 /// A transaction whose EXEC has not come.
-struct Open {
+struct OpenTransaction {
     start: usize,
     keys: BTreeSet<KeyName>,
     /// Which of the dropped stretches was the last inside of it.
@@ -174,7 +175,7 @@ struct Planner<'a> {
     database: u64,
     /// Whether a SELECT may have been lost since the last one.
     in_doubt: bool,
-    open: Option<Open>,
+    open: Option<OpenTransaction>,
 }
 
 impl Planner<'_> {
@@ -184,7 +185,7 @@ impl Planner<'_> {
         if is(b"multi") {
             // Its predecessor's EXEC was lost, or nothing makes sense.
             self.close_by_damage();
-            self.open = Some(Open {
+            self.open = Some(OpenTransaction {
                 start: range.start,
                 keys: BTreeSet::new(),
                 damage: None,

@@ -1,8 +1,8 @@
-//! `repair` of append-only files: what is kept of each by its plan, under the same names, with a manifest
-//! that names all of them.
+//! `repair` for append-only files: writes the kept ranges of each file under the same name, with a
+//! manifest that lists them all.
 //!
-//! Always holds: nothing is written in place; what was written is loaded once more, and must give the
-//! very keys that were announced, before it gets its name.
+//! Nothing is changed in place. The output is loaded again and must yield exactly the reported keys
+//! before it gets its final name.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::check::{file_findings, layout_findings};
 use super::layout::{Layout, Role};
-use super::salvage::{Salvage, Salvaged, Summary, Wish, salvage};
+use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
@@ -90,12 +90,12 @@ impl AofRepair {
 pub fn repair(
     input: &Path,
     paths: &RepairPaths,
-    wish: Wish,
+    options: SalvageOptions,
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<AofRepair, DoctorError> {
     let layout = Layout::of(input)?;
-    let salvage = salvage(&layout, wish, bound, interrupt)?;
+    let salvage = salvage(&layout, options, bound, interrupt)?;
     let Some(first) = salvage.files.first() else {
         return Err(DoctorError::NothingDone {
             path: input.to_path_buf(),
@@ -105,7 +105,7 @@ pub fn repair(
     // Whoever had the first file is to have what is written.
     let model = &layout.path(&first.part);
     let mut want = salvage.summary()?;
-    let mut repair = report(input, &layout, &salvage, &want, wish);
+    let mut repair = report(input, &layout, &salvage, &want, options);
     let mut deletions = Vec::new();
     if let Some(path) = paths
         .suspects
@@ -192,13 +192,13 @@ fn report(
     layout: &Layout,
     salvage: &Salvage,
     summary: &Summary,
-    wish: Wish,
+    options: SalvageOptions,
 ) -> AofRepair {
     let mut report = Report::new(input, "append-only files");
     for finding in layout_findings(layout) {
         report.add(finding);
     }
-    let is_wished = wish.before_flush || wish.until_seconds.is_some();
+    let is_wished = options.before_flush || options.until_seconds.is_some();
     for file in &salvage.files {
         for mut finding in file_findings(layout, file) {
             // What is cut off as wished is no damage.
@@ -298,7 +298,7 @@ fn verify(
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let layout = Layout::of(written)?;
-    let found = salvage(&layout, Wish::ALL, bound, interrupt)?;
+    let found = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
     let is_whole = found
         .files
         .iter()

@@ -1,9 +1,8 @@
-//! Executes what append-only files hold, as a server does that loads them: on the engine, without
-//! sockets, files or a clock.
+//! Executes the commands of append-only files on the engine, with no sockets, files or clock.
 //!
-//! Always holds: nothing expires; a transaction is executed at its EXEC or not at all; what the engine
-//! cannot hold or execute (values of modules, some scripts) is kept beside it or counted, never passed over
-//! in silence.
+//! Nothing expires, and a transaction runs at its EXEC or not at all. What the engine cannot hold
+//! or execute (module values, some scripts) is stored separately or counted, never skipped
+//! silently.
 
 mod commands;
 
@@ -24,8 +23,8 @@ use holdfast_formats::rdb::restore;
 use holdfast_resp::{Protocol, Reply};
 
 use super::command_names;
-use super::scripts::{self, Ended};
-use crate::model::{Beside, Item, Key, Value, ValueBuilder};
+use super::scripts::{self, ScriptEnd};
+use crate::model::{AuxField, Item, Key, Value, ValueBuilder};
 
 /// More databases than any server is set up with; a number beyond is damage.
 pub(super) const DATABASES: u32 = 1024;
@@ -44,7 +43,7 @@ pub enum Ran {
 }
 
 /// A key by its database and name.
-type Place = (u64, Vec<u8>);
+type DatabaseKey = (u64, Vec<u8>);
 
 /// The state that commands build up.
 #[derive(Debug)]
@@ -56,9 +55,9 @@ pub struct Replay {
     database: u32,
     transaction: Option<Vec<Vec<Vec<u8>>>>,
     /// Keys whose values the engine does not hold.
-    beside: BTreeMap<Place, Key>,
+    beside: BTreeMap<DatabaseKey, Key>,
     /// Keys that commands changed which were not executed.
-    not_executed: BTreeSet<Place>,
+    not_executed: BTreeSet<DatabaseKey>,
     not_executed_count: u64,
     /// Whether a script had to be stopped: no other one is run then, so that all of them end in time.
     is_script_stopped: bool,
@@ -266,8 +265,8 @@ impl Replay {
         // A script's own database is not that of the commands behind it.
         self.database = database;
         match ended {
-            Ended::Itself(ran) => ran,
-            Ended::Stopped => {
+            ScriptEnd::Itself(ran) => ran,
+            ScriptEnd::Stopped => {
                 self.is_script_stopped = true;
                 Ran::NotExecuted
             }
@@ -428,8 +427,8 @@ impl Replay {
 
     /// What an RDB file holds in fields of its own: scripts and users.
     #[must_use]
-    pub fn fields(&self) -> Vec<Beside> {
-        Beside::all_of(&self.keyspace)
+    pub fn fields(&self) -> Vec<AuxField> {
+        AuxField::all_of(&self.keyspace)
     }
 
     /// The sources of function libraries, by name.

@@ -1,6 +1,7 @@
-//! All that can be had of append-only files: each file's plan, and the keys that what is kept builds up.
+//! Recovers all that can be recovered from append-only files: a plan for each file, and the keys
+//! that the kept commands produce.
 //!
-//! Checks and repairs begin with it. Always holds: files are only read.
+//! `check` and `repair` both start here. The files are only read.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,7 +15,7 @@ use super::command_names;
 use super::layout::{Layout, Part, Role};
 use super::plan::{Plan, Reason, cut_fault};
 use super::scan::{Piece, Scan};
-use super::suspect_keys::Doubt;
+use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
@@ -30,7 +31,7 @@ const IMAGE_END_BYTES: usize = 9;
 
 /// What is wanted of the files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct SalvageOptions {
     /// Whether to go on behind damage, and drop the damaged commands only.
     pub past_damage: bool,
     /// Whether to end before the last command that emptied a database.
@@ -39,7 +40,7 @@ pub struct Wish {
     pub until_seconds: Option<i64>,
 }
 
-impl Wish {
+impl SalvageOptions {
     /// Everything that can be had.
     pub const ALL: Self = Self {
         past_damage: true,
@@ -60,7 +61,7 @@ pub struct Salvaged {
     /// What is wrong with its image, and what could be saved of that.
     pub image_damage: Option<ImageDamage>,
     /// What is known of keys where its commands begin.
-    doubt_before: Doubt,
+    doubt_before: SuspectKeys,
     /// What to do with its commands.
     pub plan: Plan,
 }
@@ -202,12 +203,12 @@ impl Salvage {
 /// If one cannot be read, and as `Build::begin_file`.
 pub fn salvage(
     layout: &Layout,
-    wish: Wish,
+    options: SalvageOptions,
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Salvage, DoctorError> {
     let mut files = Vec::new();
-    let mut doubt = Doubt::default();
+    let mut doubt = SuspectKeys::default();
     for part in layout.believed() {
         interrupt.check()?;
         if part.bytes.is_none() || layout.is_emptied(part) {
@@ -223,7 +224,7 @@ pub fn salvage(
         }
     }
     let has_times = || files.iter().any(|file| !file.plan.timestamps.is_empty());
-    if wish.until_seconds.is_some() && !has_times() {
+    if options.until_seconds.is_some() && !has_times() {
         return Err(DoctorError::Unsupported {
             path: layout.folder.clone(),
             what: "no timestamps are in it (aof-timestamp-enabled), so no time can be asked for"
@@ -231,7 +232,7 @@ pub fn salvage(
         });
     }
     let mut commands_behind = 0;
-    if let Some((number, at)) = end_of(&files, wish) {
+    if let Some((number, at)) = end_of(&files, options) {
         commands_behind = cut(&mut files, number, at)?;
         let last = files.last().map(|file| file.plan.doubt.clone());
         doubt = last.unwrap_or_default();
@@ -251,7 +252,7 @@ pub fn salvage(
 fn look_through(
     layout: &Layout,
     part: &Part,
-    mut doubt: Doubt,
+    mut doubt: SuspectKeys,
     interrupt: &Interrupt,
 ) -> Result<Salvaged, DoctorError> {
     let path = &layout.path(part);
@@ -287,7 +288,7 @@ fn mend(
     image: &[u8],
     path: &Path,
     what: String,
-    doubt: &mut Doubt,
+    doubt: &mut SuspectKeys,
     interrupt: &Interrupt,
 ) -> Result<ImageDamage, DoctorError> {
     let folder = crate::base::output_file::private_folder()
@@ -382,7 +383,7 @@ fn commands_behind_damaged_image(bytes: &[u8]) -> usize {
 }
 
 /// Where everything ends by a wish: in which file, and at which byte.
-fn end_of(files: &[Salvaged], wish: Wish) -> Option<(usize, usize)> {
+fn end_of(files: &[Salvaged], options: SalvageOptions) -> Option<(usize, usize)> {
     let numbered = || files.iter().enumerate();
     let damage = numbered().find_map(|(number, file)| {
         let mut dropped = file.plan.dropped.iter();
@@ -393,7 +394,7 @@ fn end_of(files: &[Salvaged], wish: Wish) -> Option<(usize, usize)> {
         let last = file.plan.flushes.last()?;
         Some((number, *last))
     });
-    let later = wish.until_seconds.and_then(|until| {
+    let later = options.until_seconds.and_then(|until| {
         numbered().find_map(|(number, file)| {
             let mut stamps = file.plan.timestamps.iter();
             let (_, at) = stamps.find(|(seconds, _)| *seconds > until)?;
@@ -401,8 +402,8 @@ fn end_of(files: &[Salvaged], wish: Wish) -> Option<(usize, usize)> {
         })
     });
     [
-        damage.filter(|_| !wish.past_damage),
-        flush.filter(|_| wish.before_flush),
+        damage.filter(|_| !options.past_damage),
+        flush.filter(|_| options.before_flush),
         later,
     ]
     .into_iter()

@@ -1,10 +1,8 @@
-//! A whole append-only file, or what is left of it: its items, and the stretches between them that are
-//! none. The check, the repair and the inspection walk it.
+//! Splits an append-only file into items and damaged ranges, which together cover every byte.
 //!
-//! Always holds: the pieces follow each other without a gap up to the end of the bytes. Behind damage
-//! the walk goes on at the first place from which known commands follow one another; commands that
-//! stand inside of a value are not mistaken for such a place if the damaged command's own frame still
-//! tells where it ends.
+//! After damage, the scan resumes at the first offset where a run of known commands begins.
+//! Commands embedded in a value are not mistaken for that offset as long as the damaged command's
+//! lengths still show where it ends.
 
 use std::ops::Range;
 

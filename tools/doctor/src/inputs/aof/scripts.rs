@@ -1,10 +1,8 @@
-//! EVAL of files that servers before 7.0 wrote: the script itself stands in the file, and is run here
-//! with commands on the engine.
+//! Runs the EVAL commands that servers before Redis 7.0 wrote to append-only files.
 //!
-//! Called by `replay`. Always holds: a script reaches nothing but its commands, and ends after a bounded
-//! number of steps and bytes. What a server gives scripts beyond the language and its commands
-//! (cjson and its kin, random numbers, `pcall`, patterns, whose matcher has no bound) is not there: a script that
-//! needs it counts as not executed.
+//! A script can reach only the engine's commands, and its steps and memory are limited. The
+//! server's extra libraries (cjson and the like), random numbers, `pcall` and pattern matching,
+//! whose cost has no limit, are unavailable. A script that needs them counts as not executed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -54,7 +52,7 @@ pub(super) type Call<'c> = dyn FnMut(&[&[u8]], &mut Vec<u8>) -> Ran + 'c;
 
 /// How a script came to its end.
 #[derive(Default)]
-struct Seen {
+struct ScriptStatus {
     /// A command answered an error, which ends a script on every server alike.
     command_failed: Option<String>,
     /// Only a server can execute one of the commands.
@@ -64,7 +62,7 @@ struct Seen {
 }
 
 /// What became of a script.
-pub(super) enum Ended {
+pub(super) enum ScriptEnd {
     /// It ended by itself.
     Itself(Ran),
     /// It was stopped, as it took too many steps or too much time.
@@ -73,12 +71,12 @@ pub(super) enum Ended {
 
 /// Runs the script of an EVAL: its words are the command's name, the script, how many keys there are,
 /// the keys and the other arguments.
-pub(super) fn eval(script: &[u8], words: &[&[u8]], call: &mut Call<'_>) -> Ended {
-    let seen = RefCell::new(Seen::default());
+pub(super) fn eval(script: &[u8], words: &[&[u8]], call: &mut Call<'_>) -> ScriptEnd {
+    let seen = RefCell::new(ScriptStatus::default());
     let ended = run(script, words, call, &seen);
     let seen = seen.into_inner();
-    Ended::Itself(match (ended, seen.command_failed) {
-        _ if seen.exhausted => return Ended::Stopped,
+    ScriptEnd::Itself(match (ended, seen.command_failed) {
+        _ if seen.exhausted => return ScriptEnd::Stopped,
         _ if seen.not_executed => Ran::NotExecuted,
         (Ok(()), _) => Ran::Done,
         (Err(_), Some(error)) => Ran::Failed(error),
@@ -90,7 +88,7 @@ fn run(
     script: &[u8],
     words: &[&[u8]],
     call: &mut Call<'_>,
-    seen: &RefCell<Seen>,
+    seen: &RefCell<ScriptStatus>,
 ) -> mlua::Result<()> {
     let wrong = || mlua::Error::runtime("the number of keys is none");
     let keys_count = words.get(2).and_then(|word| parse_i64(word));
@@ -173,7 +171,7 @@ fn one(
     lua: &Lua,
     words: &MultiValue,
     call: &RefCell<&mut Call<'_>>,
-    seen: &RefCell<Seen>,
+    seen: &RefCell<ScriptStatus>,
 ) -> mlua::Result<Value> {
     let mut texts = Vec::new();
     for word in words {

@@ -1,6 +1,7 @@
-//! What servers differ in when they load append-only files, as questions with a yes or no for each.
+//! How servers differ when they load append-only files, as yes-or-no questions.
 //!
-//! The simulated loader asks; so one simulation serves all servers that give the same answers.
+//! The simulated loader records the questions it asks, so one simulation covers all servers with
+//! the same answers.
 
 use std::collections::BTreeMap;
 

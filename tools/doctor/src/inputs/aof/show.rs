@@ -1,4 +1,4 @@
-//! The commands of append-only files, one by one, and the one that stands around a byte.
+//! Lists the commands of append-only files, or shows the command at a byte offset.
 
 use std::io::Write;
 use std::path::Path;

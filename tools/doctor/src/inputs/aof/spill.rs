@@ -1,9 +1,8 @@
-//! `Spill`: commands that wait in temporary files, as the keys that they build up do not fit into memory,
-//! and are then sorted into parts that can be executed one by one.
+//! `Spill`: stores commands in temporary files when their keys do not fit in memory, and splits
+//! them into partitions that can be replayed one at a time.
 //!
-//! Fed by `Build`. Always holds: commands on the same keys stay in their order and in one part; a
-//! transaction without its EXEC leaves nothing; the files have no names, so that nothing is left of them
-//! after an error or a signal either.
+//! Commands on the same keys stay in order and in one partition. A transaction without its EXEC
+//! leaves nothing. The files are anonymous, so they vanish after an error or a signal too.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
@@ -13,7 +12,7 @@ use holdfast_engine::effects::{self, next_piece};
 use holdfast_engine::replay::ReplayError;
 use holdfast_formats::{DecimalBuffer, parse_i64};
 
-use super::key_groups::Groups;
+use super::key_groups::KeyGroups;
 use super::replay::{DATABASES, Replay};
 use super::scan::{Piece, Scan};
 use super::{command_names, item};
@@ -38,7 +37,7 @@ pub(super) struct SpillFile {
 
 /// Where a transaction began.
 #[derive(Clone, Copy, Debug)]
-struct Open {
+struct OpenTransaction {
     bytes: u64,
     database: u64,
 }
@@ -46,9 +45,9 @@ struct Open {
 #[derive(Debug)]
 pub(super) struct Spill {
     log: SpillFile,
-    groups: Groups,
+    groups: KeyGroups,
     database: u64,
-    transaction: Option<Open>,
+    transaction: Option<OpenTransaction>,
     /// Scripts and users, which every part needs.
     everywhere: Vec<Item>,
     bound: MemoryBound,
@@ -70,7 +69,7 @@ impl Spill {
     ) -> Result<Self, DoctorError> {
         let mut spill = Self {
             log: SpillFile::create()?,
-            groups: Groups::new(bound.bytes_max.0, times_sorted),
+            groups: KeyGroups::new(bound.bytes_max.0, times_sorted),
             database: replay.database(),
             transaction: None,
             everywhere: replay.fields().into_iter().map(Item::Beside).collect(),
@@ -121,7 +120,7 @@ impl Spill {
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
         if is(b"multi") {
             self.abandon_transaction()?;
-            self.transaction = Some(Open {
+            self.transaction = Some(OpenTransaction {
                 bytes: self.log.bytes,
                 database: self.database,
             });
@@ -239,7 +238,7 @@ fn load_function(source: &[u8]) -> [&[u8]; 4] {
 }
 
 /// What gets a record of a file: all its bytes, its database, its words.
-type Each<'e> = &'e mut dyn FnMut(&[u8], u64, &[&[u8]]) -> Result<(), DoctorError>;
+type RecordVisitor<'e> = &'e mut dyn FnMut(&[u8], u64, &[&[u8]]) -> Result<(), DoctorError>;
 
 impl SpillFile {
     fn create() -> Result<Self, DoctorError> {
@@ -294,7 +293,11 @@ impl SpillFile {
     }
 
     /// Hands over every record, in order. All must be flushed.
-    pub(super) fn for_each(&self, progress: &Progress, each: Each<'_>) -> Result<(), DoctorError> {
+    pub(super) fn for_each(
+        &self,
+        progress: &Progress,
+        each: RecordVisitor<'_>,
+    ) -> Result<(), DoctorError> {
         let bytes = FileBytes::of(self.writer.get_ref(), &std::env::temp_dir())?;
         let mut scan = Scan::new(&bytes, 0);
         while let Some(piece) = scan.next_piece() {

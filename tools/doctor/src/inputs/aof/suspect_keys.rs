@@ -1,7 +1,7 @@
-//! Which keys may have another value than they had, as a walk through append-only files learns of it.
+//! Tracks, across the files of a data set, the keys whose values damage may have changed.
 //!
-//! `plan` keeps it, from one file to the next. Always holds: what commands make of a doubtful key is
-//! doubtful, too; a key that is set anew as a whole is not.
+//! A value derived from a suspect key is suspect too. A key that is completely overwritten is
+//! trusted again.
 
 use std::collections::BTreeSet;
 
@@ -10,25 +10,25 @@ use crate::inputs::rdb::{Hashes, hash_of};
 
 /// What is known of the keys at some place of the files.
 #[derive(Clone, Debug, Default)]
-pub struct Doubt {
+pub struct SuspectKeys {
     /// Keys whose value may be another than it was.
     pub suspects: BTreeSet<KeyName>,
     /// Set where keys were lost that nobody can name: which are whole all the same.
-    whole: Option<Whole>,
+    whole: Option<IntactKeys>,
 }
 
 /// Keys that are whole in files that have lost others.
 #[derive(Clone, Debug, Default)]
-struct Whole {
+struct IntactKeys {
     keys: Hashes,
     /// Databases that were emptied since: all that is in them now is whole.
     databases: BTreeSet<u64>,
 }
 
-impl Doubt {
+impl SuspectKeys {
     /// Keys were lost, and nobody can say which: only those with these hashes are there for certain.
     pub(super) fn lose_unnamed(&mut self, known: Hashes) {
-        self.whole = Some(Whole {
+        self.whole = Some(IntactKeys {
             keys: known,
             databases: BTreeSet::new(),
         });
@@ -86,7 +86,7 @@ impl Doubt {
     }
 
     fn is_doubtful(&self, key: &KeyName) -> bool {
-        let is_lost = |whole: &Whole| {
+        let is_lost = |whole: &IntactKeys| {
             let hash = hash_of(&(key.database, &key.key));
             !whole.databases.contains(&key.database) && !whole.keys.contains(&hash)
         };

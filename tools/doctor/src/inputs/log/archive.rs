@@ -1,4 +1,4 @@
-//! Segments that are archived: what is in them, and whether they are whole and follow one another.
+//! Summarizes archived segments, and checks that they are intact and contiguous.
 
 use std::path::Path;
 

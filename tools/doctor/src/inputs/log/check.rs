@@ -1,4 +1,4 @@
-//! `check` of Holdfast's own files: what a node that is started on them would refuse or pass over.
+//! `check` for Holdfast's own files: finds what a starting node would refuse or skip.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The commands in a log, one by one, each with the index and the time of its entry: what `restore` is asked for.
+//! Lists the commands in a log with the index and time of each entry, which are the targets that
+//! `restore` takes.
 
 use std::io::Write;
 use std::path::Path;

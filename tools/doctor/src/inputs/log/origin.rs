@@ -1,4 +1,4 @@
-//! What there is to rebuild a state from: snapshots, an archive of the log, the log itself.
+//! `Origin`: the snapshots, archive and live log from which a state can be restored.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_wal::archive::{ArchivedSegment, History, logs};
 
-use super::snapshot_position::{Place, place_of};
+use super::snapshot_position::{SnapshotPosition, place_of};
 use super::{End, LogSummary, ReadOnly, last_archived, summary};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
@@ -27,7 +27,7 @@ pub struct Origin {
     /// The log's own directory.
     wal: Option<PathBuf>,
     /// The newest first.
-    snapshots: Vec<(PathBuf, Place)>,
+    snapshots: Vec<(PathBuf, SnapshotPosition)>,
     /// Files that have the name of a snapshot, and no place in a log.
     unreadable: Vec<PathBuf>,
     /// The text that says whose data directory it is.
@@ -174,7 +174,7 @@ impl Origin {
     }
 
     /// The snapshots, the newest first.
-    pub(crate) fn snapshots(&self) -> &[(PathBuf, Place)] {
+    pub(crate) fn snapshots(&self) -> &[(PathBuf, SnapshotPosition)] {
         &self.snapshots
     }
 

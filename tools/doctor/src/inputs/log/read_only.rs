@@ -1,4 +1,4 @@
-//! The files of a log as the log's own reader wants them, without any way to change them.
+//! Gives the log's reader access to the files without any way to change them.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! Where in the log a snapshot stands, by the fields that Holdfast writes into it.
+//! Reads a snapshot's log position from its auxiliary fields.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,7 +14,7 @@ const HEAD_FIELDS_MAX: usize = 64;
 
 /// A snapshot's place.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SnapshotPosition {
     /// The last entry that it contains.
     pub(crate) index: u64,
     /// The last valid batch that it contains.
@@ -29,9 +29,9 @@ pub(crate) struct Place {
 
 /// The fields of a snapshot by name.
 #[derive(Debug, Default)]
-pub(crate) struct Fields(HashMap<Vec<u8>, Vec<u8>>);
+pub(crate) struct SnapshotFields(HashMap<Vec<u8>, Vec<u8>>);
 
-impl Fields {
+impl SnapshotFields {
     pub(crate) fn take(&mut self, name: Vec<u8>, value: Vec<u8>) {
         self.0.insert(name, value);
     }
@@ -41,9 +41,9 @@ impl Fields {
     }
 
     /// The place, if all of its fields are there.
-    pub(crate) fn place(&self) -> Option<Place> {
+    pub(crate) fn place(&self) -> Option<SnapshotPosition> {
         let position: Json = serde_json::from_str(self.text("hf-position")?).ok()?;
-        Some(Place {
+        Some(SnapshotPosition {
             index: position.get("index")?.as_u64()?,
             batch: BatchId::parse(self.text("hf-batch")?)?,
             time_ms: self.text("hf-log-time")?.parse().ok()?,
@@ -54,11 +54,11 @@ impl Fields {
 }
 
 /// The place of a snapshot by the beginning of its file; `None` if it is none.
-pub(crate) fn place_of(path: &Path) -> Option<Place> {
+pub(crate) fn place_of(path: &Path) -> Option<SnapshotPosition> {
     let file = File::open(path).ok()?;
     let size = file.metadata().ok()?.len();
     let mut reader = RdbReader::new(BufReader::new(file), Some(size)).ok()?;
-    let mut fields = Fields::default();
+    let mut fields = SnapshotFields::default();
     for _ in 0..HEAD_FIELDS_MAX {
         let Ok(Some(Record::Aux { name, value })) = reader.next_record() else {
             break;

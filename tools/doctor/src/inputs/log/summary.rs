@@ -1,6 +1,6 @@
-//! What the records of a log are, and what a node would do that is started on it.
+//! Counts the records of a log, and predicts how a starting node would treat its end.
 //!
-//! The log's own reader is used, so that the two cannot differ. Always holds: nothing is written.
+//! It uses the server's own log reader, so the two cannot disagree. Nothing is written.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

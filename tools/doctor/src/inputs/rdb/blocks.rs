@@ -1,10 +1,10 @@
-//! `Blocks`: which stretches of a snapshot of Holdfast's are as they were written, by its block marks.
+//! `Blocks`: uses the block checksums of a damaged Holdfast snapshot to find its intact ranges. Any
+//! other RDB file is a single range of unknown state.
 //!
-//! Called by `repair`, with a damaged file; any other is one stretch of which nothing is known. Always holds:
-//! stretches come in the file's order, and whole ones begin and end with a record. Marks are to be doubted as
-//! all else is: one counts only where it stands by its own account, and of two that claim the same bytes the
-//! later one, as the other is part of a value then. Bounded memory: some words for each 64 KiB. Bounded time:
-//! what is read more than once is at most twice the file.
+//! Ranges are in file order, and intact ones start and end at record boundaries. The checksum marks
+//! may be damaged too: a mark counts only at the offset that it states, and if two cover the same
+//! bytes the later one wins, because the earlier one is then part of a value. Memory use is a few
+//! words per 64 KiB. Rereading is limited to twice the file size.
 
 use std::io::Read;
 use std::ops::Range;
@@ -31,7 +31,7 @@ const DIGITS_MIN: usize = 10;
 
 /// What is known of a stretch of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct RangeFacts {
     pub(crate) part: Range<u64>,
     /// Every byte is as it was written, be it after some were changed back.
     pub(crate) is_whole: bool,
@@ -43,7 +43,7 @@ pub(crate) struct Known {
 /// A block of a file, and what its mark says.
 #[derive(Debug)]
 struct Block {
-    known: Known,
+    known: RangeFacts,
     /// The first byte behind its mark.
     behind: u64,
     /// What its checksum allows to change back.
@@ -67,7 +67,7 @@ struct Search<'s> {
 
 /// What a block holds.
 #[derive(Clone, Copy, Debug, Default)]
-struct Held {
+struct BlockContents {
     keys: u64,
     /// The last database that is selected in it.
     selected: Option<u64>,
@@ -113,7 +113,7 @@ impl Blocks {
     }
 
     /// Says what could be changed back, and which of the stretches are not whole.
-    pub(crate) fn describe(&self, path: &Path, stretches: &[Known], report: &mut Report) {
+    pub(crate) fn describe(&self, path: &Path, stretches: &[RangeFacts], report: &mut Report) {
         let patches = self.0.iter().map(|block| &block.patch);
         for patch in patches.filter(|patch| !patch.is_empty()) {
             report.add(undone(path, patch));
@@ -145,9 +145,9 @@ impl Blocks {
     }
 
     /// The file from its first record on: whole blocks side by side are one stretch.
-    pub(crate) fn stretches(&self, records: Range<u64>) -> Vec<Known> {
-        let mut stretches: Vec<Known> = Vec::new();
-        let unknown = |part| Known {
+    pub(crate) fn stretches(&self, records: Range<u64>) -> Vec<RangeFacts> {
+        let mut stretches: Vec<RangeFacts> = Vec::new();
+        let unknown = |part| RangeFacts {
             part,
             is_whole: false,
             database: None,
@@ -172,7 +172,7 @@ impl Blocks {
                     let is_lost =
                         known.database.is_none() && last.is_some_and(|last| !last.is_whole);
                     let is_whole = known.is_whole && !is_lost;
-                    stretches.push(Known {
+                    stretches.push(RangeFacts {
                         part: start..end,
                         is_whole,
                         ..known.clone()
@@ -202,7 +202,7 @@ impl Search<'_> {
         };
         let digits = format!("{:016x}", mark.checksum);
         let mut block = Block {
-            known: Known {
+            known: RangeFacts {
                 part: mark.start..found.end,
                 is_whole: is_sum(digits.as_bytes(), checksum),
                 database: Some(mark.database).filter(|number| *number <= DATABASE_MAX),
@@ -233,7 +233,7 @@ impl Search<'_> {
             && is_sum(&digits, checksum)
         {
             self.push(Block {
-                known: Known {
+                known: RangeFacts {
                     part: part.start..end,
                     is_whole: true,
                     database: None,
@@ -278,7 +278,7 @@ impl Search<'_> {
     }
 
     /// Reads the records of a block; `None` if it does not consist of whole ones.
-    fn read(&self, part: &Range<u64>, patch: &Patch) -> Result<Option<Held>, DoctorError> {
+    fn read(&self, part: &Range<u64>, patch: &Patch) -> Result<Option<BlockContents>, DoctorError> {
         let Header { version, dialect } = self.header;
         let source = Source {
             patch,
@@ -287,7 +287,7 @@ impl Search<'_> {
         let Range { start, end } = part.start.max(HEADER_BYTES)..part.end;
         let stream = source.part(start..end)?;
         let mut reader = RdbReader::resume(stream, Some(end), start, version, dialect);
-        let mut held = Held::default();
+        let mut held = BlockContents::default();
         while reader.position() < end {
             match reader.next_record() {
                 Ok(Some(Record::Key(_))) if reader.read_value(&mut Digest::default()).is_ok() => {

@@ -1,4 +1,5 @@
-//! `check` of an RDB file: a survey of all its elements; at damage, a walk that finds all of it.
+//! `check` for an RDB file: validates every element, and after damage walks the file to find all of
+//! it.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -6,7 +7,7 @@ use std::path::Path;
 use holdfast_formats::FormatError;
 
 use super::header::{HEADER_BYTES, Header};
-use super::survey::{Broken, Depth, Met, Survey, survey};
+use super::survey::{Depth, Survey, SurveyError, VisitedKey, survey};
 use super::{repair, stream, verdict};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -25,7 +26,13 @@ pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> 
         .map_err(DoctorError::io("read", path))?
         .len();
     let progress = Progress::new("Checking", size, interrupt);
-    match survey(path, Depth::Deep, now_ms(), &progress, |_: Met<'_>| {})? {
+    match survey(
+        path,
+        Depth::Deep,
+        now_ms(),
+        &progress,
+        |_: VisitedKey<'_>| {},
+    )? {
         Ok(survey) => match survey.inside.first() {
             None => Ok(good(path, size, &survey)),
             Some(first) => {
@@ -105,7 +112,11 @@ fn note(path: &Path, offset: u64, expected: String, found: &str, severity: Sever
 }
 
 /// All damage, as a repair that writes nothing finds it; and what servers say to it.
-fn damaged(path: &Path, broken: &Broken, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+fn damaged(
+    path: &Path,
+    broken: &SurveyError,
+    interrupt: &Interrupt,
+) -> Result<Report, DoctorError> {
     if let FormatError::Unsupported { at, what, code } = broken.error
         && is_as_written(path, interrupt)?
     {
@@ -166,7 +177,7 @@ fn is_as_written(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError
     Ok(stored == computed.to_le_bytes())
 }
 
-fn finding(path: &Path, broken: &Broken) -> Finding {
+fn finding(path: &Path, broken: &SurveyError) -> Finding {
     Finding {
         keys: broken.key.iter().map(|(_, name)| name.clone()).collect(),
         ..finding_of(path, &broken.error)

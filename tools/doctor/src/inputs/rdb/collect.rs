@@ -1,15 +1,15 @@
-//! Collects what is good of a damaged file, stretch by stretch.
+//! Collects the intact records of a damaged file for `repair`, one range at a time.
 //!
-//! Called by `repair`. Whole stretches come first: they say which keys there are and what keys look like, which is
-//! what the others are judged by. Always holds: damage in one stretch says nothing against another.
+//! Verified ranges are read first, because the others are judged by their keys. Damage in one range
+//! never counts against another.
 
-use super::blocks::Known;
+use super::blocks::RangeFacts;
 use super::findings::Findings;
 use super::header::Header;
 use super::key_profile::Profile;
 use super::stream::{Patched, Source};
 use super::suspect_keys;
-use super::walk::{Others, Stretch, Walk};
+use super::walk::{FileRange, RestOfFile, Walk};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
@@ -37,8 +37,8 @@ pub(crate) struct Collected {
 
 impl Collector<'_> {
     /// Walks through a file that consists of these stretches.
-    pub(crate) fn collect(&self, stretches: &[Known]) -> Result<Collected, DoctorError> {
-        let mut others = Others::default();
+    pub(crate) fn collect(&self, stretches: &[RangeFacts]) -> Result<Collected, DoctorError> {
+        let mut others = RestOfFile::default();
         let mut profile = Profile::default();
         // How many keys the databases have by their sizes, for stretches of which no mark says it.
         let mut announced = 0u64;
@@ -92,10 +92,10 @@ impl Collector<'_> {
     /// What is good of a stretch with bytes that were changed, and the reason if that is nothing for sure.
     fn doubtful(
         &self,
-        known: &Known,
+        known: &RangeFacts,
         database: u64,
         profile: &Profile,
-        others: &Others,
+        others: &RestOfFile,
     ) -> Result<(Findings, Option<String>), DoctorError> {
         let run = |walk: Walk<'_, Patched<'_>>| {
             let mut findings = walk.run()?;
@@ -133,12 +133,12 @@ impl Collector<'_> {
 
     fn walk<'w>(
         &'w self,
-        known: &Known,
+        known: &RangeFacts,
         database: u64,
-        others: &'w Others,
+        others: &'w RestOfFile,
     ) -> Result<Walk<'w, Patched<'w>>, DoctorError> {
         let stream = || self.source.part(known.part.clone());
-        let stretch = Stretch {
+        let stretch = FileRange {
             part: known.part.clone(),
             file_bytes: self.size,
             header: self.header,

@@ -1,4 +1,4 @@
-//! What a good file holds: a number for each key's value, by which files can be compared.
+//! Hashes each value of an intact file, so that files can be compared.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,7 +1,7 @@
-//! `Digest`: what a value is, without its encoding, as one number.
+//! `Digest`: hashes a value while it is read, independently of its encoding.
 //!
-//! Fed with a value's parts while it is read. Compares values of different files, and refuses what no
-//! server would load: a member that comes twice. Bounded memory: one number an element, up to a bound.
+//! It also rejects duplicate members, which no server loads. It keeps one hash per element, up to a
+//! limit.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};

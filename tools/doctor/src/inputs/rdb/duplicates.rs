@@ -1,7 +1,7 @@
-//! `Distinct`: refuses values with a member that comes twice, at the least cost.
+//! `DuplicateCheck`: rejects values with a duplicate member, more cheaply than `Digest`.
 //!
-//! Fed by surveys. Packed blocks were looked at by the reader already; what is left are members that come
-//! one by one. Bounded memory: one number a member, up to a bound.
+//! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
+//! one hash per member, up to a limit.
 
 use holdfast_formats::rdb::{Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
@@ -9,7 +9,7 @@ use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
 
 /// Members so far, and what is to be known of a value beside them.
 #[derive(Debug, Default)]
-pub(crate) struct Distinct {
+pub(crate) struct DuplicateCheck {
     members: Hashes,
     /// The id of the module that the last module's value was of.
     pub(crate) module: Option<u64>,
@@ -17,7 +17,7 @@ pub(crate) struct Distinct {
     pub(crate) stops_servers: Option<&'static str>,
 }
 
-impl Distinct {
+impl DuplicateCheck {
     /// Begins the next value.
     pub(crate) fn begin(&mut self) {
         self.members.clear();
@@ -31,7 +31,7 @@ impl Distinct {
     }
 }
 
-impl ValueSink for Distinct {
+impl ValueSink for DuplicateCheck {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         match part {
             Part::SetMember(member)
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn a_member_may_come_again_in_another_value_only() {
-        let mut distinct = Distinct::default();
+        let mut distinct = DuplicateCheck::default();
         assert_eq!(distinct.part(Part::SetMember(b"a")), Ok(()));
         assert_eq!(distinct.part(Part::SetMember(b"b")), Ok(()));
         assert_eq!(distinct.part(Part::SetMember(b"a")), Err(TWICE));

@@ -1,6 +1,7 @@
-//! The fields within a value, as its own lengths tell them: for whoever looks at one place of a file.
+//! Splits a value into its fields by their stored lengths, for `inspect --offset`.
 //!
-//! Always holds: what does not add up ends the list and is never a panic; compressed and older packed blocks are one field.
+//! An inconsistent length ends the list and never panics. A compressed block, or one in an older
+//! packed encoding, is a single field.
 
 use holdfast_formats::Listpack;
 

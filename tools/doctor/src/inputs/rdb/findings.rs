@@ -1,7 +1,7 @@
-//! `Findings`: what a walk through a damaged file has found of it.
+//! `Findings`: the result of a walk through a damaged file.
 //!
-//! Filled by `walk`, judged by `doubt`, written by `repair`. Always holds: pieces come in the file's order and do
-//! not overlap.
+//! `walk` fills it, `suspect_keys` judges it and `repair` writes it. Its pieces are in file order
+//! and do not overlap.
 
 use std::collections::BTreeSet;
 

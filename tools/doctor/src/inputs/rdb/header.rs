@@ -1,4 +1,4 @@
-//! The first nine bytes of an RDB file.
+//! The nine-byte header of an RDB file.
 
 use holdfast_formats::rdb::Dialect;
 

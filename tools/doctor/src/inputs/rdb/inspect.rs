@@ -1,7 +1,6 @@
-//! `inspect` of an RDB file: a summary, lists of keys.
+//! `inspect` for an RDB file: a summary or a key listing, in constant memory.
 //!
-//! Called by the command of that name. Always holds: constant memory; a file that is damaged is shown up
-//! to its damage, and the damage is said.
+//! A damaged file is shown up to the damage, which is then reported.
 
 use std::io::Write;
 use std::path::Path;
@@ -10,14 +9,14 @@ use serde::Serialize;
 
 use super::header::{HEADER_BYTES, Header};
 use super::repair::beginning;
-use super::survey::{Depth, Met, Survey, survey};
+use super::survey::{Depth, Survey, VisitedKey, survey};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::printable;
 use crate::base::stdio::note;
-use crate::model::key_stats::{Form, KeyFilter, Overview, Seen, Sum, put_key};
+use crate::model::key_stats::{Form, KeyFilter, KeyInfo, Overview, TypeTotals, put_key};
 use crate::model::kind::of_code;
 
 /// Lists the keys that the filter takes, in the order of the file.
@@ -92,7 +91,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
         damage: None,
         place: "in the file",
     };
-    let mut by_code: Vec<Sum> = (0..=u8::MAX).map(|_| Sum::default()).collect();
+    let mut by_code: Vec<TypeTotals> = (0..=u8::MAX).map(|_| TypeTotals::default()).collect();
     let surveyed = survey(path, Depth::Shallow, now_ms, &progress, |met| {
         let key = seen(&met);
         summary.overview.add(&key);
@@ -120,9 +119,9 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
 }
 
 /// A key as it stands in the file.
-fn seen<'k>(met: &Met<'k>) -> Seen<'k> {
+fn seen<'k>(met: &VisitedKey<'k>) -> KeyInfo<'k> {
     let (kind, encoding) = of_code(met.key.type_code);
-    Seen {
+    KeyInfo {
         database: met.database,
         name: &met.key.key,
         kind,

@@ -1,4 +1,4 @@
-//! The names of keys: the suspect ones, for a repair's report, and all of a good file.
+//! Reads key names: the suspect ones for a repair report, or all names of an intact file.
 
 use std::fs::File;
 use std::io::{BufReader, Read};

@@ -1,7 +1,8 @@
-//! `Profile`: what the keys of a file look like, learned from its good part.
+//! `Profile`: what the key names of a file look like, learned from its intact part in bounded
+//! memory.
 //!
-//! Used where reading goes on behind damage: bytes within a value can look like a record, and whether
-//! its key looks like the file's keys is what tells them apart. Bounded memory.
+//! Bytes inside a value can parse as a record. When reading resumes after damage, an implausible
+//! key name tells such bytes from a real record.
 
 use std::collections::HashSet;
 

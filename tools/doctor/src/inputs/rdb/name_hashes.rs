@@ -1,7 +1,7 @@
-//! `NameHashes`: whether a key came twice, told from hashes of names.
+//! `NameHashes`: detects duplicate keys by hashes of their names, for `check` and conversions.
 //!
-//! Used by `check` and by conversions. Always holds: eight bytes a key, and a quarter more while tables grow. Different names
-//! share a hash in one of 37 million files of a million keys.
+//! It takes eight bytes per key, and a quarter more while its tables grow. Two different names
+//! collide in one of 37 million files of a million keys.
 
 use super::digest::hash_of;
 

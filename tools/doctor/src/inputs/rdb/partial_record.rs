@@ -1,4 +1,4 @@
-//! A record made anew from the elements that are certain of a damaged one.
+//! Builds a new record from the intact elements of a damaged one.
 
 use std::collections::HashSet;
 use std::io;

@@ -1,12 +1,14 @@
-//! `repair` of an RDB file: from the surest means to the weakest.
+//! `repair` for an RDB file. The methods, from the most reliable to the least:
 //!
-//! 1. A checksum that shows a few changed bytes, and where: they are changed back. Snapshots of Holdfast's have
-//!    one for each block (`blocks`), and what fits it is good whatever else is damaged.
-//! 2. Redundant fields are computed anew, 3. reading goes on behind damage, 4. what is certain of damaged
-//!    collections is kept apart, 5. a lost header is guessed: all in `walk`.
+//! 1. If the checksum locates a few changed bytes, correct them. Holdfast snapshots have a checksum for
+//!    each block (`blocks`), and a block that matches is good whatever else is damaged.
+//! 2. Recompute redundant fields.
+//! 3. Resume reading after the damage.
+//! 4. Salvage the intact elements of damaged collections, as suspect keys.
+//! 5. Guess a lost header.
 //!
-//! Always holds: nothing is written before it is known what; every output is read back by the strict
-//! reader before it gets its name.
+//! `walk` implements methods 2 to 5. Nothing is written until the whole file is analyzed, and the
+//! strict reader verifies each output before it gets its final name.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -140,7 +142,7 @@ pub fn repair(
         }
     };
     let header = Header::parse(&beginning(path, HEADER_BYTES)?);
-    let sums = Sums::of(path, size, header, &progress)?;
+    let sums = Checksums::of(path, size, header, &progress)?;
     if let Some((patch, keys)) = undo(path, size, header, sums, &progress)? {
         let mut report = RepairReport::new(path, Method::Undone);
         report.report.keys.good = keys;
@@ -148,7 +150,7 @@ pub fn repair(
         write_patched(path, &patch, size, keys, paths, &progress)?;
         return Ok(report);
     }
-    let is_as_written = sums.is_some_and(Sums::are_equal);
+    let is_as_written = sums.is_some_and(Checksums::are_equal);
     let guessed = header.map_or_else(|| guess_header(path, size), Ok)?;
     let blocks = match is_as_written {
         true => Blocks::default(),
@@ -201,14 +203,14 @@ pub(super) fn beginning(path: &Path, bytes: u64) -> Result<Vec<u8>, DoctorError>
 
 /// The checksum at the end of a file, and that of what stands before it.
 #[derive(Clone, Copy)]
-struct Sums {
+struct Checksums {
     /// Over so many bytes.
     summed: u64,
     stored: u64,
     computed: u64,
 }
 
-impl Sums {
+impl Checksums {
     /// `None` if the file has none.
     fn of(
         path: &Path,
@@ -247,10 +249,10 @@ fn undo(
     path: &Path,
     size: u64,
     header: Option<Header>,
-    sums: Option<Sums>,
+    sums: Option<Checksums>,
     progress: &Progress,
 ) -> Result<Option<(Patch, u64)>, DoctorError> {
-    let Some(Sums {
+    let Some(Checksums {
         summed,
         stored,
         computed,

@@ -1,9 +1,9 @@
-//! `Scanner`: finds where records go on behind damage.
+//! `Scanner`: finds the next record after damage, for `walk`.
 //!
-//! Called by `walk`. A record that is read at a wrong place mostly ends at a right one, so that a long
-//! row of good records proves little about its first. What counts is how plausible the first few are:
-//! keys like those before, strict packed forms, sizes behind selections, no key twice. Bounded memory:
-//! a window of raw bytes, and one value at a time.
+//! A record parsed at a wrong offset usually ends at a right one, so a long run of valid records
+//! says little about the first. The scanner therefore scores the first few: familiar key names,
+//! strictly valid packed encodings, a size hint after a database selector, and no duplicate key. It
+//! holds one window of raw bytes and one value at a time.
 
 use std::cell::Cell;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -15,7 +15,7 @@ use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
 use super::digest::Digest;
 use super::header::Header;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
-use super::walk::{Stretch, stream_error};
+use super::walk::{FileRange, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
@@ -68,7 +68,7 @@ pub(crate) struct Search {
 }
 
 /// Whether the file holds a key already.
-pub(crate) type Known<'a> = dyn Fn(u64, &[u8]) -> bool + 'a;
+pub(crate) type IsKnownKey<'a> = dyn Fn(u64, &[u8]) -> bool + 'a;
 
 pub(crate) struct Scanner<R> {
     raw: R,
@@ -107,7 +107,7 @@ impl Probe {
 
 impl<R: Read + Seek> Scanner<R> {
     /// One stream of a stretch for raw bytes, one for records.
-    pub(crate) fn new(raw: R, records: R, stretch: &Stretch<'_>) -> Self {
+    pub(crate) fn new(raw: R, records: R, stretch: &FileRange<'_>) -> Self {
         let (header, size) = (stretch.header, stretch.part.end);
         let (version, dialect) = (header.version, header.dialect);
         let bound = Rc::<Bound>::default();
@@ -166,7 +166,7 @@ impl<R: Read + Seek> Scanner<R> {
         &mut self,
         search: Search,
         profile: &Profile,
-        known: &Known<'_>,
+        known: &IsKnownKey<'_>,
         progress: &Progress,
     ) -> Result<Option<u64>, DoctorError> {
         for at in search.from..self.size {
@@ -197,7 +197,7 @@ impl<R: Read + Seek> Scanner<R> {
         places: Range<u64>,
         database: u64,
         profile: &Profile,
-        known: &Known<'_>,
+        known: &IsKnownKey<'_>,
     ) -> Result<Option<u64>, DoctorError> {
         for at in places {
             if self.may_begin_at(at, profile)?
@@ -256,7 +256,7 @@ impl<R: Read + Seek> Scanner<R> {
         at: u64,
         database: u64,
         profile: &Profile,
-        known: &Known<'_>,
+        known: &IsKnownKey<'_>,
     ) -> Result<bool, DoctorError> {
         Ok(at == self.size || self.probe(at, database, profile, known)?.is_plausible())
     }
@@ -268,7 +268,7 @@ impl<R: Read + Seek> Scanner<R> {
         probe: &Probe,
         database: u64,
         profile: &Profile,
-        known: &Known<'_>,
+        known: &IsKnownKey<'_>,
     ) -> Result<u64, DoctorError> {
         let Some(end) = probe.ends.first() else {
             return Ok(at);
@@ -314,7 +314,7 @@ impl<R: Read + Seek> Scanner<R> {
         at: u64,
         database: u64,
         profile: &Profile,
-        known: &Known<'_>,
+        known: &IsKnownKey<'_>,
     ) -> Result<Probe, DoctorError> {
         let mut probe = Probe::default();
         let mut database = database;

@@ -1,4 +1,4 @@
-//! The fields that stand around a byte.
+//! Shows the fields around a byte offset.
 
 use std::fs::File;
 use std::io::{Read, Seek, Write};

@@ -1,4 +1,4 @@
-//! Files as streams: with bytes changed on the way, summed, copied.
+//! Streaming access to a file: with byte corrections applied, checksummed, or copied.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -83,7 +83,7 @@ impl Seek for Patched<'_> {
 
 /// What a file is, read strictly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Whole {
+pub(crate) struct VerifiedFile {
     pub(crate) keys: u64,
     /// How many more the file announces.
     pub(crate) missing: u64,
@@ -97,7 +97,7 @@ pub(crate) fn read_whole(
     stream: impl Read,
     size: u64,
     progress: &Progress,
-) -> Result<Result<Whole, FormatError>, DoctorError> {
+) -> Result<Result<VerifiedFile, FormatError>, DoctorError> {
     let mut reader = match RdbReader::new(stream, Some(size)) {
         Ok(reader) => reader,
         Err(error) => return Ok(Err(error)),
@@ -129,7 +129,7 @@ pub(crate) fn read_whole(
             Ok(Some(_)) => {}
             Ok(None) => {
                 let checksum = reader.checksum().expect("the end was read");
-                return Ok(Ok(Whole {
+                return Ok(Ok(VerifiedFile {
                     keys,
                     missing: announced.saturating_sub(found),
                     end: reader.position(),

@@ -1,7 +1,8 @@
-//! `Survey`: what a good file holds, in numbers, in one pass and constant memory.
+//! `Survey`: statistics of an intact file, in one pass and constant memory, for `check` and
+//! `inspect`.
 //!
-//! Called by `check` and `inspect`. The checksum is summed by another thread meanwhile, so that neither
-//! waits for the other. Always holds: nothing is repaired; a pass ends at the first damage.
+//! A second thread computes the checksum in parallel. The pass repairs nothing and stops at the
+//! first damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -14,7 +15,7 @@ use holdfast_formats::rdb::{
     BAD_COMPRESSION, Content, Dialect, KeyRecord, Next, RdbReader, Record,
 };
 
-use super::duplicates::Distinct;
+use super::duplicates::DuplicateCheck;
 use super::header::{HEADER_BYTES, Header};
 use super::name_hashes::{NameHashes, TOLD_APART_MAX};
 use super::stream;
@@ -46,7 +47,7 @@ pub(crate) enum Depth {
 
 /// A key as it was met.
 #[derive(Debug)]
-pub(crate) struct Met<'k> {
+pub(crate) struct VisitedKey<'k> {
     pub(crate) key: &'k KeyRecord,
     pub(crate) database: u64,
     /// Its record's bytes in the file.
@@ -63,7 +64,7 @@ pub(crate) struct Survey {
     /// Names of modules with values or fields.
     pub(crate) modules: BTreeSet<String>,
     /// Values that are damaged inside of a packed block, while all else is good.
-    pub(crate) inside: Vec<Broken>,
+    pub(crate) inside: Vec<SurveyError>,
     /// What it has that stops all servers and not this reader.
     pub(crate) stops_servers: Option<&'static str>,
     /// Opcodes and type codes that it uses.
@@ -110,13 +111,13 @@ impl Survey {
 
 /// Why a survey came to no end.
 #[derive(Debug)]
-pub(crate) struct Broken {
+pub(crate) struct SurveyError {
     pub(crate) error: FormatError,
     /// The key in whose value that is, and where its record begins.
     pub(crate) key: Option<(u64, KeyName)>,
 }
 
-impl Broken {
+impl SurveyError {
     fn in_value(error: FormatError, start: u64, database: u64, key: &KeyRecord) -> Self {
         let name = KeyName {
             database,
@@ -135,8 +136,8 @@ pub(crate) fn survey(
     depth: Depth,
     now_ms: i64,
     progress: &Progress,
-    each: impl FnMut(Met<'_>),
-) -> Result<Result<Survey, Broken>, DoctorError> {
+    each: impl FnMut(VisitedKey<'_>),
+) -> Result<Result<Survey, SurveyError>, DoctorError> {
     let file = File::open(path).map_err(DoctorError::io("open", path))?;
     let size = file
         .metadata()
@@ -162,7 +163,7 @@ fn compare(
     mut survey: Survey,
     (summed, sum): (u64, u64),
     progress: &Progress,
-) -> Result<Result<Survey, Broken>, DoctorError> {
+) -> Result<Result<Survey, SurveyError>, DoctorError> {
     if !survey.header.has_checksum() {
         return Ok(Ok(survey));
     }
@@ -186,7 +187,7 @@ fn compare(
         computed,
     };
     let inside = survey.inside.into_iter().next();
-    Ok(Err(inside.unwrap_or(Broken { error, key: None })))
+    Ok(Err(inside.unwrap_or(SurveyError { error, key: None })))
 }
 
 fn read(
@@ -195,11 +196,11 @@ fn read(
     depth: Depth,
     now_ms: i64,
     progress: &Progress,
-    mut each: impl FnMut(Met<'_>),
-) -> Result<Result<Survey, Broken>, DoctorError> {
+    mut each: impl FnMut(VisitedKey<'_>),
+) -> Result<Result<Survey, SurveyError>, DoctorError> {
     let broken = |error, key| match error {
         error @ FormatError::Io { .. } => Err(stream_error(error)),
-        error => Ok(Err(Broken { error, key })),
+        error => Ok(Err(SurveyError { error, key })),
     };
     let mut reader = match RdbReader::new(file, Some(size)) {
         Ok(reader) => reader,
@@ -211,7 +212,7 @@ fn read(
     };
     reader.seek(HEADER_BYTES).map_err(stream_error)?;
     let mut survey = Survey::new(header);
-    let (mut names, mut distinct) = (NameHashes::default(), Distinct::default());
+    let (mut names, mut distinct) = (NameHashes::default(), DuplicateCheck::default());
     let (mut database, mut records) = (0, 0u64);
     let mut key = KeyRecord::default();
     loop {
@@ -235,7 +236,7 @@ fn read(
         let content = match read_value(&mut reader, depth, key.type_code, &mut distinct) {
             Ok(content) => content,
             Err(error) => {
-                let damage = Broken::in_value(error, start, database, &key);
+                let damage = SurveyError::in_value(error, start, database, &key);
                 if !pass_inside_damage(&mut reader, start, &damage)? {
                     return Ok(Err(survey.inside.into_iter().next().unwrap_or(damage)));
                 }
@@ -250,7 +251,7 @@ fn read(
         if depth != Depth::Shallow {
             names.add(database, &key.key);
         }
-        each(Met {
+        each(VisitedKey {
             key: &key,
             database,
             start,
@@ -280,7 +281,7 @@ fn read_value(
     reader: &mut RdbReader<File>,
     depth: Depth,
     type_code: u8,
-    distinct: &mut Distinct,
+    distinct: &mut DuplicateCheck,
 ) -> Result<Content, FormatError> {
     if depth == Depth::Deep || type_code == TYPE_MODULE {
         distinct.begin();
@@ -294,7 +295,7 @@ fn read_value(
 fn pass_inside_damage(
     reader: &mut RdbReader<File>,
     start: u64,
-    damage: &Broken,
+    damage: &SurveyError,
 ) -> Result<bool, DoctorError> {
     let is_inside =
         matches!(damage.error, FormatError::Corrupt { what, .. } if what != BAD_COMPRESSION);

@@ -1,9 +1,8 @@
-//! How far keys are to be trusted in which no damage was found, in a file that is damaged elsewhere.
+//! Decides whether to trust the keys that look intact in a file that is damaged elsewhere.
 //!
-//! A changed byte in the middle of a text shows nowhere. One place of damage is one event, and says
-//! nothing about others. Several places, far apart, say that bytes were changed at random, and that about
-//! as many hit where they do not show: if that makes a key wrong with a probability that counts, all
-//! are suspect.
+//! A changed byte inside a string is undetectable. One damaged range is one event and implies no
+//! others. Several distant ones suggest random corruption, with about as many undetected hits. If
+//! that makes a wrong key likely enough, all keys are suspect.
 
 use super::findings::{Findings, Piece};
 use super::walk::KEY_TWICE;

@@ -1,10 +1,10 @@
-//! Where a checksum says that a file was changed: the first rung of repair.
+//! Locates a small change in a file from its checksum. This is the first repair method.
 //!
-//! The checksum of a changed file differs from the stored one by what the change alone would sum to
-//! (the syndrome), because the sum is linear. Stepping that back over one zero byte after another, from
-//! the file's end, shows a change of a few adjacent bytes as a small number at its place: the number is
-//! the change. By chance a position shows one of three bytes once in 2^40; so up to terabytes a hit is
-//! the truth, and the caller still reads the whole file with the change undone.
+//! The CRC is linear, so the computed and stored checksums differ by the checksum of the change
+//! alone (the syndrome). Running the CRC backwards over zero bytes from the end of the file turns
+//! the syndrome into a small number at the offset of the change, and that number is the change. An
+//! offset matches a three-byte change by chance once in 2^40, so a match is reliable up to
+//! terabytes. The caller still reads the whole corrected file.
 
 use holdfast_formats::crc64;
 
@@ -21,13 +21,13 @@ const HITS_MAX: usize = 16;
 pub(crate) type Patch = Vec<(u64, u8)>;
 
 /// The steps of the checksum over one byte, forwards and backwards.
-struct Steps {
+struct CrcTables {
     forward: [u64; 256],
     /// By the highest byte of a table's entry: which entry that is. It is a permutation.
     index_of_high: [u8; 256],
 }
 
-impl Steps {
+impl CrcTables {
     fn new() -> Self {
         let mut forward = [0; 256];
         let mut index_of_high = [0; 256];
@@ -63,7 +63,7 @@ fn high(sum: u64) -> u8 {
 /// All small changes that explain why the `summed_bytes` bytes before a trailer that says `stored` sum
 /// to `computed`: usually one or none.
 pub(crate) fn explain(summed_bytes: u64, computed: u64, stored: u64) -> Vec<Patch> {
-    let steps = Steps::new();
+    let steps = CrcTables::new();
     let syndrome = computed ^ stored;
     let mut patches = Vec::from_iter(in_trailer(summed_bytes, syndrome));
     patches.extend(across(&steps, summed_bytes, syndrome));
@@ -81,13 +81,13 @@ pub(crate) fn explain_block(bytes: u64, syndrome: u64) -> Vec<Patch> {
         true => ADJACENT_BYTES_MAX + 1,
         false => ADJACENT_BYTES_MAX,
     };
-    adjacent(&Steps::new(), bytes, syndrome, count_max)
+    adjacent(&CrcTables::new(), bytes, syndrome, count_max)
 }
 
 /// What the bytes before `end`, of which nothing behind `end` was changed, must sum to by their change
 /// alone.
 pub(crate) fn at_the_end_of_change(summed_bytes: u64, computed: u64, stored: u64, end: u64) -> u64 {
-    let steps = Steps::new();
+    let steps = CrcTables::new();
     (end..summed_bytes).fold(computed ^ stored, |sum, _| steps.backwards(sum))
 }
 
@@ -108,7 +108,7 @@ fn in_trailer(summed_bytes: u64, syndrome: u64) -> Option<Patch> {
 }
 
 /// The last bytes of the file and the first of its trailer were changed together.
-fn across(steps: &Steps, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
+fn across(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
     let mut patches = Vec::new();
     for before in 1..ADJACENT_BYTES_MAX as u64 {
         let behind = ADJACENT_BYTES_MAX as u64 - before;
@@ -130,7 +130,7 @@ fn across(steps: &Steps, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
 }
 
 /// Some adjacent bytes of the file were changed.
-fn adjacent(steps: &Steps, summed_bytes: u64, syndrome: u64, count_max: usize) -> Vec<Patch> {
+fn adjacent(steps: &CrcTables, summed_bytes: u64, syndrome: u64, count_max: usize) -> Vec<Patch> {
     let mut patches = Vec::new();
     let mut sum = syndrome;
     for distance in 1..=summed_bytes {
@@ -148,7 +148,7 @@ fn adjacent(steps: &Steps, summed_bytes: u64, syndrome: u64, count_max: usize) -
 }
 
 /// Two bits anywhere were changed: each single bit's syndrome is met with its complement.
-fn two_bits(steps: &Steps, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
+fn two_bits(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
     let mut single: Vec<(u64, u32)> = Vec::new();
     for bit in 0..8u32 {
         let mut sum = 1u64 << bit;

@@ -1,9 +1,9 @@
-//! What each server does with an RDB file. The facts were found by giving files to those servers.
+//! Predicts what each server does with an RDB file. The rules were found by testing those servers.
 
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
 
-use super::survey::{Broken, OWN_SERIES, Survey, TYPE_MODULE};
+use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
 use crate::base::target::{Action, Target, Verdict};
 
 /// Databases that a server has unless it is configured otherwise.
@@ -107,7 +107,7 @@ fn refused_database(survey: &Survey) -> Option<String> {
 
 /// Servers look at the size of a packed block as they load it, and into those that they convert to a newer form.
 fn refused_value(target: Target, survey: &Survey) -> Option<String> {
-    let is_seen = |broken: &&Broken| match broken.error {
+    let is_seen = |broken: &&SurveyError| match broken.error {
         FormatError::Corrupt { what, .. } => {
             matches!(what, BAD_SIZE | BAD_ZIPMAP)
                 || what == BAD_ZIPLIST && target != Target::Redis6_2

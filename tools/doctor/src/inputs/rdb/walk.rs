@@ -1,10 +1,9 @@
-//! `Walk`: one pass over a damaged file that finds what of it is good.
+//! `Walk`: one pass over a range of a damaged file that sorts it into intact records, rebuilt
+//! records and damage. Called by `collect`.
 //!
-//! Called by `collect`, with a stretch of the file and what is known of it. The result says which parts of it
-//! are whole records, which records were made anew, and what was damaged. Bounded memory:
-//! stretches grow together, and values are read part by part. Always holds: pieces come in the file's
-//! order and do not overlap; a record directly before damage is never called good, since it may end
-//! where it does only because a length in it was changed.
+//! Pieces are in file order and do not overlap. The record directly before damage is never called
+//! good, because a changed length may be why it ends there. Memory is bounded: adjacent pieces are
+//! merged, and values are streamed.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
@@ -88,7 +87,7 @@ impl Failure {
 
 /// What is walked through, and what is known of it.
 #[derive(Clone, Debug)]
-pub(crate) struct Stretch<'k> {
+pub(crate) struct FileRange<'k> {
     /// Its bytes. A record begins with the first, and none goes on behind the last.
     pub(crate) part: Range<u64>,
     /// Size of the whole file.
@@ -99,10 +98,10 @@ pub(crate) struct Stretch<'k> {
     /// The database that is selected where it begins.
     pub(crate) database: u64,
     /// What the rest of the file holds.
-    pub(crate) others: &'k Others,
+    pub(crate) others: &'k RestOfFile,
 }
 
-impl Stretch<'_> {
+impl FileRange<'_> {
     /// Whether the file ends with it.
     pub(super) const fn is_last(&self) -> bool {
         self.part.end >= self.file_bytes
@@ -111,12 +110,12 @@ impl Stretch<'_> {
 
 /// What is known of the rest of a file while a stretch of it is walked through.
 #[derive(Debug, Default)]
-pub(crate) struct Others {
+pub(crate) struct RestOfFile {
     pub(crate) keys: Hashes,
     pub(crate) databases: BTreeSet<u64>,
 }
 
-impl Others {
+impl RestOfFile {
     /// Takes the keys of a stretch for known.
     pub(crate) fn take(&mut self, findings: &mut Findings) {
         let keys = std::mem::take(&mut findings.keys);
@@ -181,7 +180,7 @@ pub(crate) struct Walk<'a, R> {
 
 impl<'a, R: Read + Seek> Walk<'a, R> {
     /// Three streams of the same stretch: one is read, the others are looked at.
-    pub(crate) fn new(streams: [R; 3], stretch: Stretch<'a>, progress: &'a Progress) -> Self {
+    pub(crate) fn new(streams: [R; 3], stretch: FileRange<'a>, progress: &'a Progress) -> Self {
         let header = stretch.header;
         let (version, dialect) = (header.version, header.dialect);
         let Range { start, end } = stretch.part;

@@ -1,4 +1,4 @@
-//! One input into several files.
+//! Splits one input into several files.
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
-//! `Names`: which keys have been written, as no server loads a file that has a key twice.
+//! `WrittenKeys`: detects duplicate keys, because no server loads a file that has one.
 //!
-//! Most inputs have no such keys, which is found out for less (`convert`). Else, in bounded memory, the digests of all
-//! names are kept as long as they fit. Then the inputs are looked through for the few names that come twice, by way of
-//! temporary files, and only those are watched from there on.
+//! `convert` first tries a cheaper check, which suffices for most inputs. This one keeps a digest
+//! of every name while they fit in memory. After that it finds the few duplicate names through
+//! temporary files, and tracks only those.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -15,7 +15,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::KeyName;
 use crate::inputs::rdb::FirstBytes;
 use crate::model::{Item, Key, digest as value_digest, name_digest};
-use crate::ops::diff::Side;
+use crate::ops::diff::Partitions;
 use crate::ops::selection::Selection;
 use crate::ops::source::Source;
 
@@ -27,7 +27,7 @@ const BYTES_PER_DIGEST: u64 = 48;
 
 /// What is known of a key that is to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum Occurrence {
     /// None of its name was.
     New,
     /// The same one was.
@@ -36,7 +36,7 @@ pub(super) enum Known {
     Other,
 }
 
-pub(super) struct Names<'i> {
+pub(super) struct WrittenKeys<'i> {
     inputs: &'i [&'i Path],
     selection: &'i Selection,
     bound: MemoryBound,
@@ -49,7 +49,7 @@ pub(super) struct Names<'i> {
     repeated: Option<Digests>,
 }
 
-impl<'i> Names<'i> {
+impl<'i> WrittenKeys<'i> {
     /// No key of these inputs has been written.
     pub(super) fn new(
         inputs: &'i [&'i Path],
@@ -69,15 +69,15 @@ impl<'i> Names<'i> {
     }
 
     /// Notes that a wanted key is to be written.
-    pub(super) fn note(&mut self, key: &Key) -> Result<Known, DoctorError> {
+    pub(super) fn note(&mut self, key: &Key) -> Result<Occurrence, DoctorError> {
         let name = name_digest(key);
         if matches!(&self.repeated, Some(repeated) if !repeated.contains(&name)) {
-            return Ok(Known::New);
+            return Ok(Occurrence::New);
         }
         let known = match self.inputs {
             // Of one file, a key that comes twice is worth telling whatever its values are.
-            [_] if self.written.insert(name) => Known::New,
-            [_] => Known::Other,
+            [_] if self.written.insert(name) => Occurrence::New,
+            [_] => Occurrence::Other,
             _ => self.compare(name, value_digest(key)),
         };
         let digests_count = self.written.len() + 2 * self.values.len();
@@ -93,20 +93,20 @@ impl<'i> Names<'i> {
         Ok(known)
     }
 
-    fn compare(&mut self, name: u128, value: u128) -> Known {
+    fn compare(&mut self, name: u128, value: u128) -> Occurrence {
         match self.values.entry(name) {
             Entry::Vacant(place) => {
                 place.insert(value);
-                Known::New
+                Occurrence::New
             }
-            Entry::Occupied(before) if *before.get() == value => Known::Same,
-            Entry::Occupied(_) => Known::Other,
+            Entry::Occupied(before) if *before.get() == value => Occurrence::Same,
+            Entry::Occupied(_) => Occurrence::Other,
         }
     }
 
     /// The names that come twice among the wanted keys of all inputs.
     fn look_ahead(&self) -> Result<Digests, DoctorError> {
-        let mut side = Side::new(self.bound);
+        let mut side = Partitions::new(self.bound);
         for input in self.inputs {
             let source = Source::open(input)?.within(self.bound.half());
             source.for_each(self.interrupt, &mut |item| match item {

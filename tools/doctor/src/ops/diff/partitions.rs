@@ -1,7 +1,7 @@
-//! `Side`: the keys of one input on their way to a comparison, sorted into parts by their names.
+//! `Partitions`: the keys of one input, partitioned by a hash of their names.
 //!
-//! Always holds: a key is in the part of the same number on both sides. Bounded memory: a part that grows
-//! goes to a temporary file without a name.
+//! A key has the same partition number in both inputs. A partition that grows large spills to an
+//! anonymous temporary file.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -20,14 +20,14 @@ const BUFFER_BYTES: usize = 8 * 1024;
 /// What a key takes in a table beside its name.
 const TABLE_BYTES_PER_KEY: u64 = 160;
 
-pub(crate) struct Side {
+pub(crate) struct Partitions {
     parts: Vec<BufWriter<SpooledTempFile>>,
 }
 
 /// A part that is read back.
 pub(crate) struct Records(BufReader<SpooledTempFile>);
 
-impl Side {
+impl Partitions {
     /// No key yet. Both sides together keep a quarter of the bound in memory, and a table as much.
     pub(crate) fn new(bound: MemoryBound) -> Self {
         let parts_bytes = usize::try_from(bound.bytes_max.0 / 8).unwrap_or(usize::MAX);

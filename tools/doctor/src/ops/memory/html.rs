@@ -1,5 +1,5 @@
-//! The memory report as one HTML page: no script, no image, no font, nothing from a network. It is laid
-//! out in percentages, so that it fits a telephone as well as a wide screen.
+//! Renders the memory report as one self-contained HTML page, with no scripts, images or fonts. The
+//! layout uses percentages, so it fits any screen.
 
 use std::fmt::Write as _;
 

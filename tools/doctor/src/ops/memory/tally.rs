@@ -1,7 +1,7 @@
-//! Sums over all keys and the largest of them.
+//! Totals over all keys, and the largest keys.
 //!
-//! Always holds: memory does not grow with the number of keys; prefixes beyond a bound are summed up
-//! together, and said to be.
+//! Memory use does not grow with the number of keys: prefixes beyond a limit are reported as one
+//! group.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;

@@ -1,4 +1,4 @@
-//! The memory report as text and as CSV.
+//! Renders the memory report as text or CSV.
 
 use std::fmt::Write as _;
 

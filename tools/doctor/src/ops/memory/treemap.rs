@@ -1,7 +1,7 @@
-//! Rectangles whose areas are as some weights, as near to squares as a simple rule gives.
+//! Lays out nearly square rectangles with areas proportional to given weights.
 //!
-//! The rule: of the weights, the largest first, a row is filled along the shorter side of what is left
-//! as long as that makes its rectangles more square (Bruls, Huizing and van Wijk, "Squarified treemaps").
+//! Starting with the largest weight, it fills a row along the shorter side of the remaining space
+//! while that improves the aspect ratios (Bruls, Huizing and van Wijk, "Squarified treemaps").
 
 /// A rectangle in parts of the whole, 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq)]

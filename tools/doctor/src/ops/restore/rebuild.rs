@@ -1,4 +1,4 @@
-//! Rebuilds a state: loads the newest snapshot that is old enough and whole, and executes the log behind it.
+//! Loads the newest intact snapshot from before the target, and replays the log after it.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -13,7 +13,7 @@ use holdfast_wal::archive::{ArchivedSegment, History};
 use holdfast_wal::{Entry, GroupId, WalError};
 
 use super::report::{Restored, Snapshot};
-use super::{OnDamage, Until, Wish};
+use super::{OnDamage, RestoreOptions, Until};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::{Interrupt, Progress};
@@ -21,7 +21,7 @@ use crate::base::report::shown_path;
 use crate::inputs::aof::build::Build;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::log::origin::{is_damaged, last_index};
-use crate::inputs::log::snapshot_position::{Fields, Place};
+use crate::inputs::log::snapshot_position::{SnapshotFields, SnapshotPosition};
 use crate::inputs::log::{End, KIND_PROPOSAL, LogSummary, Origin, may_go_on};
 use crate::inputs::rdb::{self, Method, RepairPaths};
 use crate::model::{ImageError, Item, read_image_and_fields};
@@ -56,7 +56,7 @@ impl State {
     /// In words, what is wrong with it; in the outer result, the wish to stop.
     fn load(
         path: &Path,
-        place: &Place,
+        place: &SnapshotPosition,
         bound: MemoryBound,
         interrupt: &Interrupt,
     ) -> Result<Result<Self, String>, DoctorError> {
@@ -124,7 +124,7 @@ fn load_into(build: &mut Build, path: &Path, interrupt: &Interrupt) -> Result<()
     let stream = BufReader::with_capacity(BUFFER_BYTES, file);
     let mut reader = RdbReader::new(stream, Some(size)).map_err(ImageError::Format)?;
     let progress = Progress::new("Loading", size, interrupt);
-    let mut fields = Fields::default();
+    let mut fields = SnapshotFields::default();
     let mut keys = 0;
     let mut put = |item| {
         keys += u64::from(matches!(item, Item::Key(_)));
@@ -147,13 +147,13 @@ fn load_into(build: &mut Build, path: &Path, interrupt: &Interrupt) -> Result<()
     Ok(())
 }
 
-/// Rebuilds what `wish` asks for, as far as possible.
+/// Rebuilds what `options` asks for, as far as possible.
 ///
 /// # Errors
 /// If there is nothing to begin with.
 pub(super) fn rebuild(
     origin: &Origin,
-    wish: &Wish,
+    options: &RestoreOptions,
     interrupt: &Interrupt,
 ) -> Result<(State, Restored), DoctorError> {
     let history = origin.history()?;
@@ -167,15 +167,21 @@ pub(super) fn rebuild(
             "{path} is no snapshot of this log, or its beginning is damaged"
         ));
     }
-    let mut state = begin(origin, wish, &mut restored, interrupt)?;
-    let ended = execute(&history, &mut state, wish.until, &mut restored, interrupt)?;
-    if let Ended::Diverged { index, why } = &ended {
+    let mut state = begin(origin, options, &mut restored, interrupt)?;
+    let ended = execute(
+        &history,
+        &mut state,
+        options.until,
+        &mut restored,
+        interrupt,
+    )?;
+    if let ReplayEnd::Diverged { index, why } = &ended {
         restored.missing.push(why.clone());
-        if wish.on_damage == OnDamage::KeepWhatIsBefore && *index > 0 {
+        if options.on_damage == OnDamage::KeepWhatIsBefore && *index > 0 {
             // A batch that fails half-way leaves a state that never was: the one before it is built anew.
-            let before = Wish {
+            let before = RestoreOptions {
                 until: Until::Index(*index - 1),
-                ..wish.clone()
+                ..options.clone()
             };
             let (state, mut again) = rebuild(origin, &before, interrupt)?;
             again.missing.append(&mut restored.missing);
@@ -183,19 +189,19 @@ pub(super) fn rebuild(
         }
     }
     // The whole log is read for it: only where something depends on it.
-    let needs_end = !matches!(wish.until, Until::Index(_)) || origin.is_of_cluster();
+    let needs_end = !matches!(options.until, Until::Index(_)) || origin.is_of_cluster();
     let live = needs_end.then(|| origin.live(interrupt)).flatten();
-    match (ended, wish.until) {
+    match (ended, options.until) {
         (_, Until::Index(index)) if state.index < index => {
             restored
                 .missing
                 .push(format!("index {index} is not reached"));
         }
-        (Ended::AtEnd { .. }, Until::TimeMs(_)) if origin.is_archive_alone() => {
+        (ReplayEnd::AtEnd { .. }, Until::TimeMs(_)) if origin.is_archive_alone() => {
             let what = "the archive ends before that time, and the log that goes on is not there";
             restored.missing.push(what.to_owned());
         }
-        (Ended::AtEnd { reason }, Until::TimeMs(_) | Until::End) => {
+        (ReplayEnd::AtEnd { reason }, Until::TimeMs(_) | Until::End) => {
             if live.as_ref().is_some_and(|live| live.end != End::Clean) {
                 let reason = format!("the log ends there: {reason}");
                 restored.notes.push(reason);
@@ -222,12 +228,12 @@ pub(super) fn rebuild(
 /// The newest state that is old enough: a snapshot, or none.
 fn begin(
     origin: &Origin,
-    wish: &Wish,
+    options: &RestoreOptions,
     restored: &mut Restored,
     interrupt: &Interrupt,
 ) -> Result<State, DoctorError> {
     for (path, place) in origin.snapshots() {
-        let is_old_enough = match wish.until {
+        let is_old_enough = match options.until {
             Until::Index(index) => place.index <= index,
             Until::TimeMs(time_ms) => place.time_ms <= time_ms,
             Until::End => true,
@@ -235,9 +241,9 @@ fn begin(
         if !is_old_enough {
             continue;
         }
-        let loaded = match State::load(path, place, wish.bound, interrupt)? {
-            Err(what) if wish.on_damage == OnDamage::KeepWhatIsBefore => {
-                mended(path, place, wish.bound, restored, interrupt)?.ok_or(what)
+        let loaded = match State::load(path, place, options.bound, interrupt)? {
+            Err(what) if options.on_damage == OnDamage::KeepWhatIsBefore => {
+                mended(path, place, options.bound, restored, interrupt)?.ok_or(what)
             }
             loaded => loaded,
         };
@@ -257,13 +263,13 @@ fn begin(
             }
         }
     }
-    Ok(State::empty(wish.bound, interrupt))
+    Ok(State::empty(options.bound, interrupt))
 }
 
 /// The state of a damaged snapshot whose checksum tells what was changed, so that nothing of it is lost.
 fn mended(
     path: &Path,
-    place: &Place,
+    place: &SnapshotPosition,
     bound: MemoryBound,
     restored: &mut Restored,
     interrupt: &Interrupt,
@@ -288,7 +294,7 @@ fn mended(
 }
 
 /// How the execution of a log ended.
-enum Ended {
+enum ReplayEnd {
     /// With what was asked for, or where `Restored::missing` says.
     AsAsked,
     /// As there is no more, or nothing that can be read.
@@ -304,13 +310,13 @@ fn execute(
     until: Until,
     restored: &mut Restored,
     interrupt: &Interrupt,
-) -> Result<Ended, DoctorError> {
+) -> Result<ReplayEnd, DoctorError> {
     let last = match until {
         Until::Index(index) => index,
         Until::TimeMs(_) | Until::End => u64::MAX,
     };
     if state.index >= last {
-        return Ok(Ended::AsAsked);
+        return Ok(ReplayEnd::AsAsked);
     }
     let mut stop = None;
     let visited = history.for_each_entry(GROUP, state.index + 1..=last, |entry| {
@@ -322,10 +328,10 @@ fn execute(
     });
     Ok(match (stop, visited) {
         (Some(Stop::Failed(error)), _) => return Err(error),
-        (Some(Stop::Later), _) => Ended::AsAsked,
-        (Some(Stop::Diverged { index, why }), _) => Ended::Diverged { index, why },
-        (None, Ok(end)) if end.last_index == Some(last) => Ended::AsAsked,
-        (None, Ok(end)) => Ended::AtEnd { reason: end.reason },
+        (Some(Stop::Later), _) => ReplayEnd::AsAsked,
+        (Some(Stop::Diverged { index, why }), _) => ReplayEnd::Diverged { index, why },
+        (None, Ok(end)) if end.last_index == Some(last) => ReplayEnd::AsAsked,
+        (None, Ok(end)) => ReplayEnd::AtEnd { reason: end.reason },
         (None, Err(error)) => {
             restored.missing.push(match error {
                 WalError::OutOfOrder {
@@ -335,7 +341,7 @@ fn execute(
                 }
                 error => error.to_string(),
             });
-            Ended::AsAsked
+            ReplayEnd::AsAsked
         }
     })
 }

@@ -1,4 +1,4 @@
-//! What was rebuilt, from what, and what is missing of what was asked for.
+//! The report of a restore: its sources, the state reached, and what is missing.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

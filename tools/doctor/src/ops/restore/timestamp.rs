@@ -1,4 +1,5 @@
-//! Points in time as people write them: Unix seconds or, as reports have them, milliseconds; or a date and time in UTC.
+//! Parses a point in time: Unix seconds, Unix milliseconds as reports print them, or a UTC date and
+//! time.
 
 const MS_PER_SECOND: i64 = 1000;
 const SECONDS_PER_DAY: i64 = 86_400;

@@ -1,4 +1,4 @@
-//! What plans drop and doubt.
+//! Tests of what a plan drops, and which keys it marks as suspect.
 
 use super::*;
 use crate::inputs::rdb::hash_of;
@@ -14,7 +14,7 @@ fn command(line: &str) -> String {
 }
 
 fn plan(text: &str) -> Plan {
-    let plan = Plan::of(text.as_bytes(), 0, Doubt::default(), &mut |_| Ok(()));
+    let plan = Plan::of(text.as_bytes(), 0, SuspectKeys::default(), &mut |_| Ok(()));
     plan.expect("nobody stops it")
 }
 
@@ -66,7 +66,7 @@ fn the_keys_of_a_damaged_command_are_suspect_until_they_are_set_anew() {
 
 #[test]
 fn what_commands_make_of_lost_keys_is_suspect() {
-    let mut doubt = Doubt::default();
+    let mut doubt = SuspectKeys::default();
     doubt.lose_unnamed([hash_of(&(0u64, b"known"))].into_iter().collect());
     let lines = [
         "SELECT 0",

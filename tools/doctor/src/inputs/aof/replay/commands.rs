@@ -1,5 +1,5 @@
-//! A state as the commands that build it up: on their way to temporary files and back, or into a keyspace
-//! with more databases.
+//! Turns a replayed state back into commands, to spill it to temporary files or to move it into a
+//! keyspace with more databases.
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::Entry;

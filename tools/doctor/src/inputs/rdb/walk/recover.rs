@@ -1,5 +1,5 @@
-//! What happens at damage: where reading goes on, what is kept of the record that it is in, and how far
-//! its neighbours are to be trusted.
+//! Handles damage during a walk: where to resume, what to salvage of the damaged record, and how
+//! far to trust its neighbours.
 
 use std::io::{Read, Seek};
 
