@@ -21,9 +21,9 @@ use crate::base::error::DoctorError;
 pub use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 
-/// Looks into RDB, AOF and Holdfast files offline, and repairs them.
+/// Check, inspect, convert and repair RDB, AOF and Holdfast files offline.
 ///
-/// Inputs are recognised by their content and are never written to.
+/// Inputs are recognised by their content and are never modified.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast-doctor", version, after_help = EXIT_STATUS)]
 pub struct Cli {
@@ -40,37 +40,37 @@ Examples:
   holdfast-doctor memory dump.rdb --as html --output memory.html
 
 Exit status:
-  0  good, or nothing lost
-  1  damaged, or something lost
-  2  wrong usage
-  3  a file of a kind or version that is not supported
-  4  nothing could be done";
+  0  the input is intact, or nothing was lost
+  1  the input is damaged, or data was lost
+  2  invalid command line
+  3  unsupported file type or version
+  4  the operation failed";
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Checks every byte of a file and says what each server would do with it
+    /// Validate a file and predict what each server would do with it
     Check(check::CheckArguments),
-    /// Shows what is in a file: a summary, keys, one key, one place
+    /// Show a summary of a file, its keys, one key, or the data at an offset
     Inspect(inspect::InspectArguments),
-    /// Writes the keys of a file in another form
+    /// Convert a file to another format, optionally filtering its keys
     #[command(visible_alias = "filter")]
     Convert(convert::ConvertArguments),
-    /// Writes the keys of a file into several, by hash slot, type or pattern
+    /// Split a file by hash slot, type or key pattern
     Split(merge::SplitArguments),
-    /// Writes the keys of several files into one
+    /// Merge several files into one
     Merge(merge::MergeArguments),
-    /// Compares the keys of two files of any kinds
+    /// Compare the keys of two files of any format
     Diff(diff::DiffArguments),
-    /// Estimates the memory that keys take in a server
+    /// Estimate the memory that the keys take in a server
     Memory(memory::MemoryArguments),
-    /// Writes the manual pages
+    /// Write the manual pages
     Man(man::ManArguments),
-    /// Prints what a shell needs to complete command lines
+    /// Print a shell completion script
     Completions(man::CompletionsArguments),
-    /// Writes what can be saved of a damaged file into a new one
+    /// Write the recoverable data of a damaged file to a new one
     Repair(repair::RepairArguments),
-    /// Rebuilds a state of the past from a snapshot and Holdfast's log
+    /// Restore a point in time from a snapshot and Holdfast's log
     Restore(restore::RestoreArguments),
 }
 

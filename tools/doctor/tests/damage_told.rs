@@ -83,7 +83,7 @@ fn a_summary_of_damaged_files_says_so_and_so_does_its_status() {
         }
         let (status, said) = summed_up();
         assert_eq!(status, Some(1), "{damage}: {said}");
-        assert!(said.contains("1 places are damaged"), "{damage}: {said}");
+        assert!(said.contains("1 damaged ranges"), "{damage}: {said}");
     }
 }
 
@@ -174,7 +174,10 @@ fn a_lost_end_is_a_loss_whose_size_nobody_knows() {
     fs::write(folder.path().join("in.rdb"), bytes).expect("a file");
     let repaired = doctor(&["repair", "in.rdb"], folder.path());
     assert_eq!(repaired.status.code(), Some(1), "{repaired:?}");
-    assert!(text(&repaired).contains("nobody can tell"), "{repaired:?}");
+    assert!(
+        text(&repaired).contains("the number of lost keys is unknown"),
+        "{repaired:?}"
+    );
 }
 
 #[test]
@@ -268,5 +271,5 @@ fn a_folder_of_something_else_is_told_from_one_that_cannot_be_read() {
     let answer = doctor(&["check", "."], folder.path());
     assert_eq!(answer.status.code(), Some(3), "{answer:?}");
     let said = String::from_utf8_lossy(&answer.stderr).into_owned();
-    assert!(said.contains("neither an RDB file"), "{said}");
+    assert!(said.contains("contains no RDB file"), "{said}");
 }

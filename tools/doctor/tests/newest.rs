@@ -97,8 +97,8 @@ fn what_commands_cannot_take_over_of_the_image_before_them_is_listed_as_lost() {
         assert_eq!(status, Some(1), "{form}: {said}");
         assert!(said.contains("3 keys written"), "{form}: {said}");
         for lost in [
-            "what modules keep beside keys (KEY_META), of 1 keys from text on",
-            "what streams remember of their producers (IDMP), of 1 keys from stream on",
+            "what modules keep beside keys (KEY_META), in 1 keys starting with text",
+            "what streams remember of their producers (IDMP), in 1 keys starting with stream",
         ] {
             assert!(said.contains(lost), "{form}: {said}");
         }

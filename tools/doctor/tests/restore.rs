@@ -270,7 +270,7 @@ fn a_check_says_what_a_node_would_refuse() {
     let newest = world.snapshots().pop().expect("snapshots");
     let bytes = fs::read(&newest).expect("a snapshot");
     fs::write(&newest, &bytes[..bytes.len() / 2]).expect("cut");
-    assert!(found().contains("passes over this snapshot"), "{}", found());
+    assert!(found().contains("skips this snapshot"), "{}", found());
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn without_a_snapshot_an_archive_that_begins_late_gives_nothing() {
     let origin = Origin::open(&world.data, None, &[]).expect("a data directory");
     let refused = run(&origin, &wish(Until::End)).expect_err("the log begins late");
     let text = refused.with_causes();
-    assert!(text.contains("entry 1 is in no file"), "{text}");
+    assert!(text.contains("entry 1 is missing"), "{text}");
     // With the archive, the log goes back to the beginning.
     let restored = run(&open(&world.data, &world.archive), &wish(Until::End)).expect("all of it");
     assert_eq!(restored.snapshot, None);

@@ -25,7 +25,7 @@ pub enum DoctorError {
     },
     /// An output would replace something.
     #[error(
-        "{} exists; the doctor never replaces a file, choose another output",
+        "{} exists; the doctor never overwrites a file, so choose another output",
         shown_path(path)
     )]
     OutputExists {
@@ -41,7 +41,7 @@ pub enum DoctorError {
         what: String,
     },
     /// An option was given that is not for such an input.
-    #[error("{option} is not for {kind}, which {} is", shown_path(path))]
+    #[error("{option} does not apply to {kind}, which {} is", shown_path(path))]
     WrongOption {
         /// The option.
         option: &'static str,
@@ -51,7 +51,7 @@ pub enum DoctorError {
         kind: &'static str,
     },
     /// Two outputs would be one file.
-    #[error("{} is named for two outputs", shown_path(path))]
+    #[error("{} is given for two different outputs", shown_path(path))]
     SameOutput {
         /// Its name.
         path: PathBuf,

@@ -34,10 +34,10 @@ impl FromStr for Bytes {
         let digits = text.trim_end_matches(|last: char| shift > 0 && last.is_ascii_alphabetic());
         let number: u64 = digits
             .parse()
-            .map_err(|_| "a size is a number and K, M, G or T".to_owned())?;
+            .map_err(|_| "expected a number followed by K, M, G or T".to_owned())?;
         match number.checked_mul(1 << shift) {
             Some(bytes) if bytes >= BYTES_MIN => Ok(Self(bytes)),
-            _ => Err("the least is 16M".to_owned()),
+            _ => Err("the minimum is 16M".to_owned()),
         }
     }
 }
@@ -56,8 +56,8 @@ impl fmt::Display for Bytes {
 /// A bound on the memory that keys take.
 #[derive(Args, Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBound {
-    /// How much memory keys may take when commands are executed or files compared, as in 512M;
-    /// what does not fit goes to temporary files (in TMPDIR)
+    /// Memory limit for keys while replaying commands or comparing files, such as 512M;
+    /// the rest spills to temporary files in TMPDIR
     #[arg(long = "memory", value_name = "SIZE", default_value = BYTES_DEFAULT)]
     pub bytes_max: Bytes,
 }

@@ -33,7 +33,7 @@ impl Interrupt {
             flag::register_conditional_shutdown(signal, STATUS_INTERRUPTED, Arc::clone(&options.0))
                 .and_then(|_| flag::register(signal, Arc::clone(&options.0)))
                 .map_err(DoctorError::io(
-                    "listen to signals as",
+                    "install signal handlers for",
                     "this process".as_ref(),
                 ))?;
         }

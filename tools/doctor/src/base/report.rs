@@ -157,7 +157,7 @@ pub fn suspects_text(named: &[KeyName], count: u64) -> String {
         left = left.saturating_sub(1);
     }
     if left > 0 {
-        let _ = writeln!(text, "suspect: {left} more; --report FILE names them");
+        let _ = writeln!(text, "suspect: {left} more; --report FILE lists them");
     }
     text
 }

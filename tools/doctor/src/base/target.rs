@@ -107,10 +107,10 @@ impl fmt::Display for Verdict {
             } => {
                 write!(out, "loads {keys} keys")?;
                 if *expired > 0 {
-                    write!(out, ", drops {expired} whose time is over")?;
+                    write!(out, ", drops {expired} expired")?;
                 }
                 if *empty > 0 {
-                    write!(out, ", skips {empty} without elements")?;
+                    write!(out, ", skips {empty} empty")?;
                 }
                 Ok(())
             }
@@ -137,7 +137,7 @@ mod tests {
                 empty: 0,
             },
         };
-        let want = "Redis 7.0: loads 5 keys, drops 1 whose time is over";
+        let want = "Redis 7.0: loads 5 keys, drops 1 expired";
         assert_eq!(verdict.to_string(), want);
         let json = serde_json::to_value(&verdict).expect("plain");
         assert_eq!(json["target"], "redis-7.0");

@@ -26,7 +26,7 @@ Examples:
 pub struct CheckArguments {
     /// The file to check
     pub input: PathBuf,
-    /// Prints the report as JSON
+    /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
@@ -93,10 +93,10 @@ fn examine(
 fn what_helps(path: &Path, kind: InputKind) -> &'static str {
     match kind {
         InputKind::Unknown if path.is_dir() => {
-            ": it has neither an RDB file nor append-only files nor a log of Holdfast in it"
+            ": it contains no RDB file, append-only files or Holdfast log"
         }
         InputKind::Unknown => {
-            "; if it was an RDB file whose beginning is lost, `holdfast-doctor repair` looks for keys in it"
+            "; if it is an RDB file that lost its beginning, `holdfast-doctor repair` can search it for keys"
         }
         _ => "",
     }
@@ -110,9 +110,9 @@ fn image_beside(path: &Path) -> Option<Finding> {
         offset: 0,
         end: None,
         severity: Severity::Note,
-        expected: "append-only files alone".to_owned(),
+        expected: "only append-only files".to_owned(),
         found:
-            "an RDB file, which servers load instead where `appendonly` is no: check it by itself"
+            "an RDB file too, which servers load instead with `appendonly no`; check it separately"
                 .to_owned(),
         keys: Vec::new(),
     })

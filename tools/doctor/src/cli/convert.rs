@@ -15,9 +15,9 @@ use crate::ops::convert::{Conversion, Converted};
 use crate::ops::selection::{Selection, is_standard_output};
 
 const EXAMPLES: &str = "\
-What the form cannot hold is listed, and then the status is 1. In JSON each byte is the character of its number, U+0000
-to U+00FF: a name in UTF-8 has one character for each of its bytes. Values of modules stay in RDB files, which servers
-load only with the module.
+Data that the format cannot hold is listed, and the exit status is then 1. In JSON, each byte
+becomes one character from U+0000 to U+00FF, also in UTF-8 text. Module values are kept in RDB
+files, which a server can load only with that module.
 
 Examples:
   holdfast-doctor convert dump.rdb --to rdb9 --output for-all.rdb
@@ -31,7 +31,7 @@ Examples:
 pub struct ConvertArguments {
     /// The file or directory to read
     pub input: PathBuf,
-    /// The form to write
+    /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
     pub to: Form,
     /// The file to write; `-` is standard output

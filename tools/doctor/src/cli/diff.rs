@@ -13,7 +13,7 @@ use crate::ops::diff;
 use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
-The status is 1 if they differ.
+The exit status is 1 if the inputs differ.
 
 Examples:
   holdfast-doctor diff before.rdb after.rdb
@@ -27,7 +27,7 @@ pub struct DiffArguments {
     pub first: PathBuf,
     /// The second file or directory
     pub second: PathBuf,
-    /// Prints the difference as JSON
+    /// Print the differences as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]

@@ -24,8 +24,8 @@ use crate::ops::selection::slot_range;
 use crate::ops::source::Source;
 
 const EXAMPLES: &str = "\
-Names of keys are given as they are shown: \\x00 stands for a byte. Sizes and encodings are those in the file; of keys
-that stand in it as commands or text, those in the memory of Redis 7.
+Write key names as they are printed: \\x00 stands for one byte. For RDB files, sizes and encodings
+are those in the file. For other inputs they are estimates of Redis 7's memory.
 
 Examples:
   holdfast-doctor inspect dump.rdb
@@ -38,24 +38,24 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct InspectArguments {
-    /// The file or directory to look into
+    /// The file or directory to inspect
     pub input: PathBuf,
-    /// Lists keys
+    /// List the keys
     #[arg(long, conflicts_with_all = ["key", "offset", "commands"])]
     pub keys: bool,
-    /// Shows this key in full
+    /// Show this key with its whole value
     #[arg(long, value_name = "NAME", conflicts_with_all = ["offset", "commands"])]
     pub key: Option<String>,
-    /// Shows the bytes around this offset, and what they are, field by field
+    /// Decode the bytes around this offset, field by field
     #[arg(long, value_name = "BYTE", conflicts_with = "commands")]
     pub offset: Option<u64>,
-    /// Of append-only files and logs, lists the commands with their places
+    /// List the commands of an append-only file or log, with their positions
     #[arg(long, conflicts_with = "json")]
     pub commands: bool,
-    /// Prints JSON; of lists, one key a line
+    /// Print JSON; with --keys, one key per line
     #[arg(long, conflicts_with = "offset")]
     pub json: bool,
-    /// Only keys that this pattern matches, as in KEYS
+    /// Only keys that match this glob pattern, as in KEYS
     #[arg(long, value_name = "GLOB", requires = "keys")]
     pub pattern: Option<String>,
     /// Only values of this type
@@ -64,19 +64,19 @@ pub struct InspectArguments {
     /// Only this database
     #[arg(long, visible_alias = "db", value_name = "NUMBER")]
     pub database: Option<u64>,
-    /// Only keys of these hash slots, as in 0-8191
+    /// Only keys in these hash slots, such as 0-8191
     #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", requires = "keys", value_parser = slot_range)]
     pub slots: Option<(u16, u16)>,
-    /// Only keys of at least so many bytes: in an RDB file, else in memory
+    /// Only keys of at least this size (in the file for RDB, otherwise in memory)
     #[arg(long, value_name = "BYTES", default_value_t = 0, requires = "keys")]
     pub min_bytes: u64,
-    /// Only keys that expire
+    /// Only keys with a TTL
     #[arg(long, requires = "keys", conflicts_with = "persistent")]
     pub expiring: bool,
-    /// Only keys that never expire
+    /// Only keys without a TTL
     #[arg(long, requires = "keys")]
     pub persistent: bool,
-    /// Only keys that expire within so many seconds from now
+    /// Only keys that expire within this many seconds
     #[arg(long, value_name = "SECONDS", requires = "keys")]
     pub max_ttl: Option<u32>,
     #[command(flatten)]
@@ -121,7 +121,7 @@ fn show(
         return match (kind.is_append_only(), kind.is_of_log()) {
             (true, _) => aof::list_commands(path, interrupt, out),
             (_, true) => log::list_commands(path, interrupt, out),
-            _ => Err(unsupported("holds no commands")),
+            _ => Err(unsupported("contains no commands")),
         };
     }
     if let Some(offset) = arguments.offset {
@@ -129,7 +129,7 @@ fn show(
             InputKind::Aof => aof::show_offset(path, offset, out),
             _ if is_rdb => rdb::show_offset(path, offset, out),
             _ => Err(unsupported(
-                "has no offsets to look at: name an RDB file or one append-only file",
+                "--offset needs an RDB file or a single append-only file",
             )),
         };
     }
@@ -161,7 +161,7 @@ fn show_summary(
     if let Some(undone) = Undone::of_kind(path, kind)? {
         let Finding { offset, found, .. } = undone.finding(path);
         note(&format!(
-            "a DUMP payload, damaged at byte {offset}: {found}; shown as it was"
+            "a DUMP payload, damaged at byte {offset}: {found}; shown after correction"
         ));
         let image = AsImage::of_undone(path, &undone)?;
         summarise_value(arguments, &image, interrupt, out)?;
@@ -170,7 +170,7 @@ fn show_summary(
     if kind == InputKind::RdbWithoutHeader {
         return Err(DoctorError::NothingDone {
             path: path.to_path_buf(),
-            what: "its header is lost; repair it first".to_owned(),
+            what: "its header is missing; repair it first".to_owned(),
         });
     }
     let (text, json, outcome) = match kind {
@@ -229,7 +229,7 @@ fn for_each_key(
     source.for_each(interrupt, &mut |item| match item {
         Item::Key(key) => each(&key),
         Item::Note(what) => {
-            note(&format!("left out: {what}"));
+            note(&format!("omitted: {what}"));
             Ok(())
         }
         Item::Function(_) | Item::Beside(_) => Ok(()),

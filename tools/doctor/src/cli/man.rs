@@ -30,7 +30,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = MAN_EXAMPLES)]
 pub struct ManArguments {
-    /// The folder to write the pages to, one for each subcommand; those that are there are not replaced
+    /// The directory for the pages, one per subcommand; existing pages are not replaced
     pub output: PathBuf,
 }
 

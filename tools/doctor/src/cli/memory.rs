@@ -24,13 +24,13 @@ Examples:
 /// How to write a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Human-readable text
     Text,
     /// Comma-separated values
     Csv,
     /// JSON
     Json,
-    /// One page with charts, which needs no network
+    /// A self-contained page with charts
     Html,
 }
 
@@ -40,19 +40,19 @@ pub enum Format {
 pub struct MemoryArguments {
     /// The file or directory to read
     pub input: PathBuf,
-    /// How to write the report
+    /// The report format
     #[arg(long = "as", value_enum, default_value_t = Format::Text)]
     pub format: Format,
-    /// The file to write it to, instead of standard output
+    /// Write the report to this file instead of standard output
     #[arg(long, value_name = "PATH")]
     pub output: Option<PathBuf>,
-    /// What ends a prefix in the names of keys
+    /// The separator between the parts of a key name
     #[arg(long, default_value = ":")]
     pub delimiter: String,
-    /// How many parts a prefix has
+    /// The number of name parts in a prefix
     #[arg(long, default_value_t = 1)]
     pub depth: usize,
-    /// How many of the largest keys to name
+    /// The number of largest keys to list
     #[arg(long, default_value_t = 20)]
     pub largest: usize,
     #[command(flatten)]

@@ -16,14 +16,14 @@ use crate::ops::convert::{self, Division};
 use crate::ops::selection::Selection;
 
 const MERGE_EXAMPLES: &str = "\
-A key that several inputs have is taken from the first of them, and counted as lost from the others.
+If several inputs have the same key, the first one wins and the others count as lost.
 
 Examples:
   holdfast-doctor merge shard-1.rdb shard-2.rdb --output all.rdb --to rdb10";
 
 const SPLIT_EXAMPLES: &str = "\
-The files are PREFIX-0.rdb, PREFIX-1.rdb and so on, PREFIX-rest.rdb for what no pattern matches, and PREFIX-hash.rdb
-and so on for types.
+The outputs are named PREFIX-0.rdb, PREFIX-1.rdb and so on. Keys that match no pattern go to
+PREFIX-rest.rdb. With --by-type the names are PREFIX-hash.rdb and so on.
 
 Examples:
   holdfast-doctor split dump.rdb --parts 3 --output-prefix shard --to rdb10
@@ -37,7 +37,7 @@ pub struct MergeArguments {
     /// The files or directories to read
     #[arg(required = true)]
     pub inputs: Vec<PathBuf>,
-    /// The form to write
+    /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
     pub to: Form,
     /// The file to write; `-` is standard output
@@ -58,19 +58,19 @@ pub struct MergeArguments {
 pub struct SplitArguments {
     /// The file or directory to read
     pub input: PathBuf,
-    /// Into so many files, each with an even share of the hash slots
+    /// Split into this many files, dividing the hash slots evenly
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub parts: Option<u16>,
-    /// Into a file for each type that occurs
+    /// Split into one file per type
     #[arg(long)]
     pub by_type: bool,
-    /// Into a file for the keys that this pattern matches, as in KEYS, and one for the others; may be given several times
+    /// Split into one file per glob pattern, and one for the remaining keys; repeatable
     #[arg(long, value_name = "GLOB")]
     pub by_pattern: Vec<String>,
-    /// The form to write
+    /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
     pub to: Form,
-    /// What the files' names begin with
+    /// The prefix of the output file names
     #[arg(long, value_name = "PATH")]
     pub output_prefix: PathBuf,
     #[command(flatten)]

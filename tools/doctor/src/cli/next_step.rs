@@ -17,14 +17,14 @@ const RUN: &str = "run: ";
 pub(super) fn after_rebuild(output: &Path) -> String {
     let output = quoted(output, "");
     format!(
-        "a new data directory begins with it by\n{RUN}holdfast --import {output} --dir NEW-DIRECTORY\n"
+        "to import it into a new data directory:\n{RUN}holdfast --import {output} --dir NEW-DIRECTORY\n"
     )
 }
 
 /// The command that repairs a damaged input.
 pub(super) fn after_check(path: &Path, kind: InputKind) -> Result<String, DoctorError> {
     if kind == InputKind::Empty {
-        return Ok("there is nothing in it to save: look for a copy\n".to_owned());
+        return Ok("nothing can be recovered from it; restore a backup\n".to_owned());
     }
     let is_aof = kind.is_append_only();
     let (place, option) = match is_aof {
@@ -35,7 +35,7 @@ pub(super) fn after_check(path: &Path, kind: InputKind) -> Result<String, Doctor
     let is_of_kind = is_aof || matches!(kind, InputKind::Rdb | InputKind::RdbWithoutHeader);
     let ending = if is_of_kind { ".repaired" } else { ".rdb" };
     let (input, output) = (quoted(&place, ""), quoted(&place, ending));
-    let mut text = String::from("what can be saved is written beside it by\n");
+    let mut text = String::from("to write the recoverable data to a new path:\n");
     text += &format!("{RUN}holdfast-doctor repair {input} --output {output}{option}");
     // Suspects of an append-only file stay among the others, as most of them are whole.
     if is_of_kind && !is_aof {
@@ -43,8 +43,7 @@ pub(super) fn after_check(path: &Path, kind: InputKind) -> Result<String, Doctor
     }
     text += "\n";
     if is_aof {
-        text += "(without --past-damage, all that stands behind the first damage is left out; with --suspects PATH,\n\
-                 keys whose value may be another than it was go there instead)\n";
+        text += "(without --past-damage, everything after the first damage is omitted; with --suspects PATH,\nkeys whose values may be wrong are written there instead)\n";
     }
     Ok(text)
 }
@@ -57,15 +56,12 @@ pub(super) fn after_rdb_repair(place: &Path, report: &RepairReport, paths: &Repa
         (Some(_), Some(suspects)) if keys.suspect > 0 => {
             let inspected = quoted(suspects, "");
             format!(
-                "no key is certain, so only the suspects were written; look at them by\n\
-                 {RUN}holdfast-doctor inspect {inspected} --keys\n\
-                 and if they are better than nothing:\n{}",
+                "all keys are suspect, so only the suspects were written; to list them:\n{RUN}holdfast-doctor inspect {inspected} --keys\nif you decide to use them:\n{}",
                 after_repair(place, suspects)
             )
         }
         (Some(_), _) if keys.suspect > 0 => {
-            "no key is certain, so nothing was written; --suspects PATH takes the others\n"
-                .to_owned()
+            "all keys are suspect, so nothing was written; --suspects PATH saves them\n".to_owned()
         }
         _ => String::new(),
     }
@@ -77,9 +73,7 @@ pub(super) fn after_repair(place: &Path, output: &Path) -> String {
     let kept = quoted(place, ".damaged");
     let output = quoted(output, "");
     format!(
-        "with the server stopped, it is put in its place by\n\
-         {RUN}mv -n {input} {kept}\n\
-         {RUN}mv -n {output} {input}\n"
+        "to put it in place, stop the server first:\n{RUN}mv -n {input} {kept}\n{RUN}mv -n {output} {input}\n"
     )
 }
 

@@ -25,7 +25,7 @@ use crate::ops::restore::{self, OnDamage, Until};
 use serde::Serialize;
 
 const EXAMPLES: &str = "\
-Without --output, --suspects and --report nothing is written; what a repair would do is printed.
+Without --output, --suspects or --report this is a dry run: it prints what a repair would do.
 
 Examples:
   holdfast-doctor repair dump.rdb
@@ -40,7 +40,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RepairArguments {
-    /// The damaged file; it is only read
+    /// The damaged file or directory; it is never modified
     pub input: PathBuf,
     /// The file to write the good keys to
     #[arg(long, value_name = "PATH")]
@@ -51,19 +51,19 @@ pub struct RepairArguments {
     /// The file to write the loss report to, as JSON
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// The form to write, where the server that is to load it is another than the one that wrote the input
+    /// Convert the output to this format, to load it into a different server
     #[arg(long, value_enum)]
     pub to: Option<Form>,
-    /// Of Holdfast's data directories, the directory of archives (log-archive-dir)
+    /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub archive: Option<PathBuf>,
-    /// Of append-only files, keeps what stands behind damage too, and drops the damaged commands only
+    /// For append-only files: drop only the damaged commands, and keep those after them
     #[arg(long)]
     pub past_damage: bool,
-    /// Of append-only files, ends before the last FLUSHALL or FLUSHDB
+    /// For append-only files: stop before the last FLUSHALL or FLUSHDB
     #[arg(long)]
     pub before_flush: bool,
-    /// Of append-only files with timestamps, ends after this Unix second
+    /// For append-only files with timestamps: stop after this Unix second
     #[arg(long, value_name = "SECONDS")]
     pub until: Option<i64>,
     #[command(flatten)]
@@ -91,7 +91,7 @@ pub(crate) fn run(
         InputKind::Empty => {
             return Err(DoctorError::NothingDone {
                 path: path.clone(),
-                what: "it is empty: there is nothing in it to save, look for a copy".to_owned(),
+                what: "it is empty, so nothing can be recovered; restore a backup".to_owned(),
             });
         }
         _ => {
@@ -253,14 +253,15 @@ fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outc
 fn text_of(report: &RepairReport) -> String {
     let method = match report.method {
         Method::Copied => "nothing is damaged",
-        Method::Undone => "the checksum shows what was changed: it is undone, nothing is lost",
-        Method::Collected => "whole records are collected around the damage",
+        Method::Undone => {
+            "the checksum located the changed bytes: they are corrected, and nothing is lost"
+        }
+        Method::Collected => "the intact records around the damage are recovered",
     };
     let doubt = match &report.doubt {
         Some(doubt) => format!("all keys are suspect: {doubt}\n"),
         None if report.is_unvouched => {
-            "no checksum vouches for the other keys: a value may be wrong where nothing shows it\n"
-                .to_owned()
+            "no checksum covers the other keys, so a value may have undetected damage\n".to_owned()
         }
         None => suspects_text(&report.suspects, report.report.keys.suspect),
     };

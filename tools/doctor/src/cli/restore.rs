@@ -14,10 +14,10 @@ use crate::inputs::log::Origin;
 use crate::ops::restore::{self, OnDamage, RestoreOptions, Until, parse_moment};
 
 const EXAMPLES: &str = "\
-The newest snapshot that is old enough is loaded, and the log behind it executed as Holdfast itself
-does that. Without --output nothing is written, and the report says what would be. Without
---to-index and --to-time it is the newest state. Nothing is written if the state asked for is not
-reached; `repair` writes what is reached.
+Loads the newest snapshot from before the target, and replays the log after it with the server's
+own code. Without --to-index or --to-time, the target is the end of the log. Without --output this
+is a dry run. If the target cannot be reached, nothing is written; `repair` writes the last
+reachable state.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time 2026-11-25T03:29:59Z --output before.rdb
@@ -29,27 +29,27 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArguments {
-    /// A data directory of Holdfast that no server uses, or an archive of its log
+    /// The data directory of a stopped Holdfast node, or a log archive
     pub input: PathBuf,
-    /// The directory of archives, as in the server's option log-archive-dir
+    /// The log archive (the server's log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub archive: Option<PathBuf>,
-    /// A snapshot to begin with, besides those of the data directory; may be given several times
+    /// A snapshot to start from, in addition to those in the data directory; repeatable
     #[arg(long, value_name = "FILE")]
     pub snapshot: Vec<PathBuf>,
-    /// The last entry of the log to execute
+    /// The index of the last log entry to replay
     #[arg(long, value_name = "INDEX", conflicts_with = "to_time")]
     pub to_index: Option<u64>,
-    /// Changes up to this time are executed: Unix seconds or milliseconds, or UTC as in 2026-11-25T03:29:59Z
+    /// Replay up to this time: Unix seconds or milliseconds, or UTC such as 2026-11-25T03:29:59Z
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     pub to_time: Option<i64>,
     /// The file to write
     #[arg(long, value_name = "PATH")]
     pub output: Option<PathBuf>,
-    /// Its form; all that Holdfast has is kept by rdb12
+    /// The output format; rdb12 keeps all of Holdfast's data
     #[arg(long, value_enum, default_value_t = Form::Rdb12)]
     pub to: Form,
-    /// Prints the report as JSON
+    /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]

@@ -40,7 +40,10 @@ impl Staged {
             .prefix(".holdfast-doctor-")
             .suffix(".unfinished")
             .tempdir_in(folder_of(beside))
-            .map_err(DoctorError::io("create a folder beside", beside))?;
+            .map_err(DoctorError::io(
+                "create a temporary directory beside",
+                beside,
+            ))?;
         Ok(Some(Self {
             folder,
             form,

@@ -28,17 +28,17 @@ pub enum Form {
     Rdb10,
     /// An RDB file for Redis 7.2, Valkey 7.2 and newer
     Rdb11,
-    /// An RDB file for Redis 7.4 and newer, which keeps the deadlines of hash fields; with vector sets, for Redis 8
+    /// An RDB file for Redis 7.4 and newer, with hash field TTLs (vector sets need Redis 8)
     Rdb12,
-    /// An RDB file for Valkey 9, which keeps the deadlines of hash fields
+    /// An RDB file for Valkey 9, with hash field TTLs
     Valkey80,
     /// An append-only file of commands
     Aof,
     /// Commands for `redis-cli --pipe`
     Resp,
-    /// One JSON object a line
+    /// One JSON object per line
     Json,
-    /// Comma-separated values, one element a line
+    /// Comma-separated values, one element per line
     Csv,
 }
 

@@ -24,7 +24,7 @@ pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
         write!(out, ", idle for {seconds} s")?;
     }
     if let Some(frequency) = key.frequency {
-        write!(out, ", used at frequency {frequency}")?;
+        write!(out, ", access frequency {frequency}")?;
     }
     writeln!(out)?;
     match &key.value {
@@ -34,7 +34,7 @@ pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
             .try_for_each(|element| writeln!(out, "  {}", printable(element))),
         Value::Hash(fields) => fields.iter().try_for_each(|field| {
             let expires = field.expires_at_ms;
-            let expires = expires.map_or_else(String::new, |at| format!(" (until {at} ms)"));
+            let expires = expires.map_or_else(String::new, |at| format!(" (expires at {at} ms)"));
             let (name, value) = (printable(&field.name), printable(&field.value));
             writeln!(out, "  {name}: {value}{expires}")
         }),
@@ -56,7 +56,10 @@ fn write_series(series: &TimeSeries, out: &mut dyn Write) -> io::Result<()> {
     for rule in series.rules() {
         let (name, duration_ms) = (rule.aggregator.name(), rule.buckets.duration_ms);
         let destination = printable(&rule.destination);
-        writeln!(out, "  makes {destination}: {name} of {duration_ms} ms")?;
+        writeln!(
+            out,
+            "  compacts into {destination}: {name} over {duration_ms} ms"
+        )?;
     }
     let mut samples = series.range(0, u64::MAX);
     samples.try_for_each(|sample| writeln!(out, "  {}: {}", sample.ms, score_text(sample.value)))
@@ -93,7 +96,7 @@ fn write_group(group: &Group, out: &mut dyn Write) -> io::Result<()> {
             let (ms, sequence) = (id.ms, id.sequence);
             writeln!(
                 out,
-                "      has {ms}-{sequence}, delivered {count} times, last at {at} ms"
+                "      pending {ms}-{sequence}, delivered {count} times, last at {at} ms"
             )?;
         }
     }

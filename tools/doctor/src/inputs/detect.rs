@@ -103,7 +103,9 @@ impl InputKind {
             Self::Archive => "an archive of Holdfast's log",
             Self::AofDirectory => "a directory of append-only files",
             Self::DataDirectory => "Holdfast's data directory",
-            Self::Packed => "a packed file (unpack it; of Holdfast's archive, name the directory)",
+            Self::Packed => {
+                "a compressed file (decompress it first; for a Holdfast archive, give its directory)"
+            }
             Self::Empty => "an empty file",
             Self::Unknown => "a file of unknown kind",
         }
@@ -119,7 +121,7 @@ pub fn place_of(path: &Path) -> Result<PathBuf, DoctorError> {
     if !metadata.is_dir() && !metadata.is_file() {
         return Err(DoctorError::Unsupported {
             path: path.to_path_buf(),
-            what: "a pipe or device cannot be looked into; write it to a file first".to_owned(),
+            what: "cannot read a pipe or device; write its contents to a file first".to_owned(),
         });
     }
     // Whoever names a manifest, as for redis-check-aof, means the files that it names.

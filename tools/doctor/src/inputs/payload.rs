@@ -61,7 +61,7 @@ impl AsImage {
     fn of_bytes(payload: &Path, bytes: &[u8]) -> Result<Self, DoctorError> {
         let nothing = || DoctorError::NothingDone {
             path: payload.to_path_buf(),
-            what: "it is too short for a DUMP payload".to_owned(),
+            what: "too short for a DUMP payload".to_owned(),
         };
         let value_end = bytes.len().checked_sub(TRAILER_BYTES).ok_or_else(nothing)?;
         let (body, trailer) = bytes.split_at_checked(value_end).ok_or_else(nothing)?;
@@ -80,7 +80,7 @@ impl AsImage {
         let mut image = [&before, value, &[END]].concat();
         let sum = crc64(0, &image).to_le_bytes();
         image.extend_from_slice(&sum);
-        let failed = || DoctorError::io("make an image of", payload);
+        let failed = || DoctorError::io("create a temporary RDB file from", payload);
         let folder = crate::base::output_file::private_folder()
             .tempdir()
             .map_err(failed())?;

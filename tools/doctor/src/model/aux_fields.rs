@@ -99,15 +99,15 @@ impl PendingFieldTtls {
         }
         let pieces = std::mem::take(&mut self.0);
         let Some(Value::Hash(fields)) = value else {
-            return Err("deadlines of fields before something else");
+            return Err("hash field TTLs before a value that is not a hash");
         };
         let names = fields.iter().zip(0..);
         let places: HashMap<Vec<u8>, usize> =
             names.map(|(field, at)| (field.name.clone(), at)).collect();
         for piece in pieces {
-            for (at_ms, name) in field_deadlines(&piece).ok_or("a deadline cut short")? {
+            for (at_ms, name) in field_deadlines(&piece).ok_or("a truncated hash field TTL")? {
                 let place = places.get(name).and_then(|at| fields.get_mut(*at));
-                let field = place.ok_or("a deadline without its field")?;
+                let field = place.ok_or("a TTL for a hash field that does not exist")?;
                 field.expires_at_ms = u64::try_from(at_ms).ok();
             }
         }

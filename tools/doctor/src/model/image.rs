@@ -96,7 +96,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                 }
             }
             Some(Record::Function(source)) => Item::Function(source),
-            Some(Record::ModuleAux { .. }) => Item::Note("what a module saved".to_owned()),
+            Some(Record::ModuleAux { .. }) => Item::Note("auxiliary data of a module".to_owned()),
             Some(Record::NotKept(what)) => Item::Note(what.to_owned()),
             Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
                 deadlines.take(value);

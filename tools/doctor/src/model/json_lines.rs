@@ -133,7 +133,7 @@ pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     let mut builder = ValueBuilder::default();
     put(&line, &mut builder)?;
-    let value = builder.finish().ok_or("a value without elements")?;
+    let value = builder.finish().ok_or("an empty value")?;
     Ok(Key {
         database: line.db,
         name: line.key.0,
@@ -177,7 +177,7 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
             part(Part::ZsetStart { count_hint: 0 })?;
             members.iter().try_for_each(|(member, score)| {
                 let score = score.parse().ok().filter(|score: &f64| !score.is_nan());
-                let score = score.ok_or("a score that is no number")?;
+                let score = score.ok_or("a score that is not a number")?;
                 let member = &member.0;
                 part(Part::ZsetMember { member, score })
             })
@@ -185,8 +185,7 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
         "stream" => put_stream(line, builder),
         other => {
             let id = line.module_id;
-            let id =
-                id.ok_or_else(|| format!("`{other}` is no type, and there is no module_id"))?;
+            let id = id.ok_or_else(|| format!("unknown type `{other}` without a module_id"))?;
             let payload = &read::<Bytes>(value)?.0;
             part(Part::Module { id, payload })
         }
@@ -200,7 +199,7 @@ fn read<T: DeserializeOwned>(value: &RawValue) -> Result<T, String> {
 /// No server has an empty collection.
 fn some<T>(elements: T, is_empty: impl Fn(&T) -> bool) -> Result<T, String> {
     match is_empty(&elements) {
-        true => Err("a collection without elements".to_owned()),
+        true => Err("an empty collection".to_owned()),
         false => Ok(elements),
     }
 }
@@ -216,10 +215,12 @@ fn put_stream(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String>
     for (id, words) in entries {
         let size: usize = words.iter().map(|word| word.0.len()).sum();
         if words.is_empty() || !words.len().is_multiple_of(2) || size > LISTPACK_BYTES_MAX / 2 {
-            return Err("an entry whose fields and values are no pairs, or too long".to_owned());
+            return Err(
+                "a stream entry that is too long, or has a field without a value".to_owned(),
+            );
         }
         if ids.last().is_some_and(|last| *last >= id.0) {
-            return Err("entries whose ids do not rise".to_owned());
+            return Err("stream entries whose ids do not increase".to_owned());
         }
         ids.push(id.0);
         let mut words = words.into_iter().map(|word| word.0);
@@ -297,21 +298,24 @@ mod tests {
     fn what_no_server_can_hold_is_refused_with_the_reason() {
         let begin = r#"{"db":0,"key":"a","#;
         for (rest, want) in [
-            (r#""type":"set","value":["x","x"]}"#, "an element twice"),
+            (r#""type":"set","value":["x","x"]}"#, "a duplicate element"),
             (
                 r#""type":"hash","value":{"x":"1","x":"2"}}"#,
-                "an element twice",
+                "a duplicate element",
             ),
-            (r#""type":"set","value":[]}"#, "without elements"),
-            (r#""type":"list","value":[]}"#, "without elements"),
+            (r#""type":"set","value":[]}"#, "empty"),
+            (r#""type":"list","value":[]}"#, "empty"),
             (r#""type":"string","value":"\u0100"}"#, "beyond U+00FF"),
-            (r#""type":"zset","value":{"a":"nan"}}"#, "no number"),
-            (r#""type":"vector","value":""}"#, "no type"),
+            (r#""type":"zset","value":{"a":"nan"}}"#, "not a number"),
+            (r#""type":"vector","value":""}"#, "unknown type"),
             (
                 r#""type":"stream","value":[["2-1",["a","b"]],["2-1",["a","b"]]]}"#,
-                "do not rise",
+                "do not increase",
             ),
-            (r#""type":"stream","value":[["2-1",["a"]]]}"#, "no pairs"),
+            (
+                r#""type":"stream","value":[["2-1",["a"]]]}"#,
+                "field without a value",
+            ),
             (r#""type":"string"}"#, "value"),
             ("", "EOF"),
         ] {

@@ -285,7 +285,7 @@ impl Overview {
     /// All of it for people, of keys that were added as Redis 7 would hold them.
     pub(crate) fn to_text_in_memory(&self) -> String {
         let (keys, expiring, expired) = (self.keys, self.expiring, self.expired);
-        let head = format!("keys: {keys}, of which {expiring} expire, {expired} are over\n");
+        let head = format!("keys: {keys}, {expiring} with a TTL, {expired} expired\n");
         head + &self.to_text("in Redis 7's memory")
     }
 
@@ -299,7 +299,7 @@ impl Overview {
         for (name, TypeTotals { keys, bytes }) in &self.by_type {
             let _ = writeln!(text, "  {name}: {keys} keys, {bytes} bytes {place}");
         }
-        text += "time left:\n";
+        text += "remaining TTL:\n";
         for (name, keys) in self.by_time_left.iter().filter(|(_, keys)| *keys > 0) {
             let _ = writeln!(text, "  {name}: {keys} keys");
         }

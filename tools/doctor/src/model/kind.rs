@@ -21,7 +21,7 @@ pub enum Kind {
     Hash,
     /// A stream.
     Stream,
-    /// A module's.
+    /// A module value.
     Module,
 }
 

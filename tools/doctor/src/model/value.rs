@@ -199,7 +199,7 @@ pub struct ValueBuilder {
 }
 
 const MIXED: Refused = Refused("parts of different types in one value");
-const TWICE: Refused = Refused("an element twice");
+const TWICE: Refused = Refused("a duplicate element");
 
 impl ValueBuilder {
     /// The value, if one came.

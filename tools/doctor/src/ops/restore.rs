@@ -158,7 +158,7 @@ fn write(
         if found != want {
             return Err(DoctorError::NothingDone {
                 path: path.to_path_buf(),
-                what: "what was written was read back and is not the same".to_owned(),
+                what: "verification failed: the output differs from the restored state".to_owned(),
             });
         }
     }

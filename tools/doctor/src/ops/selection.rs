@@ -23,7 +23,7 @@ pub enum Type {
     Zset,
     /// Streams
     Stream,
-    /// Values of modules
+    /// Module values
     Module,
 }
 
@@ -33,22 +33,22 @@ pub struct Selection {
     /// Only keys that match this glob pattern, as in KEYS
     #[arg(long, value_name = "GLOB")]
     pub pattern: Option<String>,
-    /// Only values of this type; may be given several times
+    /// Only values of this type; repeatable
     #[arg(long = "type", value_name = "TYPE")]
     pub types: Vec<Type>,
-    /// Only keys of this database; may be given several times
+    /// Only keys in this database; repeatable
     #[arg(long = "db", visible_alias = "database", value_name = "NUMBER")]
     pub databases: Vec<u64>,
-    /// Only keys of these hash slots, as in 0-8191
+    /// Only keys in these hash slots, such as 0-8191
     #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", value_parser = slot_range)]
     pub slots: Option<(u16, u16)>,
-    /// Only keys that expire
+    /// Only keys with a TTL
     #[arg(long, conflicts_with = "persistent")]
     pub expiring: bool,
-    /// Only keys that never expire
+    /// Only keys without a TTL
     #[arg(long)]
     pub persistent: bool,
-    /// Only values with at least so many elements, or strings with so many bytes
+    /// Only values with at least this many elements (bytes, for strings)
     #[arg(long, value_name = "NUMBER")]
     pub min_length: Option<u64>,
 }
@@ -63,11 +63,11 @@ pub fn slot_range(text: &str) -> Result<(u16, u16), String> {
         let slot = text.parse::<u16>().map_err(|error| error.to_string())?;
         match slot {
             0..16_384 => Ok(slot),
-            _ => Err("slots are 0 to 16383".to_owned()),
+            _ => Err("slots must be from 0 to 16383".to_owned()),
         }
     };
     match (slot(first)?, slot(last)?) {
-        (first, last) if first > last => Err("the first slot is behind the last one".to_owned()),
+        (first, last) if first > last => Err("the first slot is greater than the last".to_owned()),
         range => Ok(range),
     }
 }

@@ -53,7 +53,7 @@ impl Source {
             InputKind::Empty if path.extension().is_some_and(|ending| ending == "rdb") => {
                 Err(DoctorError::NothingDone {
                     path: path.to_path_buf(),
-                    what: "it is empty: no server writes such a file".to_owned(),
+                    what: "the file is empty, which is not a valid RDB file".to_owned(),
                 })
             }
             InputKind::Rdb
@@ -71,7 +71,7 @@ impl Source {
             }),
             InputKind::RdbWithoutHeader => Err(DoctorError::NothingDone {
                 path: path.to_path_buf(),
-                what: "its header is lost; repair it first".to_owned(),
+                what: "its header is missing; repair it first".to_owned(),
             }),
             _ => Err(DoctorError::Unsupported {
                 path: path.to_path_buf(),
@@ -131,7 +131,7 @@ impl Source {
         match behind {
             0 => Ok(()),
             _ => sink(Item::Note(format!(
-                "{behind} bytes behind the end of the image"
+                "{behind} bytes after the end of the RDB data"
             ))),
         }
     }
@@ -211,7 +211,7 @@ impl Source {
         for (what, (first, count)) in not_built {
             let first = printable(&first);
             sink(Item::Note(format!(
-                "{what}, of {count} keys from {first} on"
+                "{what}, in {count} keys starting with {first}"
             )))?;
         }
         let mut is_first = true;
@@ -253,7 +253,7 @@ fn hand_over_keys(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
     for (database, key) in replay.not_executed() {
         let key = printable(key);
         sink(Item::Note(format!(
-            "key {key} of database {database}: its value may be another"
+            "key {key} of database {database}: its value may be wrong"
         )))?;
     }
     Ok(())
@@ -314,7 +314,7 @@ fn execute_file(
     }
     match build.in_transaction() {
         true => Err(nothing(
-            "it ends within a transaction; repair it first".to_owned(),
+            "it ends inside a transaction; repair it first".to_owned(),
         )),
         false => Ok(()),
     }

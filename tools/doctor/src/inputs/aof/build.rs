@@ -183,7 +183,7 @@ impl Build {
             return Ok(());
         }
         if self.times_sorted == SORTED_TIMES_MAX {
-            let what = "a key, or all on which commands act together, must fit beside the tables of the databases";
+            let what = "one key, or all keys that commands use together, must fit in addition to the database tables";
             return Err(self.bound.exceeded(what.to_owned()));
         }
         if let Storage::Keys(replay) = &mut self.held {
@@ -243,7 +243,7 @@ impl Built {
             for item in &parts.everywhere {
                 build.put_item(item.clone())?;
             }
-            let progress = Progress::new("Executing a part", file.bytes(), &self.interrupt);
+            let progress = Progress::new("Replaying a partition", file.bytes(), &self.interrupt);
             file.for_each(&progress, &mut |_, database, words| {
                 build.execute_in(database, words)
             })?;

@@ -87,7 +87,7 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
         ManifestState::Damaged(error) => add(
             &manifest,
             Severity::Damage,
-            "a manifest that servers take",
+            "a valid manifest",
             error.to_string(),
         ),
         ManifestState::None | ManifestState::Whole => {}
@@ -99,29 +99,29 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
             None => add(
                 &path,
                 Severity::Damage,
-                "the file that the manifest names",
-                "nothing; how many keys it had, nobody can tell".to_owned(),
+                "the file that the manifest lists",
+                "no file; the number of lost keys is unknown".to_owned(),
             ),
             _ if layout.is_emptied(part) && is_believed => add(
                 &path,
                 Severity::Damage,
-                "the base of all that follows",
-                "an empty file, which servers take for an empty base; how many keys it had, nobody can tell"
+                "the base file",
+                "an empty file, which servers load as an empty base; the number of lost keys is unknown"
                     .to_owned(),
             ),
             Some(_) if layout.is_left_out(part) && layout.manifest == ManifestState::Whole => {
                 add(
                     &path,
                     Severity::Damage,
-                    "a line for it in the manifest",
+                    "an entry for this file in the manifest",
                     "none: servers would not read it".to_owned(),
                 );
             }
             Some(bytes) if !is_believed => add(
                 &path,
                 Severity::Note,
-                "a file that the manifest names",
-                format!("{bytes} bytes that are older than what it names"),
+                "a file that the manifest lists",
+                format!("{bytes} bytes that are older than the listed files"),
             ),
             _ => {}
         }
@@ -166,8 +166,9 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
             offset: of_size(*at),
             end: None,
             severity: Severity::Note,
-            expected: "keys that stay".to_owned(),
-            found: "a FLUSHALL or FLUSHDB; `repair --before-flush` gives what was there".to_owned(),
+            expected: "no command that deletes all keys".to_owned(),
+            found: "a FLUSHALL or FLUSHDB; `repair --before-flush` recovers the earlier state"
+                .to_owned(),
             keys: Vec::new(),
         });
     }

@@ -135,7 +135,11 @@ impl AofSummary {
         }
         text += &self.overview.to_text_in_memory();
         if self.damaged > 0 {
-            let _ = writeln!(text, "{} places are damaged; see `check`", self.damaged);
+            let _ = writeln!(
+                text,
+                "{} damaged ranges; run `check` for details",
+                self.damaged
+            );
         }
         text
     }

@@ -58,10 +58,10 @@ impl FaultKind {
         match self {
             Self::Cut => "the rest of the command",
             Self::Start => "`*` or `#`, the start of a command or an annotation",
-            Self::Count => "the number of words of a command, and CR LF",
-            Self::Word => "`$`, the start of a word",
-            Self::Length => "the length of a word, and CR LF",
-            Self::WordEnd => "CR LF at the end of a word of the stated length",
+            Self::Count => "the argument count and CR LF",
+            Self::Word => "`$`, the start of an argument",
+            Self::Length => "the argument length and CR LF",
+            Self::WordEnd => "CR LF after an argument of the stated length",
             Self::Annotation => "an annotation of at most 1024 bytes, and CR LF",
         }
     }

@@ -130,7 +130,7 @@ impl Layout {
             (None, None) => {
                 return Err(DoctorError::Unsupported {
                     path: folder.to_path_buf(),
-                    what: "no append-only files are here".to_owned(),
+                    what: "no append-only files found".to_owned(),
                 });
             }
         };

@@ -153,8 +153,10 @@ enum Step {
 impl Loader {
     fn load(&mut self, layout: &Layout) -> Result<Result<(), Refusal>, DoctorError> {
         if layout.is_multi_part() && !self.answers.takes(Question::Folder) {
-            self.missing
-                .push("everything: it does not know such folders, and leaves them alone".into());
+            self.missing.push(
+                "everything: it does not support multi-part AOF directories and ignores them"
+                    .into(),
+            );
             return Ok(Ok(()));
         }
         match &layout.manifest {
@@ -169,13 +171,13 @@ impl Loader {
         for part in left_out {
             let name = String::from_utf8_lossy(&part.name);
             self.missing
-                .push(format!("{name}, which the manifest does not name"));
+                .push(format!("{name}, which the manifest does not list"));
         }
         let named: Vec<_> = layout.parts.iter().filter(|part| part.is_named).collect();
         for part in &named {
             if part.bytes.is_none() {
                 let name = String::from_utf8_lossy(&part.name);
-                return Ok(Err(format!("{name} is missing, and the manifest names it")));
+                return Ok(Err(format!("{name} is listed in the manifest but missing")));
             }
         }
         for (number, part) in named.iter().enumerate() {
@@ -210,12 +212,12 @@ impl Loader {
         if !at_once.is_empty() {
             let names = names(&at_once);
             self.destroyed
-                .push(format!("everything is left out and {names} overwritten"));
+                .push(format!("everything is ignored, and {names} overwritten"));
         }
         if !later.is_empty() {
             let names = names(&later);
             self.destroyed.push(format!(
-                "everything is left out; its rewrites will overwrite {names}"
+                "everything is ignored, and AOF rewrites will overwrite {names}"
             ));
         }
     }
@@ -258,7 +260,7 @@ impl Loader {
         if is_last {
             return Ok(());
         }
-        Err("it ends too early, and it is not the last file"
+        Err("it is truncated, and only the last file may be"
             .to_owned()
             .into())
     }
@@ -295,11 +297,11 @@ impl Loader {
         }
         let size = bytes.len();
         let lost = size.saturating_sub(whole);
-        let change = format!("{name} is cut from {size} to {whole} bytes");
+        let change = format!("{name} is truncated from {size} to {whole} bytes");
         let has_preamble = bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY");
         if whole == 0 && has_preamble {
             self.destroyed
-                .push(format!("{change}, and with it its whole RDB image"));
+                .push(format!("{change}, which removes its whole RDB preamble"));
             return;
         }
         match whole_commands_behind(bytes, whole) {
@@ -308,7 +310,7 @@ impl Loader {
             )),
             count => self
                 .destroyed
-                .push(format!("{change}, and with it {count} whole commands")),
+                .push(format!("{change}, which removes {count} complete commands")),
         }
     }
 
@@ -318,7 +320,7 @@ impl Loader {
         let (dialect, version) = (reader.dialect(), reader.version());
         let is_valkey = matches!(version_question(dialect, version), Question::ValkeyVersion);
         if !self.answers.takes(version_question(dialect, version)) {
-            return Err(format!("it does not know RDB version {version}").into());
+            return Err(format!("it does not support RDB version {version}").into());
         }
         let mut database = 0;
         loop {
@@ -329,14 +331,14 @@ impl Loader {
                 Some(Record::SelectDb(number)) => database = number,
                 Some(Record::Function(source)) => {
                     if !self.answers.takes(Question::Function) {
-                        return Err("it does not know functions".to_owned().into());
+                        return Err("it does not support functions".to_owned().into());
                     }
                     self.build.put_item(Item::Function(source))?;
                 }
                 Some(Record::Key(record)) => {
                     let code = record.type_code;
                     if !self.answers.takes(Question::TypeCode { is_valkey, code }) {
-                        return Err(format!("it does not know type code {code}").into());
+                        return Err(format!("it does not support type code {code}").into());
                     }
                     let mut builder = ValueBuilder::default();
                     let content = reader
@@ -396,7 +398,7 @@ impl Loader {
                 .ok()
                 .filter(|length| *length < WORD_BYTES_MAX)
             else {
-                return Step::Refused(format!("no memory for the word at byte {at}"));
+                return Step::Refused(format!("out of memory for the argument at byte {at}"));
             };
             let start = at.saturating_add(line.len());
             let length = usize::try_from(length).unwrap_or(usize::MAX);

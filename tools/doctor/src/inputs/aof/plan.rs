@@ -42,7 +42,7 @@ impl Reason {
     pub const fn expected(&self) -> &'static str {
         match self {
             Self::Damaged(fault) | Self::Cut(fault) => fault.kind.expected(),
-            Self::Unknown(_) => "a command that a server has",
+            Self::Unknown(_) => "a known command",
             Self::HalfTransaction => "the EXEC of this transaction",
             Self::LoneExec => "the MULTI of this EXEC",
         }

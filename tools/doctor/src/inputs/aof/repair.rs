@@ -65,15 +65,15 @@ impl AofRepair {
         text += &suspects_text(&self.suspects, self.suspects.len() as u64);
         text += match (self.suspects.is_empty(), self.suspects_apart) {
             (true, _) => "",
-            (_, true) => "the suspects are in a file of their own\n",
-            (_, false) => "the suspects stay among the others; --suspects PATH puts them apart\n",
+            (_, true) => "the suspect keys are in a separate file\n",
+            (_, false) => "the suspect keys stay in the output; --suspects PATH separates them\n",
         };
         text += &format!("commands: {} kept", self.commands_kept);
         if self.commands_left_out > 0 && self.is_cut_as_wished {
-            text += &format!(", {} left out as wished", self.commands_left_out);
+            text += &format!(", {} omitted as requested", self.commands_left_out);
         } else if self.commands_left_out > 0 {
             text += &format!(
-                ", {} whole ones behind the damage left out; --past-damage keeps them",
+                ", {} intact ones after the damage omitted; --past-damage keeps them",
                 self.commands_left_out
             );
         }
@@ -99,7 +99,7 @@ pub fn repair(
     let Some(first) = salvage.files.first() else {
         return Err(DoctorError::NothingDone {
             path: input.to_path_buf(),
-            what: "none of its files is there".to_owned(),
+            what: "all of its files are missing".to_owned(),
         });
     };
     // Whoever had the first file is to have what is written.
@@ -204,8 +204,8 @@ fn report(
             // What is cut off as wished is no damage.
             if is_wished && salvage.commands_behind > 0 && is_end(&finding, file) {
                 finding.severity = Severity::Note;
-                finding.expected = "an end here, as wished".to_owned();
-                finding.found = "commands from then on, which are left out".to_owned();
+                finding.expected = "the requested end".to_owned();
+                finding.found = "later commands, which are omitted".to_owned();
             }
             report.add(finding);
         }
@@ -310,6 +310,6 @@ fn verify(
     }
     Err(DoctorError::NothingDone {
         path: output.to_path_buf(),
-        what: "what was written does not read back as it must; nothing is left of it".to_owned(),
+        what: "verification of the output failed, so it was removed".to_owned(),
     })
 }

@@ -227,7 +227,7 @@ pub fn salvage(
     if options.until_seconds.is_some() && !has_times() {
         return Err(DoctorError::Unsupported {
             path: layout.folder.clone(),
-            what: "no timestamps are in it (aof-timestamp-enabled), so no time can be asked for"
+            what: "cannot repair to a point in time: the files have no timestamps (aof-timestamp-enabled)"
                 .to_owned(),
         });
     }
@@ -293,7 +293,7 @@ fn mend(
 ) -> Result<ImageDamage, DoctorError> {
     let folder = crate::base::output_file::private_folder()
         .tempdir()
-        .map_err(DoctorError::io("make a copy of", path))?;
+        .map_err(DoctorError::io("copy", path))?;
     let copy = folder.path().join("image");
     let (mended, suspects) = (folder.path().join("mended"), folder.path().join("suspects"));
     std::fs::write(&copy, image).map_err(DoctorError::io("copy", path))?;

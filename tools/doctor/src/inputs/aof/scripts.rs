@@ -90,7 +90,7 @@ fn run(
     call: &mut Call<'_>,
     seen: &RefCell<ScriptStatus>,
 ) -> mlua::Result<()> {
-    let wrong = || mlua::Error::runtime("the number of keys is none");
+    let wrong = || mlua::Error::runtime("invalid number of keys");
     let keys_count = words.get(2).and_then(|word| parse_i64(word));
     let keys_count = keys_count.and_then(|count| usize::try_from(count).ok());
     let rest = words.get(3..).unwrap_or_default();
@@ -160,7 +160,7 @@ fn bare(exhausted: &Rc<Cell<bool>>) -> mlua::Result<Lua> {
             return Ok(VmState::Continue);
         }
         is_exhausted.set(true);
-        Err(mlua::Error::runtime("it takes too long"))
+        Err(mlua::Error::runtime("the script exceeded its time limit"))
     })?;
     lua.set_memory_limit(MEMORY_BYTES_MAX)?;
     Ok(lua)
@@ -176,7 +176,8 @@ fn one(
     let mut texts = Vec::new();
     for word in words {
         let text = lua.coerce_string(word.clone())?;
-        let text = text.ok_or_else(|| mlua::Error::runtime("arguments are strings or numbers"))?;
+        let text =
+            text.ok_or_else(|| mlua::Error::runtime("arguments must be strings or numbers"))?;
         texts.push(text.as_bytes().to_vec());
     }
     let words: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
@@ -185,7 +186,7 @@ fn one(
     match ran {
         Ran::Done => {
             let mut rest = reply.as_slice();
-            value_of(lua, &mut rest, 0)?.ok_or_else(|| mlua::Error::runtime("a reply cut short"))
+            value_of(lua, &mut rest, 0)?.ok_or_else(|| mlua::Error::runtime("truncated reply"))
         }
         Ran::Failed(error) => Ok(Value::Table(tagged(lua, "err", lua.create_string(error)?)?)),
         Ran::NotExecuted => {

@@ -38,7 +38,7 @@ pub fn list_commands(
             let (start, text) = match piece {
                 Piece::Item(Item::Command, range) => (range.start, words_text(scan.words())),
                 Piece::Item(Item::Timestamp(seconds), range) => {
-                    (range.start, format!("(from Unix second {seconds} on)"))
+                    (range.start, format!("(from Unix second {seconds})"))
                 }
                 Piece::Item(Item::Annotation, _) => continue,
                 Piece::Damage(damage) => {
@@ -74,18 +74,20 @@ pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outc
         let (range, text) = match piece {
             Piece::Item(Item::Command, range) => {
                 let count = scan.words().count();
-                (range, format!("a command of {count} words"))
+                (range, format!("a command of {count} arguments"))
             }
             Piece::Item(Item::Timestamp(seconds), range) => (
                 range,
-                format!("what follows is from Unix second {seconds} on"),
+                format!(
+                    "a timestamp: the following commands are from Unix second {seconds} or later"
+                ),
             ),
             Piece::Item(Item::Annotation, range) => (range, "an annotation".to_owned()),
             Piece::Damage(damage) => {
                 let at = damage.fault.at;
                 (
                     damage.range,
-                    format!("damaged: the first byte that is wrong is {at}"),
+                    format!("damaged: the first invalid byte is at {at}"),
                 )
             }
         };

@@ -145,9 +145,9 @@ impl Spill {
         };
         if command_names::reads_any_key(name) {
             let name = crate::base::report::printable(name);
-            return Err(self.bound.exceeded(format!(
-                "`{name}` may act on any key, so that all of them must fit"
-            )));
+            return Err(self
+                .bound
+                .exceeded(format!("`{name}` may access any key, so all keys must fit")));
         }
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
         if is(b"del") || is(b"unlink") {
@@ -283,7 +283,7 @@ impl SpillFile {
             writer.seek(SeekFrom::Start(bytes))?;
             writer.get_ref().set_len(bytes)
         };
-        cut(&mut self.writer).map_err(failed("cut a temporary file in"))
+        cut(&mut self.writer).map_err(failed("truncate a temporary file in"))
     }
 
     fn flush(&mut self) -> Result<(), DoctorError> {
@@ -305,7 +305,7 @@ impl SpillFile {
             let (Piece::Item(item::Item::Command, range), Some((database, words))) =
                 (piece, words.split_first())
             else {
-                return Err(failed("read back a temporary file in")(
+                return Err(failed("read a temporary file in")(
                     io::ErrorKind::InvalidData.into(),
                 ));
             };

@@ -42,7 +42,7 @@ pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, Docto
     for Gap { is_open_end, what } in gaps {
         let (severity, expected) = match is_open_end {
             true => (Severity::Note, OPEN_END),
-            false => (Severity::Damage, "every entry up to the last"),
+            false => (Severity::Damage, "contiguous entries"),
         };
         report.add(Finding {
             file: path.to_path_buf(),
@@ -58,8 +58,7 @@ pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, Docto
 }
 
 /// The last frame of nearly every segment goes on in the next.
-const OPEN_END: &str =
-    "entries whose frame goes on in the log, which is not looked at, or is damaged";
+const OPEN_END: &str = "complete entries; the last frame either continues in the live log, which is not checked, or is damaged";
 
 /// Entries that the archive does not give.
 struct Gap {
@@ -113,7 +112,7 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
         let behind = reached.map_or(start, |reached| reached + 1);
         let is_open_end = may_go_on(archived, behind - 1);
         if is_open_end {
-            let what = format!("entries {behind} to {end} are not whole: {why}");
+            let what = format!("entries {behind} to {end} are incomplete: {why}");
             gaps.push(Gap { is_open_end, what });
             break;
         }

@@ -50,11 +50,12 @@ pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> 
         End::Clean => return Ok(report),
         End::Torn => (
             Severity::Note,
-            "a whole frame, or nothing: a node cuts it off, as it was never promised".to_owned(),
+            "a complete frame or none: a node truncates this one, which was never acknowledged"
+                .to_owned(),
         ),
         End::Damaged => (
             Severity::Damage,
-            format!("a whole frame, as it was promised: {REFUSES}"),
+            format!("an intact frame, because it was acknowledged: {REFUSES}"),
         ),
     };
     report.add(Finding {
@@ -88,14 +89,14 @@ fn check_identity(path: &Path, report: &mut Report) -> Result<(), DoctorError> {
     let found = if bytes.is_empty() {
         "no such file".to_owned()
     } else {
-        format!("{} bytes that its checksum does not fit", bytes.len())
+        format!("{} bytes with a wrong checksum", bytes.len())
     };
     report.add(Finding {
         file: path.to_path_buf(),
         offset: 0,
         end: None,
         severity: Severity::Damage,
-        expected: format!("whose data directory it is: {REFUSES}"),
+        expected: format!("a valid identity file: {REFUSES}"),
         found,
         keys: Vec::new(),
     });
@@ -122,8 +123,7 @@ fn check_snapshots(
     for path in paths {
         let of_snapshot = rdb::check(&path, interrupt)?;
         for mut finding in of_snapshot.findings {
-            let notes =
-                "; a node passes over this snapshot as long as its log reaches an older one";
+            let notes = "; a node skips this snapshot if its log reaches back to an older one";
             if finding.severity == Severity::Damage {
                 finding.expected.push_str(notes);
             }

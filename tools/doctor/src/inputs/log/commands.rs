@@ -61,8 +61,8 @@ fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
     let (index, term) = (entry.index, entry.term);
     if entry.kind.0 != KIND_PROPOSAL {
         let what = match entry.kind.0 {
-            KIND_BLANK => "a leader begins",
-            _ => "the members change",
+            KIND_BLANK => "a new leader",
+            _ => "a membership change",
         };
         return writeln!(out, "{index}: ({what}, term {term})");
     }
@@ -82,7 +82,7 @@ fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
     while !rest.is_empty() {
         words.clear();
         let Ok((piece, length)) = next_piece(rest, &mut words) else {
-            return writeln!(out, "{index} {time_ms}: (what follows is no command)");
+            return writeln!(out, "{index} {time_ms}: (the rest is not a command)");
         };
         match piece {
             Piece::Database(number) => database = number.0,

@@ -94,7 +94,7 @@ impl Origin {
             let names: Vec<String> = found.iter().map(hex).collect();
             let names = names.join(", ");
             return Err(failed(format!(
-                "it holds several logs; name the directory of one: {names}"
+                "it contains several logs; give the directory of one: {names}"
             )));
         };
         self.log_id = id;
@@ -121,7 +121,7 @@ impl Origin {
             Some(id.to_be_bytes())
         };
         let id = by_header.or_else(by_identity);
-        let what = "neither a segment nor the identity file says which log it is";
+        let what = "cannot identify the log: no segment or identity file has its id";
         self.log_id = id.ok_or_else(|| failed(what.to_owned()))?;
         self.wal = Some(wal);
         self.identity = identity;
@@ -229,7 +229,7 @@ fn refuse_if_in_use(wal: &Path) -> Result<(), DoctorError> {
         }),
         // Where nothing can be written, no server runs.
         Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Ok(()),
-        Err(error) => Err(DoctorError::io("look into", wal)(error)),
+        Err(error) => Err(DoctorError::io("read", wal)(error)),
     }
 }
 

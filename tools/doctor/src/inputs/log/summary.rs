@@ -103,7 +103,7 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
     let id = storage.log_id().map_err(DoctorError::io("read", path))?;
     let id = id.ok_or_else(|| DoctorError::NothingDone {
         path: path.to_path_buf(),
-        what: "no segment has a whole header".to_owned(),
+        what: "no segment has an intact header".to_owned(),
     })?;
     let failed = |error: WalError| DoctorError::NothingDone {
         path: path.to_path_buf(),
@@ -240,8 +240,8 @@ impl LogSummary {
             (false, false) => End::Torn,
         };
         self.fault = match &end.fault {
-            Fault::Blank => "nothing was written there".to_owned(),
-            Fault::Stale => "a frame of an earlier use of the file".to_owned(),
+            Fault::Blank => "unwritten space".to_owned(),
+            Fault::Stale => "a stale frame in a recycled segment".to_owned(),
             Fault::Broken {
                 what,
                 expected,
@@ -280,13 +280,13 @@ impl LogSummary {
             let _ = writeln!(text, "purged through index {purged}");
         }
         if let Some(committed) = self.committed {
-            let _ = writeln!(text, "noted as committed through index {committed}");
+            let _ = writeln!(text, "recorded as committed through index {committed}");
         }
         if let Some((term, node)) = self.vote {
             let _ = writeln!(text, "last vote: term {term} for node {node}");
         }
         if let Some((first, last)) = self.times_ms {
-            let _ = writeln!(text, "times of batches: {first} to {last} (Unix ms)");
+            let _ = writeln!(text, "batch times: {first} to {last} (Unix ms)");
         }
         for (name, count) in &self.commands {
             let _ = writeln!(text, "command {name}: {count}");
@@ -294,8 +294,10 @@ impl LogSummary {
         let (segment, at) = &self.place;
         let end = match self.end {
             End::Clean => "the log ends cleanly",
-            End::Torn => "the log ends within a frame that was never promised: a node cuts it off",
-            End::Damaged => "the log is DAMAGED where it was durable: a node refuses to start",
+            End::Torn => {
+                "the log ends in a torn frame that was never acknowledged: a node truncates it"
+            }
+            End::Damaged => "the log is DAMAGED in its fsynced part: a node refuses to start",
         };
         let _ = writeln!(text, "{end} at byte {at} of {segment} ({})", self.fault);
         text

@@ -124,12 +124,12 @@ impl Blocks {
         for known in inner.filter(|known| !known.is_whole) {
             let (expected, found) = match known.keys {
                 Some(keys) => (
-                    format!("a block of {keys} keys that fits its checksum"),
-                    "changed bytes, which say nothing against keys of other blocks",
+                    format!("a block of {keys} keys that matches its checksum"),
+                    "changed bytes; keys in other blocks are not affected",
                 ),
                 None => (
-                    "a block and its mark".to_owned(),
-                    "no mark, so that no checksum vouches for its keys",
+                    "a block and its checksum".to_owned(),
+                    "no checksum, so its keys cannot be verified",
                 ),
             };
             report.add(Finding {

@@ -61,11 +61,11 @@ fn good(path: &Path, size: u64, survey: &Survey) -> Report {
         if severity == Severity::Damage {
             report.keys.lost += missing;
         }
-        let text = format!("{announced} keys in database {database}, which announces them");
+        let text = format!("{announced} keys in database {database}, as its size hint says");
         report.add(note(path, 0, text, &format!("{found}"), severity));
     }
     if survey.empty > 0 {
-        let found = format!("{} keys without elements, which servers skip", survey.empty);
+        let found = format!("{} empty keys, which servers skip", survey.empty);
         report.add(note(
             path,
             0,
@@ -75,10 +75,7 @@ fn good(path: &Path, size: u64, survey: &Survey) -> Report {
         ));
     }
     if survey.end < size {
-        let found = format!(
-            "{} bytes that loaders of RDB files ignore",
-            size - survey.end
-        );
+        let found = format!("{} trailing bytes, which servers ignore", size - survey.end);
         report.add(note(
             path,
             survey.end,
@@ -132,7 +129,7 @@ fn damaged(
     {
         return Err(DoctorError::Unsupported {
             path: path.to_path_buf(),
-            what: format!("RDB version {version} is not known"),
+            what: format!("unknown RDB version {version}"),
         });
     }
     let mut report = repaired.report;
@@ -188,12 +185,8 @@ fn finding(path: &Path, broken: &SurveyError) -> Finding {
 pub(super) fn finding_of(path: &Path, error: &FormatError) -> Finding {
     let (offset, expected, found) = match error {
         FormatError::Truncated { at } => (*at, "more bytes".into(), "the end of the file".into()),
-        FormatError::Corrupt { at, what } => {
-            (*at, "bytes that a writer makes".into(), (*what).into())
-        }
-        FormatError::Refused { at, reason } => {
-            (*at, "members that differ".into(), (*reason).into())
-        }
+        FormatError::Corrupt { at, what } => (*at, "valid data".into(), (*what).into()),
+        FormatError::Refused { at, reason } => (*at, "distinct members".into(), (*reason).into()),
         FormatError::Checksum {
             at,
             stored,

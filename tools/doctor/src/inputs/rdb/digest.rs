@@ -16,7 +16,7 @@ pub(super) const TOLD_APART_MAX: usize = 2_000_000;
 /// Shorter texts are too short to tell whether a byte fits into them.
 const TEXT_BYTES_MIN: usize = 6;
 
-pub(super) const TWICE: Refused = Refused("a member comes twice");
+pub(super) const TWICE: Refused = Refused("a duplicate member");
 
 /// A set of hashes, which need no second hashing.
 pub(crate) type Hashes = HashSet<u64, BuildHasherDefault<FirstBytes>>;

@@ -69,7 +69,7 @@ impl<'v> Walk<'v> {
                 self.at = self.bytes.len();
                 let from = self.fields.last().map_or(self.start, |(_, end, _)| *end);
                 let end = self.place(self.at);
-                let text = "    what it knows beside its entries, and its groups".to_owned();
+                let text = "    its metadata and consumer groups".to_owned();
                 self.fields.push((from, end, text));
                 Some(())
             }
@@ -82,7 +82,7 @@ impl<'v> Walk<'v> {
         let Length::Plain(count) = self.length()? else {
             return None;
         };
-        self.note(from, format!("{count} of them follow"));
+        self.note(from, format!("count: {count}"));
         for _ in 0..count {
             for name in names {
                 let from = self.at;
@@ -285,7 +285,7 @@ mod tests {
     fn plain_values_are_told_element_by_element() {
         let hash = b"\x02\x01a\xc0\x05\x02bc\x01d";
         let want = [
-            (100, 101, "2 of them follow"),
+            (100, 101, "count: 2"),
             (101, 103, "field of 1 bytes: a"),
             (103, 105, "its value, as an integer: 5"),
             (105, 108, "field of 2 bytes: bc"),

@@ -170,7 +170,7 @@ impl Summary {
         }
         writeln!(
             out,
-            "keys: {}, of which {} expire, {} are over; {} function libraries",
+            "keys: {}, {} with a TTL, {} expired; {} function libraries",
             self.overview.keys, self.overview.expiring, self.overview.expired, self.functions
         )?;
         for name in &self.modules {

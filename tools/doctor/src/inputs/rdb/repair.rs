@@ -321,9 +321,9 @@ pub(crate) fn undone(path: &Path, patch: &Patch) -> Finding {
         offset: first,
         end: Some(last + 1),
         severity: Severity::Damage,
-        expected: "bytes that fit the checksum".into(),
+        expected: "bytes that match the checksum".into(),
         found: format!(
-            "{} changed bytes, which it allows to change back",
+            "{} changed bytes, which the checksum can correct",
             patch.len()
         ),
         keys: Vec::new(),
@@ -365,7 +365,7 @@ pub(crate) fn read_back_and_finish(
     let problem = match read {
         Ok(whole) if whole.keys == keys => return file.finish(),
         Ok(whole) => format!("{} keys were written, {} read back", keys, whole.keys),
-        Err(error) => format!("it does not read back: {error}"),
+        Err(error) => format!("verification of the output failed: {error}"),
     };
     Err(DoctorError::NothingDone {
         path: output.to_path_buf(),
@@ -521,7 +521,7 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
             offset: damage.start,
             end: Some(damage.end),
             severity: Severity::Damage,
-            expected: "a whole record".into(),
+            expected: "an intact record".into(),
             found: damage.found.clone(),
             keys: damage.key.iter().map(|(name, _)| name.clone()).collect(),
         });
@@ -532,8 +532,8 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
             offset: findings.end,
             end: None,
             severity: Severity::Damage,
-            expected: "an end mark".into(),
-            found: "the end of the file; how many keys stood behind it, nobody can tell".into(),
+            expected: "the end-of-file marker".into(),
+            found: "the end of the file; the number of lost keys is unknown".into(),
             keys: Vec::new(),
         });
     } else if findings.is_loss_unknown {
@@ -542,8 +542,8 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
             offset: findings.end,
             end: None,
             severity: Severity::Damage,
-            expected: "a count of the keys".into(),
-            found: "none: more may be lost than could be counted".into(),
+            expected: "a key count".into(),
+            found: "none: more keys may be lost than are reported".into(),
             keys: Vec::new(),
         });
     } else if findings.damages.is_empty() && missing > 0 {

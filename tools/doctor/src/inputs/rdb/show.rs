@@ -37,7 +37,7 @@ fn describe(key: &KeyRecord) -> String {
         text.push_str(&format!(", idle for {seconds} s"));
     }
     if let Some(frequency) = key.frequency {
-        text.push_str(&format!(", used at frequency {frequency}"));
+        text.push_str(&format!(", access frequency {frequency}"));
     }
     text
 }
@@ -82,7 +82,7 @@ pub(crate) fn print_fields(
     if offset >= size {
         return Err(DoctorError::NothingDone {
             path: path.to_path_buf(),
-            what: format!("it has {size} bytes, so there is none at offset {offset}"),
+            what: format!("the file has {size} bytes, so offset {offset} is outside it"),
         });
     }
     let from = offset.saturating_sub(AROUND_BYTES);
@@ -134,7 +134,11 @@ fn fields_around(
         let (text, parts, code) = match next_field(&mut reader, start) {
             Ok(Some(found)) => found,
             Ok(None) => {
-                fields.push((start, reader.position(), "end mark and checksum".to_owned()));
+                fields.push((
+                    start,
+                    reader.position(),
+                    "end-of-file marker and checksum".to_owned(),
+                ));
                 return (fields, value, None);
             }
             Err(error) => return (fields, value, Some(error)),
@@ -196,11 +200,11 @@ fn other_text(record: &Record) -> String {
         Record::Aux { name, value } => format!("field {}: {}", printable(name), printable(value)),
         Record::SelectDb(number) => format!("database {number} is selected"),
         Record::ResizeDb { keys, expiring } => {
-            format!("the database has {keys} keys, {expiring} of them expire")
+            format!("the database has {keys} keys, {expiring} with a TTL")
         }
         Record::SlotInfo { slot, keys, .. } => format!("slot {slot} has {keys} keys"),
         Record::Function(source) => format!("function library of {} bytes", source.len()),
-        Record::ModuleAux { id, .. } => format!("field of the module {id:016x}"),
+        Record::ModuleAux { id, .. } => format!("auxiliary data of module {id:016x}"),
         Record::NotKept(what) => (*what).to_owned(),
         Record::Key(key) => describe(key),
     }

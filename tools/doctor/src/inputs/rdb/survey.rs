@@ -312,7 +312,7 @@ fn pass_inside_damage(
 /// # Errors
 /// If it cannot be read.
 pub(crate) fn has_distinct_keys(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError> {
-    let progress = Progress::of_file("Looking for keys that come twice", path, interrupt)?;
+    let progress = Progress::of_file("Checking for duplicate keys", path, interrupt)?;
     let surveyed = survey(path, Depth::Names, now_ms(), &progress, |_| {})?;
     Ok(surveyed.is_ok_and(|survey| survey.keys <= TOLD_APART_MAX as u64))
 }

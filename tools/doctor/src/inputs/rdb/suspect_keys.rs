@@ -36,11 +36,12 @@ pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<Stri
         suspect_all(findings);
         if is_unseen {
             return Some(
-                "the checksum is wrong, and nothing shows where: any value may be another".into(),
+                "the checksum is wrong and the damage cannot be located, so any value may be wrong"
+                    .into(),
             );
         }
         return Some(format!(
-            "{places} places of damage among {keys} keys: others may be where they do not show"
+            "{places} damaged ranges among {keys} keys, so more damage may be undetected"
         ));
     }
     for piece in &odd {

@@ -51,8 +51,7 @@ fn action(target: Target, survey: &Survey) -> Action {
         return Action::Loses {
             keys: survey.keys - survey.expired,
             what: format!(
-                "the values of {} of them, which it loads without looking into packed blocks: commands on \
-                 them may stop it or answer nonsense",
+                "the values of {} of them, which it loads without validation: commands on them may crash it or return garbage",
                 survey.inside.len()
             ),
         };
@@ -78,7 +77,7 @@ fn refused_version(target: Target, survey: &Survey) -> Option<String> {
         Dialect::Redis => "RDB",
         Dialect::Valkey => "Valkey's RDB",
     };
-    (version > newest).then(|| format!("it does not know {name} version {version}"))
+    (version > newest).then(|| format!("it does not support {name} version {version}"))
 }
 
 fn refused_code(target: Target, survey: &Survey) -> Option<String> {
@@ -92,7 +91,7 @@ fn refused_code(target: Target, survey: &Survey) -> Option<String> {
     };
     let is_known = |code: u8| code <= types || code >= 247 || opcodes.contains(&code);
     let unknown = survey.codes.iter().find(|code| !is_known(**code))?;
-    Some(format!("it does not know type or opcode {unknown}"))
+    Some(format!("it does not support type or opcode {unknown}"))
 }
 
 fn refused_database(survey: &Survey) -> Option<String> {
@@ -120,7 +119,8 @@ fn refused_value(target: Target, survey: &Survey) -> Option<String> {
 
 fn refused_module(target: Target, survey: &Survey) -> Option<String> {
     if survey.modules.contains(OWN_SERIES) {
-        let what = "time series stand in it as in Holdfast's snapshots: `convert` writes them as Redis's module does";
+        let what =
+            "its time series use Holdfast's encoding; `convert` rewrites them for Redis's module";
         return Some(what.to_owned());
     }
     let is_built_in = |name: &str| target == Target::Redis8 && BUILT_INTO_REDIS_8.contains(&name);
@@ -131,6 +131,6 @@ fn refused_module(target: Target, survey: &Survey) -> Option<String> {
         "fields"
     };
     Some(format!(
-        "unless the module is loaded that {what} of type {missing} belong to"
+        "it needs the module that owns the {what} of type {missing}"
     ))
 }

@@ -32,7 +32,7 @@ const KEYS_TOLD_APART_MAX: usize = 7_000_000;
 const RECORDS_PER_STEP: u64 = 4096;
 
 /// What is wrong with the second record of a key.
-pub(super) const KEY_TWICE: &str = "a key that the file holds already";
+pub(super) const KEY_TWICE: &str = "a duplicate key";
 
 /// The record that was read last: whether it is good shows with the next one.
 #[derive(Debug)]
@@ -286,7 +286,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             if self.is_end(at)? {
                 return Ok(Ok(None));
             }
-            return corrupt(at, "an end mark in the middle of the file", None);
+            return corrupt(at, "an end-of-file marker in the middle of the file", None);
         };
         let mut pending = self.pending_at(at);
         let is_copied = is_copied(&record);
@@ -353,7 +353,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             && (digest.is_odd || !is_likely || self.looks_inside)
             && let Some(next) = self.record_within(at, self.reader.position(), &key)?
         {
-            let what = "a record that reaches over whole ones";
+            let what = "a record that overlaps intact ones";
             return Ok(Err(Failure {
                 error: FormatError::Corrupt { at, what },
                 key: Some(key),
@@ -396,7 +396,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         match record {
             Record::SelectDb(database) => {
                 if !self.is_plausible_selection(*database)? {
-                    return corrupt(at, "a database that no file selects here", None);
+                    return corrupt(at, "an implausible database number", None);
                 }
                 self.settle(Trust::Good);
                 self.end_database();

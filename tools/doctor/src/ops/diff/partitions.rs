@@ -73,7 +73,7 @@ impl Records {
         while let Some((name, digest)) = self.next()? {
             let bytes = TABLE_BYTES_PER_KEY + name.key.len() as u64;
             left = left.checked_sub(bytes).ok_or_else(|| {
-                let what = format!("one of {PARTS_COUNT} parts of the names must fit");
+                let what = format!("one of the {PARTS_COUNT} partitions of the key names must fit");
                 bound.exceeded(what)
             })?;
             table.insert(name, digest);

@@ -60,16 +60,16 @@ pub fn to_html(report: &MemoryReport, title: &str) -> String {
         .sizes
         .iter()
         .map(|(size, sum)| (format!("≤ {}", bytes_text(*size)), sum));
-    put_bars(&mut page, "Sizes of keys", sizes);
+    put_bars(&mut page, "Key sizes", sizes);
     let ttls = report
         .ttls
         .iter()
         .map(|(name, sum)| ((*name).to_owned(), sum));
-    put_bars(&mut page, "Time to live, less than", ttls);
+    put_bars(&mut page, "Remaining TTL, less than", ttls);
     let mixed = report.prefixes.iter().filter(|(_, sum)| is_mixed(sum));
     let mut mixed = mixed.take(ROWS_MAX).peekable();
     if mixed.peek().is_some() {
-        page.push_str("<h2>Prefixes whose keys expire, but not all</h2>");
+        page.push_str("<h2>Prefixes where only some keys have a TTL</h2>");
         put_table(&mut page, mixed);
     }
     put_largest(&mut page, report);

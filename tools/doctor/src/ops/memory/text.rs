@@ -48,7 +48,7 @@ pub fn to_text(report: &MemoryReport) -> String {
         let more = report.prefixes.len() - PREFIXES_MAX;
         let _ = writeln!(text, "  … and {more} more");
     }
-    text.push_str("\nprefixes with keys that never expire, though others of them do:\n");
+    text.push_str("\nprefixes where only some keys have a TTL (keys without one):\n");
     let mixed = report.prefixes.iter().filter(|(_, sum)| is_mixed(sum));
     for (name, sum) in mixed.take(PREFIXES_MAX) {
         let _ = writeln!(
@@ -71,7 +71,7 @@ pub fn to_text(report: &MemoryReport) -> String {
             one.length
         );
     }
-    text.push_str("\nby time to live, less than:\n");
+    text.push_str("\nby remaining TTL, less than:\n");
     for (name, sum) in &report.ttls {
         put(&mut text, name, sum);
     }
@@ -86,7 +86,7 @@ pub(super) const fn is_mixed(sum: &Sum) -> bool {
 fn put(text: &mut String, name: &str, sum: &Sum) {
     let _ = writeln!(
         text,
-        "  {:>12}  {:>10} keys, {:>10} of them expire  {name}",
+        "  {:>12}  {:>10} keys, {:>10} with a TTL  {name}",
         bytes_text(sum.bytes),
         sum.keys,
         sum.expiring

@@ -91,7 +91,7 @@ impl State {
             if let Some(why) = part.first_failure() {
                 return Err(DoctorError::NothingDone {
                     path: origin.path().to_path_buf(),
-                    what: format!("{why}; with more --memory it is told at which entry"),
+                    what: format!("{why}; a larger --memory would identify the entry"),
                 });
             }
             let is_first = restored.parts == 0;
@@ -133,7 +133,7 @@ fn load_into(build: &mut Build, path: &Path, interrupt: &Interrupt) -> Result<()
     let mut field = |name, value| fields.take(name, value);
     read_image_and_fields(&mut reader, &mut |at| progress.at(at), &mut put, &mut field)?;
     if reader.checksum() != Some(Checksum::Verified) || reader.position() != size {
-        return Err(wrong("the file does not end as it should"));
+        return Err(wrong("the file has an invalid ending"));
     }
     let keys_said = fields.text("hf-keys").and_then(|text| text.parse().ok());
     // What went to temporary files has its checksum and its number of keys to vouch for it.
@@ -142,7 +142,7 @@ fn load_into(build: &mut Build, path: &Path, interrupt: &Interrupt) -> Result<()
         replay.len() == keys && fields.text("hf-digest") == Some(&digest)
     });
     if keys_said != Some(keys) || !is_same {
-        return Err(wrong("it does not hold the keys that it says"));
+        return Err(wrong("its keys do not match its recorded count or digest"));
     }
     Ok(())
 }
@@ -164,7 +164,7 @@ pub(super) fn rebuild(
     for path in origin.unreadable() {
         let path = shown_path(path);
         restored.notes.push(format!(
-            "{path} is no snapshot of this log, or its beginning is damaged"
+            "{path} is not a snapshot of this log, or its beginning is damaged"
         ));
     }
     let mut state = begin(origin, options, &mut restored, interrupt)?;
@@ -195,10 +195,10 @@ pub(super) fn rebuild(
         (_, Until::Index(index)) if state.index < index => {
             restored
                 .missing
-                .push(format!("index {index} is not reached"));
+                .push(format!("the log does not reach index {index}"));
         }
         (ReplayEnd::AtEnd { .. }, Until::TimeMs(_)) if origin.is_archive_alone() => {
-            let what = "the archive ends before that time, and the log that goes on is not there";
+            let what = "the archive ends before that time, and the live log is missing";
             restored.missing.push(what.to_owned());
         }
         (ReplayEnd::AtEnd { reason }, Until::TimeMs(_) | Until::End) => {
@@ -217,7 +217,7 @@ pub(super) fn rebuild(
         _ => {}
     }
     if state.index == 0 && restored.missing.is_empty() {
-        let what = "neither a snapshot nor an entry of the log is there";
+        let what = "there is no snapshot and no log entry";
         restored.missing.push(what.to_owned());
     }
     note_doubts(origin, live.as_ref(), &state, &mut restored);
@@ -258,7 +258,7 @@ fn begin(
             }
             Err(what) => {
                 let path = shown_path(path);
-                let note = format!("{path} is damaged and was passed over: {what}");
+                let note = format!("{path} is damaged and was skipped: {what}");
                 restored.notes.push(note);
             }
         }
@@ -288,7 +288,7 @@ fn mended(
     };
     rdb::repair(path, &paths, interrupt)?;
     let path = shown_path(path);
-    let note = format!("{path} is damaged; its checksum tells what was changed, and it is undone");
+    let note = format!("{path} was damaged and has been corrected from its checksum");
     restored.notes.push(note);
     Ok(State::load(&whole, place, bound, interrupt)?.ok())
 }
@@ -337,7 +337,7 @@ fn execute(
                 WalError::OutOfOrder {
                     expected, found, ..
                 } => {
-                    format!("entry {expected} is in no file that is there; the next one is {found}")
+                    format!("entry {expected} is missing; the next available one is {found}")
                 }
                 error => error.to_string(),
             });
@@ -404,13 +404,13 @@ fn note_end(
     let last = last_index(archived, live).unwrap_or(0);
     let is_archive_alone = live.and_then(|live| live.indexes).is_none();
     if is_damaged(live) {
-        let what = "the log is damaged where it was durable";
+        let what = "the log is damaged in its fsynced part";
         restored.missing.push(what.to_owned());
     } else if reached < last && is_archive_alone && may_go_on(archived, reached) {
-        let what = format!("entries up to {last} begin in the archive and are not whole there");
+        let what = format!("entries up to {last} begin in the archive but are incomplete there");
         restored.notes.push(what);
     } else if reached < last {
-        let what = format!("entries up to {last} were there once");
+        let what = format!("entries up to {last} existed but are missing");
         restored.missing.push(what);
     }
 }
@@ -418,14 +418,14 @@ fn note_end(
 /// Notes what a state does not say by itself.
 fn note_doubts(origin: &Origin, live: Option<&LogSummary>, state: &State, restored: &mut Restored) {
     if !state.lineage.is_between_batches() {
-        let note = "the batch that begins with the last entries is not whole there: it is left out";
+        let note = "the last batch is incomplete and was omitted";
         restored.notes.push(note.to_owned());
     }
     let committed = live.and_then(|live| live.committed);
     let committed = committed.filter(|committed| *committed < state.index);
     if let Some(committed) = committed.filter(|_| origin.is_of_cluster()) {
         restored.notes.push(format!(
-            "entries {} to {} are not noted as committed: other nodes may have others there",
+            "entries {} to {} are not recorded as committed, so other nodes may have different ones",
             committed + 1,
             state.index
         ));

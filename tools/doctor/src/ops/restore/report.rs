@@ -62,9 +62,9 @@ impl Restored {
     #[must_use]
     pub fn why_incomplete(&self) -> String {
         let reached = match (self.last_index, &self.snapshot) {
-            (0, None) => "nothing can be rebuilt".to_owned(),
+            (0, None) => "nothing can be restored".to_owned(),
             (index, _) => format!(
-                "only the state as of index {index} can be rebuilt (`repair` writes it, `--to-index` asks for it)"
+                "only the state as of index {index} can be restored (use `repair`, or `--to-index`)"
             ),
         };
         format!("{}; {reached}", self.missing.join("; "))
@@ -93,17 +93,13 @@ impl Restored {
                 );
             }
             None => {
-                text.push_str("from nothing: there is no snapshot that is whole and old enough\n");
+                text.push_str("from an empty state: no intact snapshot is old enough\n");
             }
         }
         let (batches, effects) = (self.batches, self.effects);
         let _ = writeln!(text, "executed: {batches} batches with {effects} effects");
         if self.void > 0 {
-            let _ = writeln!(
-                text,
-                "{} batches never counted: others came first",
-                self.void
-            );
+            let _ = writeln!(text, "{} stale batches were skipped", self.void);
         }
         let _ = writeln!(text, "this is the state as of index {}", self.last_index);
         if let Some(time_ms) = self.time_ms {
@@ -111,7 +107,10 @@ impl Restored {
         }
         if self.parts > 1 {
             let parts = self.parts;
-            let _ = writeln!(text, "it was built in {parts} parts: see --memory");
+            let _ = writeln!(
+                text,
+                "it was built in {parts} partitions to stay within --memory"
+            );
         }
         let _ = writeln!(text, "digest {}", self.digest);
         for note in &self.notes {

@@ -15,7 +15,7 @@ const MS_MIN: i64 = 100_000_000_000;
 /// # Errors
 /// It is none of these.
 pub fn parse(text: &str) -> Result<i64, String> {
-    let wrong = || "expected Unix seconds, or a time in UTC as 2026-11-25T03:30:00Z".to_owned();
+    let wrong = || "expected Unix seconds, or a UTC time such as 2026-11-25T03:30:00Z".to_owned();
     let ms = number(text).filter(|number| *number >= MS_MIN);
     ms.or_else(|| seconds(text))
         .or_else(|| date(text))

@@ -90,7 +90,7 @@ impl Replay {
                 let name = printable(words.first().copied().unwrap_or_default());
                 self.first_failure = Some(match ran {
                     Ran::Failed(why) => format!("`{name}` fails: {why}"),
-                    _ => format!("`{name}` is not known"),
+                    _ => format!("unknown command `{name}`"),
                 });
             }
         } else if let [_, key, ttl, payload, ..] = words {

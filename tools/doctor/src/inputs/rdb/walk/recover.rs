@@ -173,7 +173,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         let failure = Failure {
             error: FormatError::Corrupt {
                 at: pending.piece.start,
-                what: "a value that reaches into the next record",
+                what: "a value that overlaps the next record",
             },
             key: pending.key,
             goes_on_at: None,
