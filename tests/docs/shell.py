@@ -24,6 +24,7 @@ _JOB_NOTICE = re.compile(r"^.*line \d+: +\d+ (Killed|Terminated).*\n", re.MULTIL
 # Reads NUL-terminated commands, and prints each one's exit status between two NULs.
 _LOOP = r"""
 ip link set lo up || exit
+umask 022
 _status=0
 while IFS= read -r -d '' _command; do
     (exit $_status)
