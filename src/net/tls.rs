@@ -6,12 +6,12 @@
 //!
 //! Always holds: what is in force was read whole. Files that cannot be used leave everything as it was.
 
-mod authorities;
-mod choices;
-mod files;
+mod ciphers;
+mod identity;
 mod peers;
 mod settings;
 pub(crate) mod stream;
+mod trust;
 
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -197,15 +197,15 @@ impl Basis {
             reason = "it lacks key exchange that withstands quantum computers, which only providers with C libraries have"
         )]
         let provider = CryptoProvider {
-            cipher_suites: choices::suites(settings),
+            cipher_suites: ciphers::suites(settings),
             // By speed: the library would begin with P-384, which costs the core's thread milliseconds a client.
             kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
             ..ring::default_provider()
         };
         Ok(Self {
             provider: Arc::new(provider),
-            versions: choices::versions(settings)?,
-            authorities: Arc::new(authorities::read(settings)?),
+            versions: ciphers::versions(settings)?,
+            authorities: Arc::new(trust::read(settings)?),
         })
     }
 
@@ -224,11 +224,11 @@ impl Basis {
     /// For the end that is connected to. `asks` is a value of `tls-auth-clients`: whether the other end must, need not or may
     /// have a certificate.
     fn server(&self, settings: &Settings, asks: ClientAuth) -> Result<ServerConfig, TlsError> {
-        let own = files::Identity::of_server(settings)?;
+        let own = identity::Identity::of_server(settings)?;
         let provider = Arc::clone(&self.provider);
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&self.versions)
-            .map_err(choices::contradiction)?;
+            .map_err(ciphers::contradiction)?;
         let builder = if asks == ClientAuth::No {
             builder.with_no_client_auth()
         } else {
@@ -238,7 +238,7 @@ impl Basis {
                 ClientAuth::Optional => verifier.allow_unauthenticated(),
                 _ => verifier,
             };
-            builder.with_client_cert_verifier(verifier.build().map_err(authorities::unusable)?)
+            builder.with_client_cert_verifier(verifier.build().map_err(trust::unusable)?)
         };
         let mut config = own.prove(|chain, key| builder.with_single_cert(chain, key))?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -248,14 +248,14 @@ impl Basis {
     /// For the end that connects.
     fn client(&self, settings: &Settings) -> Result<ClientConfig, TlsError> {
         let own = if settings.client_cert_file.is_empty() {
-            files::Identity::of_server(settings)?
+            identity::Identity::of_server(settings)?
         } else {
-            files::Identity::of_client(settings)?
+            identity::Identity::of_client(settings)?
         };
-        let verifier = authorities::Signed::by(self.authorities()?, &self.provider);
+        let verifier = trust::Signed::by(self.authorities()?, &self.provider);
         let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&self.versions)
-            .map_err(choices::contradiction)?
+            .map_err(ciphers::contradiction)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = own.prove(|chain, key| builder.with_client_auth_cert(chain, key))?;

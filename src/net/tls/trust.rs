@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::{Settings, TlsError, files};
+use super::{Settings, TlsError, identity};
 
 const FILE: &str = "tls-ca-cert-file";
 const FOLDER: &str = "tls-ca-cert-dir";
@@ -36,7 +36,7 @@ pub(super) fn read(settings: &Settings) -> Result<RootCertStore, TlsError> {
 }
 
 fn add(trusted: &mut RootCertStore, option: &'static str, path: &Path) -> Result<(), TlsError> {
-    for certificate in files::certificates(option, path)? {
+    for certificate in identity::certificates(option, path)? {
         trusted
             .add(certificate)
             .map_err(|error| TlsError::Unusable {
