@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use holdfast_config::Config;
 use holdfast_net::bind::{BindError, listen_on_all};
-use holdfast_net::{Port, Stream, TlsStream};
+use holdfast_net::{Port, Stream};
 use rustix::net::Shutdown;
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::mpsc::UnboundedSender;
@@ -226,9 +226,12 @@ async fn accept_one(shared: &Shared, listener: &Listener) -> io::Result<Stream> 
 }
 
 fn with_tls(shared: &Shared, socket: TcpStream) -> io::Result<Stream> {
-    let config = shared.borrow().config.tls.credentials.for_client();
-    let config = config.ok_or_else(|| io::Error::other("no certificate was read"))?;
-    let stream = TlsStream::accept(socket, config)?;
+    let stream = shared
+        .borrow()
+        .config
+        .tls
+        .credentials
+        .accept_client(socket)?;
     Ok(Stream::Tls(Box::new(RefCell::new(stream))))
 }
 

@@ -81,8 +81,13 @@ impl Client {
                 builder.with_client_auth_cert(chain, key).expect("a pair")
             }
         };
+        Self::connect_with(port, Arc::new(config))
+    }
+
+    /// Connects with any configuration, and checks that PING is answered.
+    pub(crate) fn connect_with(port: u16, config: Arc<ClientConfig>) -> io::Result<Self> {
         let server = ServerName::try_from("node").expect("a name");
-        let tls = ClientConnection::new(Arc::new(config), server).expect("a configuration");
+        let tls = ClientConnection::new(config, server).expect("a configuration");
         let socket = TcpStream::connect(("127.0.0.1", port))?;
         socket.set_read_timeout(Some(Duration::from_secs(30)))?;
         let mut client = Self {

@@ -1,10 +1,12 @@
-//! TLS as clients and nodes see it, against the real server over sockets. The certificates are made here.
+//! TLS as clients and nodes see it, against the real server over sockets. The certificates of this file are made on the fly.
 //!
 //! - `authority` certificates · `node` a running server · `client` one end of a connection
+//! - `setups` certificates made by OpenSSL, in `fixtures/`
 
 mod authority;
 mod client;
 mod node;
+mod setups;
 
 use std::io::{Read as _, Write as _};
 use std::time::{Duration, Instant};
@@ -192,7 +194,7 @@ fn ports_are_opened_moved_and_closed_while_it_runs() {
 #[test]
 fn three_nodes_speak_tls_and_one_without_a_certificate_is_refused() {
     let authority = Authority::new();
-    let mut nodes = Node::cluster(&authority, 3);
+    let mut nodes = Node::cluster(&authority, 3, &[]);
     let mut client = Client::connect(&nodes[0], &authority, Some("client")).expect("a connection");
     eventually("the cluster takes writes", || {
         client.ask(&["SET", "key", "value"]) == b"+OK\r\n"

@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Nodes that speak TLS with each other and with clients.
-    pub(crate) fn cluster(authority: &Authority, count: usize) -> Vec<Self> {
+    pub(crate) fn cluster(authority: &Authority, count: usize, overrides: &[&str]) -> Vec<Self> {
         let ports: Vec<[u16; 3]> = (0..count)
             .map(|_| [free_port(), free_port(), free_port()])
             .collect();
@@ -63,7 +63,7 @@ impl Node {
                 &id,
             ];
             let mut options = authority.options();
-            options.extend(more.map(str::to_owned));
+            options.extend(more.iter().chain(overrides).map(|&word| word.to_owned()));
             let folder = Arc::new(tempfile::tempdir().expect("a folder"));
             Self::run(folder, options, port, tls_port)
         };

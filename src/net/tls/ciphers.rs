@@ -119,7 +119,7 @@ pub(super) fn versions(
 }
 
 /// The complaint about versions for which no suite is left.
-pub(super) fn contradiction(error: rustls::Error) -> TlsError {
+pub(super) fn no_usable_suite(error: rustls::Error) -> TlsError {
     TlsError::Value {
         option: "tls-protocols",
         reason: error.to_string(),

@@ -1,133 +1,80 @@
-//! Certificates and private keys, from files in PEM.
+//! Loads this node's certificate chain and private key, and checks that they belong together.
 
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::crypto::ring;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::sign::{CertifiedKey, SigningKey};
 
-use super::{Settings, TlsError};
+use super::certificate::Certificate;
+use super::pem::PemFile;
+use super::trust::TrustStore;
+use super::{Settings, TlsError, p521, pss};
 
-/// Who this node is: its certificate, with those that lead to an authority, and the key to it.
-pub(super) struct Identity {
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-    /// Where the certificate was, for complaints.
-    place: (&'static str, PathBuf),
+/// The files of a certificate chain and its private key.
+pub(super) struct IdentityFiles<'s> {
+    chain: PemFile<'s>,
+    key: PemFile<'s>,
 }
 
-impl Identity {
+impl<'s> IdentityFiles<'s> {
     /// For accepted connections.
-    pub(super) fn of_server(settings: &Settings) -> Result<Self, TlsError> {
-        Self::read(
-            ("tls-cert-file", &settings.cert_file),
-            ("tls-key-file", &settings.key_file),
-        )
+    pub(super) fn of_server(settings: &'s Settings) -> Self {
+        Self {
+            chain: PemFile::new("tls-cert-file", &settings.cert_file),
+            key: PemFile::new("tls-key-file", &settings.key_file),
+        }
     }
 
     /// For outgoing connections.
-    pub(super) fn of_client(settings: &Settings) -> Result<Self, TlsError> {
-        Self::read(
-            ("tls-client-cert-file", &settings.client_cert_file),
-            ("tls-client-key-file", &settings.client_key_file),
-        )
-    }
-
-    /// Reads the files that two options name.
-    fn read(
-        (certificate, certificate_path): (&'static str, &str),
-        (key, key_path): (&'static str, &str),
-    ) -> Result<Self, TlsError> {
-        let (certificate_path, key_path) = (
-            path_of(certificate, certificate_path)?,
-            path_of(key, key_path)?,
-        );
-        Ok(Self {
-            chain: certificates(certificate, &certificate_path)?,
-            key: private_key(key, &key_path)?,
-            place: (certificate, certificate_path),
-        })
-    }
-
-    /// Gives certificate and key to `take`, which finds out whether they belong together.
-    pub(super) fn prove<T>(
-        self,
-        take: impl FnOnce(
-            Vec<CertificateDer<'static>>,
-            PrivateKeyDer<'static>,
-        ) -> Result<T, rustls::Error>,
-    ) -> Result<T, TlsError> {
-        let (option, path) = self.place;
-        take(self.chain, self.key).map_err(|error| TlsError::Unusable {
-            option,
-            path,
-            reason: match error {
-                rustls::Error::InconsistentKeys(_) => "does not belong to the key".to_owned(),
-                error => format!("cannot be used: {error}{}", advice(&error)),
-            },
-        })
-    }
-}
-
-/// What to do about certificates of the first version, as `openssl x509 -req` makes them unless it is told extensions.
-pub(super) fn advice(error: &rustls::Error) -> &'static str {
-    if error.to_string().contains("UnsupportedCertVersion") {
-        "; it must be of version 3: sign it again with `openssl x509 -req -extfile FILE …`"
-    } else {
-        ""
-    }
-}
-
-fn path_of(option: &'static str, path: &str) -> Result<PathBuf, TlsError> {
-    match path {
-        "" => Err(TlsError::Missing {
-            option,
-            needed_for: "TLS needs a certificate and its key",
-        }),
-        path => Ok(path.into()),
-    }
-}
-
-fn read(option: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|source| TlsError::Unreadable {
-        option,
-        path: path.to_owned(),
-        source,
-    })
-}
-
-/// All certificates of a file, one at least.
-pub(super) fn certificates(
-    option: &'static str,
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let unusable = |reason: String| TlsError::Unusable {
-        option,
-        path: path.to_owned(),
-        reason,
-    };
-    let text = read(option, path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
-    match found {
-        Ok(found) if found.is_empty() => Err(unusable("holds no certificate in PEM".to_owned())),
-        Ok(found) => Ok(found),
-        Err(error) => Err(unusable(format!("is damaged: {error}"))),
-    }
-}
-
-fn private_key(option: &'static str, path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let text = read(option, path)?;
-    let marks = b"ENCRYPTED";
-    let reason = if text.windows(marks.len()).any(|part| part == marks) {
-        "is encrypted, which is not supported; `openssl pkey -in FILE -out PLAIN` takes the password off".to_owned()
-    } else {
-        match PrivateKeyDer::from_pem_slice(&text) {
-            Ok(key) => return Ok(key),
-            Err(error) => format!("holds no private key in PEM: {error}"),
+    pub(super) fn of_client(settings: &'s Settings) -> Self {
+        if settings.client_cert_file.is_empty() {
+            return Self::of_server(settings);
         }
-    };
-    Err(TlsError::Unusable {
-        option,
-        path: path.to_owned(),
-        reason,
-    })
+        Self {
+            chain: PemFile::new("tls-client-cert-file", &settings.client_cert_file),
+            key: PemFile::new("tls-client-key-file", &settings.client_key_file),
+        }
+    }
+
+    /// Reads both files. Intermediate certificates that the chain lacks are taken from `trust`.
+    pub(super) fn load(&self, trust: &TrustStore) -> Result<CertifiedKey, TlsError> {
+        let mut chain = self.chain.certificates()?;
+        let key = self.key.private_key()?;
+        let leaf = chain.first().and_then(Certificate::parse);
+        if let Some(key) = leaf.as_ref().and_then(Certificate::unsupported_key) {
+            return Err(self.chain.unusable(format!("has {key}")));
+        }
+        let key = signing_key(&key, leaf.as_ref()).ok_or_else(|| {
+            self.key.unusable(
+                "contains a key that is damaged or not supported; use RSA with 2048 to 4096 bits, P-256, P-384, P-521 or Ed25519",
+            )
+        })?;
+        trust.complete_chain(&mut chain);
+        let identity = CertifiedKey::new(chain, key);
+        // rustls cannot compare the keys of X.509 v1 and RSA-PSS certificates.
+        let public_key = identity.key.public_key();
+        if leaf
+            .zip(public_key)
+            .is_some_and(|(leaf, key)| leaf.certifies(&key))
+        {
+            return Ok(identity);
+        }
+        let reason = match identity.keys_match() {
+            Ok(()) => return Ok(identity),
+            Err(rustls::Error::InconsistentKeys(_)) => {
+                format!("does not match the key in {}", self.key.option)
+            }
+            Err(error) => format!("cannot be used: {error}"),
+        };
+        Err(self.chain.unusable(reason))
+    }
+}
+
+fn signing_key(key: &PrivateKeyDer<'_>, leaf: Option<&Certificate>) -> Option<Arc<dyn SigningKey>> {
+    if leaf.is_some_and(Certificate::has_pss_key) {
+        return pss::signing_key(key);
+    }
+    let loaded = ring::sign::any_supported_type(key).ok();
+    loaded.or_else(|| p521::signing_key(key))
 }

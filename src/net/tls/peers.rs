@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, mpsc};
 
-use super::{Credentials, Peers};
+use super::Credentials;
 use crate::TlsStream;
 
 /// A node that connects has agreed within this time, or loses its connection.
@@ -58,9 +58,8 @@ impl Dial for TlsDial {
     fn dial(&self, address: &str) -> Dialing {
         let (credentials, address) = (self.credentials.clone(), address.to_owned());
         let agreeing = async move {
-            let config = credentials.for_peers(|peers| peers.dial.clone())?;
             let socket = socket(TcpDial.dial(&address).await?)?;
-            let mut stream = TlsStream::connect(socket, config)?;
+            let mut stream = credentials.connect_peer(socket)?;
             stream.agree().await?;
             Ok(stream)
         };
@@ -130,35 +129,19 @@ async fn agree_with_all(
         let (credentials, sender) = (credentials.clone(), sender.clone());
         tokio::spawn(async move {
             let agreeing = tokio::time::timeout(HANDSHAKE_MAX, agree(stream, &credentials));
-            // Who says nothing is worth no word either.
-            if let Ok(agreed) = agreeing.await {
-                drop(sender.send(agreed).await);
+            // The stream has logged a failed handshake. It is not passed on: an error would pause the listener.
+            if let Ok(Ok(stream)) = agreeing.await {
+                drop(sender.send(Ok(stream)).await);
             }
             drop(place);
         });
     }
 }
 
-/// Any failure is the stranger's: it must not look like one of this node's sockets, after which nobody is accepted for a while.
 async fn agree(stream: Box<dyn PeerStream>, credentials: &Credentials) -> io::Result<TlsStream> {
-    let agreeing = async {
-        let config = credentials.for_peers(|peers| peers.accept.clone())?;
-        let mut stream = TlsStream::accept(socket(stream)?, config)?;
-        stream.agree().await?;
-        io::Result::Ok(stream)
-    };
-    let refused = |error| io::Error::new(io::ErrorKind::PermissionDenied, error);
-    agreeing.await.map_err(refused)
-}
-
-impl Credentials {
-    fn for_peers<T>(&self, end: impl FnOnce(&Peers) -> T) -> io::Result<T> {
-        let loaded = self.loaded();
-        let peers = loaded.as_ref().and_then(|loaded| loaded.peers.as_ref());
-        peers
-            .map(end)
-            .ok_or_else(|| io::Error::other("no certificate was read for the links between nodes"))
-    }
+    let mut stream = credentials.accept_peer(socket(stream)?)?;
+    stream.agree().await?;
+    Ok(stream)
 }
 
 fn socket(stream: Box<dyn PeerStream>) -> io::Result<TcpStream> {

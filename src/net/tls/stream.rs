@@ -6,6 +6,7 @@
 
 use std::future::poll_fn;
 use std::io::{self, BufRead as _, Write as _};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -15,6 +16,8 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+
+use super::failure::{self, FailureLog, Remote};
 
 /// What is read from the socket at once, in bytes.
 const READ_BYTES: usize = 16 * 1024;
@@ -34,6 +37,12 @@ pub struct TlsStream {
     is_drained: bool,
     /// The other end says nothing more.
     has_ended: bool,
+    /// The handshake has begun. A connection that closes before that, such as a health check, is not worth a log line.
+    has_begun: bool,
+    /// Kept for messages: the socket forgets it when the connection is reset.
+    remote_ip: Option<IpAddr>,
+    /// Where a failure is logged, once.
+    failure_log: Option<(FailureLog, Remote)>,
 }
 
 impl TlsStream {
@@ -61,6 +70,9 @@ impl TlsStream {
         // The bound is one record, as `write` keeps it: a record that the library took in part would be counted wrong.
         tls.set_buffer_limit(None);
         Self {
+            has_begun: tls.wants_write(),
+            remote_ip: socket.peer_addr().ok().map(|address| address.ip()),
+            failure_log: None,
             socket,
             tls,
             early: BytesMut::new(),
@@ -68,6 +80,11 @@ impl TlsStream {
             is_drained: false,
             has_ended: false,
         }
+    }
+
+    pub(super) fn logging_to(mut self, log: &FailureLog, remote: Remote) -> Self {
+        self.failure_log = Some((log.clone(), remote));
+        self
     }
 
     /// Whether both ends have not agreed yet: nobody has proved anything.
@@ -97,7 +114,15 @@ impl TlsStream {
     /// Reads from the socket once, and decrypts all of it.
     fn receive(&mut self, plaintext: &mut BytesMut) -> io::Result<()> {
         let mut arrived = [0; READ_BYTES];
-        let count = self.socket.try_read(&mut arrived)?;
+        let count = match self.socket.try_read(&mut arrived) {
+            Err(error)
+                if error.kind() == io::ErrorKind::ConnectionReset && self.is_handshaking() =>
+            {
+                0
+            }
+            read => read?,
+        };
+        self.has_begun |= count > 0;
         self.is_drained = count < arrived.len();
         self.has_ended = count == 0;
         let mut rest = arrived.get(..count).unwrap_or_default();
@@ -107,9 +132,17 @@ impl TlsStream {
             if let Err(error) = self.tls.process_new_packets() {
                 // Best effort: the alert tells the other end why, if it still listens.
                 drop(self.send_own());
-                return Err(self.refusal(&error));
+                return Err(match error {
+                    rustls::Error::InvalidMessage(_) if self.is_handshaking() => {
+                        self.fail(&format!("does not speak TLS ({error})"))
+                    }
+                    error => self.fail(&failure::describe(&error)),
+                });
             }
             self.has_ended = take_plaintext(&mut self.tls, plaintext)?;
+        }
+        if self.has_ended && self.is_handshaking() {
+            return Err(self.fail("closed the connection during the handshake: it may not use TLS, or not trust this node's certificate"));
         }
         self.send_own()
     }
@@ -175,14 +208,6 @@ impl TlsStream {
         let mut early = std::mem::take(&mut self.early);
         let received = self.receive(&mut early);
         self.early = early;
-        let is_cut = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionReset;
-        if self.has_ended || received.as_ref().is_err_and(is_cut) {
-            let text = format!(
-                "{} hung up during the handshake, as one that speaks no TLS does",
-                self.peer_name()
-            );
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
-        }
         received
     }
 
@@ -242,27 +267,21 @@ impl TlsStream {
         &self.socket
     }
 
-    /// The library's error in words for those who run nodes and clients.
-    fn refusal(&self, error: &rustls::Error) -> io::Error {
-        use rustls::{CertificateError, Error};
-        let what = match error {
-            Error::InvalidMessage(_) if self.tls.is_handshaking() => "does not speak TLS",
-            Error::NoCertificatesPresented => "presents no certificate",
-            // A signature is wrong where another authority has the same name.
-            Error::InvalidCertificate(
-                CertificateError::UnknownIssuer | CertificateError::BadSignature,
-            ) => "presents a certificate that no trusted authority has signed",
-            Error::InvalidCertificate(_) => "presents a certificate that is not valid",
-            Error::AlertReceived(_) => "refuses this end",
-            _ => "breaks the rules of TLS",
+    /// Logs a failure and returns it as an error. `what` continues a sentence about the other side.
+    fn fail(&mut self, what: &str) -> io::Error {
+        let cause = match self.remote_ip {
+            Some(ip) => format!("{ip} {what}"),
+            None => format!("the other side {what}"),
         };
-        let text = format!("{} {what}: {error}", self.peer_name());
-        io::Error::new(io::ErrorKind::PermissionDenied, text)
-    }
-
-    fn peer_name(&self) -> String {
-        let peer = self.socket.peer_addr().map(|peer| peer.ip().to_string());
-        peer.unwrap_or_else(|_| "the other end".to_owned())
+        if let Some((log, remote)) = self.failure_log.take().filter(|_| self.has_begun) {
+            let stage = if self.is_handshaking() {
+                "handshake"
+            } else {
+                "connection"
+            };
+            log.log(remote, stage, &cause);
+        }
+        io::Error::new(io::ErrorKind::PermissionDenied, cause)
     }
 }
 

@@ -1,0 +1,142 @@
+//! Builds the rustls configurations from the `tls-*` options: at startup, and when `CONFIG SET` names one of them.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
+use rustls::server::{NoServerSessionStorage, ServerConfig};
+use rustls::sign::SingleCertAndKey;
+use rustls::{ClientConfig, SupportedProtocolVersion};
+
+use super::identity::IdentityFiles;
+use super::trust::TrustStore;
+use super::verifier::Verifier;
+use super::{ClientAuth, Settings, Tls, TlsError, algorithms, ciphers, p521};
+
+/// Loaded certificates, keys and protocol settings, ready for new connections.
+#[derive(Debug)]
+pub struct TlsContext {
+    pub(super) clients: Arc<ServerConfig>,
+    peers: Option<PeerConfigs>,
+}
+
+/// Both sides of a connection between nodes. MIGRATE and REPLICAOF use `dial` too.
+#[derive(Debug)]
+pub(super) struct PeerConfigs {
+    pub(super) accept: Arc<ServerConfig>,
+    pub(super) dial: Arc<ClientConfig>,
+}
+
+impl TlsContext {
+    pub(super) fn load(tls: &Tls) -> Result<Self, TlsError> {
+        let builder = ConfigBuilder::new(&tls.settings)?;
+        let clients = Arc::new(builder.for_clients()?);
+        let peers = tls.is_between_nodes().then(|| builder.for_peers());
+        Ok(Self {
+            clients,
+            peers: peers.transpose()?,
+        })
+    }
+
+    pub(super) fn peers(&self) -> io::Result<&PeerConfigs> {
+        self.peers
+            .as_ref()
+            .ok_or_else(|| io::Error::other("TLS between nodes is not enabled"))
+    }
+}
+
+/// What all configurations have in common.
+struct ConfigBuilder<'s> {
+    settings: &'s Settings,
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    trust: Arc<TrustStore>,
+}
+
+impl<'s> ConfigBuilder<'s> {
+    fn new(settings: &'s Settings) -> Result<Self, TlsError> {
+        #[expect(
+            deprecated,
+            reason = "`ring` lacks post-quantum key exchange, which only providers with large C libraries have"
+        )]
+        let provider = CryptoProvider {
+            cipher_suites: ciphers::suites(settings),
+            // Fastest first. The default order starts with P-384, which costs the command thread milliseconds per client.
+            kx_groups: vec![
+                kx_group::X25519,
+                kx_group::SECP256R1,
+                kx_group::SECP384R1,
+                &p521::KeyExchangeGroup,
+            ],
+            signature_verification_algorithms: algorithms::supported(),
+            ..ring::default_provider()
+        };
+        Ok(Self {
+            settings,
+            provider: Arc::new(provider),
+            versions: ciphers::versions(settings)?,
+            trust: Arc::new(TrustStore::load(settings)?),
+        })
+    }
+
+    fn for_clients(&self) -> Result<ServerConfig, TlsError> {
+        let mut config = self.server(self.settings.client_auth)?;
+        config.ignore_client_order = self.settings.prefers_server_ciphers;
+        if self.settings.caches_sessions {
+            // Session tickets are stored by the client, encrypted with a rotating key, so the server needs no cache.
+            config.ticketer = ring::Ticketer::new().map_err(|error| TlsError::Value {
+                option: "tls-session-caching",
+                reason: error.to_string(),
+            })?;
+        } else {
+            config.send_tls13_tickets = 0;
+        }
+        Ok(config)
+    }
+
+    /// Peers never resume sessions, so every connection verifies both certificates.
+    fn for_peers(&self) -> Result<PeerConfigs, TlsError> {
+        let mut accept = self.server(ClientAuth::Required)?;
+        accept.send_tls13_tickets = 0;
+        let mut dial = self.client()?;
+        dial.resumption = Resumption::disabled();
+        Ok(PeerConfigs {
+            accept: Arc::new(accept),
+            dial: Arc::new(dial),
+        })
+    }
+
+    fn server(&self, client_auth: ClientAuth) -> Result<ServerConfig, TlsError> {
+        let identity = IdentityFiles::of_server(self.settings).load(&self.trust)?;
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(&self.versions)
+            .map_err(ciphers::no_usable_suite)?;
+        let builder = match client_auth {
+            ClientAuth::No => builder.with_no_client_auth(),
+            ClientAuth::Required | ClientAuth::Optional => {
+                builder.with_client_cert_verifier(self.verifier(client_auth)?)
+            }
+        };
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        Ok(config)
+    }
+
+    fn client(&self) -> Result<ClientConfig, TlsError> {
+        let identity = IdentityFiles::of_client(self.settings).load(&self.trust)?;
+        Ok(
+            ClientConfig::builder_with_provider(Arc::clone(&self.provider))
+                .with_protocol_versions(&self.versions)
+                .map_err(ciphers::no_usable_suite)?
+                .dangerous()
+                .with_custom_certificate_verifier(self.verifier(ClientAuth::Required)?)
+                .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+        )
+    }
+
+    fn verifier(&self, client_auth: ClientAuth) -> Result<Arc<Verifier>, TlsError> {
+        Verifier::new(&self.trust, &self.provider, client_auth).map(Arc::new)
+    }
+}
