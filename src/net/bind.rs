@@ -1,4 +1,4 @@
-//! Listening sockets on the addresses of `bind`: for clients and for peers alike.
+//! Opens listening sockets on the addresses of `bind`, for clients and for peers.
 
 use std::io;
 use std::net::{TcpListener, ToSocketAddrs as _};
@@ -6,7 +6,7 @@ use std::net::{TcpListener, ToSocketAddrs as _};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use tracing::info;
 
-/// An address of `bind` that cannot be had.
+/// An address of `bind` that cannot be listened on.
 #[derive(Debug)]
 pub struct BindError {
     /// As `host:port`.
@@ -15,10 +15,10 @@ pub struct BindError {
     pub source: io::Error,
 }
 
-/// Listens at `port` of each address, without blocking. One with a `-` before it is passed over if it cannot be had.
+/// Opens a non-blocking listener on `port` of each address. An address with a leading `-` is skipped if it is unavailable.
 ///
 /// # Errors
-/// Another one cannot.
+/// An address without a leading `-` is unavailable.
 pub fn listen_on_all(
     addresses: &[String],
     port: u16,
@@ -29,9 +29,11 @@ pub fn listen_on_all(
         let (bind, is_optional) = bind
             .strip_prefix('-')
             .map_or((bind.as_str(), false), |bind| (bind, true));
-        match listen_at(bind, port, backlog) {
+        match listen_on(bind, port, backlog) {
             Ok(socket) => sockets.push(socket),
-            Err(error) if is_optional => info!(bind, port, %error, "not listening there"),
+            Err(error) if is_optional => {
+                info!(bind, port, %error, "skipping an optional bind address that is unavailable")
+            }
             Err(source) => {
                 let address = format!("{bind}:{port}");
                 return Err(BindError { address, source });
@@ -41,7 +43,7 @@ pub fn listen_on_all(
     Ok(sockets)
 }
 
-fn listen_at(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
+fn listen_on(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
     let host = match bind {
         "*" => "0.0.0.0",
         "::*" => "::",
@@ -56,7 +58,7 @@ fn listen_at(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
     if address.is_ipv6() {
-        // Otherwise `::` would take the port of `0.0.0.0` as well.
+        // Otherwise `::` would also occupy the port on `0.0.0.0`.
         sockopt::set_ipv6_v6only(&socket, true)?;
     }
     sockopt::set_socket_reuseaddr(&socket, true)?;

@@ -1,4 +1,4 @@
-//! A connection to another server, for a thread that has nothing else to do: MIGRATE and REPLICAOF.
+//! Blocking connections to other servers. MIGRATE and REPLICAOF use them on threads of their own.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
@@ -10,12 +10,12 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tracing::warn;
 
-/// Read at once, at most. While its clients WAIT, a primary's stream is synced after each read.
+/// The size of the read buffer. While a primary's clients WAIT, its stream is fsynced after each read.
 const READ_BYTES: usize = 256 << 10;
-/// Of a status or an error.
+/// The longest status or error line.
 const LINE_BYTES_MAX: u64 = 64 * 1024;
 
-/// Bytes both ways, with or without TLS.
+/// A byte stream, with or without TLS.
 pub trait Duplex: Read + Write {}
 
 impl<S: Read + Write> Duplex for S {}
@@ -23,7 +23,7 @@ impl<S: Read + Write> Duplex for S {}
 /// Reads are buffered, writes are not.
 pub type Connection = BufReader<Box<dyn Duplex>>;
 
-/// Connects to `address` within `timeout`: from the host `source` if there is one and that can be done, as Redis does.
+/// Connects to `address` within `timeout`. Binds to the local host `source` first if possible, as Redis does.
 pub fn connect(
     address: SocketAddr,
     source: Option<&str>,
@@ -32,20 +32,20 @@ pub fn connect(
     let socket = source.and_then(|source| {
         bound_to(source, address)
             .inspect_err(
-                |error| warn!(source, %error, "the system chooses the address to connect from"),
+                |error| warn!(source, %error, "cannot bind to bind-source-addr; connecting from the default address"),
             )
             .ok()
     });
     let Some(socket) = socket else {
         return TcpStream::connect_timeout(&address, timeout);
     };
-    // Linux applies it to connecting, too.
+    // Linux applies the write timeout to `connect` too.
     socket.set_write_timeout(Some(timeout))?;
     rustix::net::connect(&socket, &address)?;
     Ok(socket)
 }
 
-/// A socket at an address of `host` from which `target` can be called.
+/// A socket bound to an address of `host` in the same address family as `target`.
 fn bound_to(host: &str, target: SocketAddr) -> io::Result<TcpStream> {
     let mut own = (host, 0).to_socket_addrs()?;
     let own = own.find(|own| own.is_ipv4() == target.is_ipv4());
@@ -58,7 +58,7 @@ fn bound_to(host: &str, target: SocketAddr) -> io::Result<TcpStream> {
     Ok(socket.into())
 }
 
-/// Speaks over `socket`; each read and write may take `timeout`.
+/// Wraps `socket`, in TLS if `tls` is given. `timeout` applies to each read and write.
 pub fn over(
     socket: TcpStream,
     timeout: Duration,
@@ -78,14 +78,14 @@ pub fn over(
     ))
 }
 
-/// Sends all of it.
+/// Writes and flushes all of `bytes`.
 pub fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> {
     let stream = connection.get_mut();
     stream.write_all(bytes)?;
     stream.flush()
 }
 
-/// The next line, without its CRLF. A line feed alone, a primary's sign of life, is an empty one.
+/// Reads a line without its CRLF. A bare line feed, which a primary sends as a keepalive, gives an empty line.
 pub fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     connection

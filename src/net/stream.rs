@@ -1,4 +1,4 @@
-//! Sockets of clients, TCP with or without TLS, or Unix, without blocking: what `connection` and `session` need of them.
+//! A non-blocking client connection over TCP, TLS or a Unix socket.
 
 use std::cell::RefCell;
 use std::io;
@@ -24,10 +24,10 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// A connection with another node, which the raft thread has made. From now on this thread's runtime watches it.
+    /// Takes over a peer connection that the Raft thread opened, and registers it with this thread's runtime.
     ///
     /// # Errors
-    /// It is neither over TCP nor over TLS, or the socket cannot be watched.
+    /// The connection is neither TCP nor TLS, or the socket cannot be registered.
     pub fn of_peer(stream: Box<dyn PeerStream>) -> io::Result<Self> {
         match stream.into_any().downcast::<TcpStream>() {
             Ok(stream) => Ok(Self::Tcp(TcpStream::from_std(stream.into_std()?)?)),
@@ -39,11 +39,11 @@ impl Stream {
         }
     }
 
-    /// Writes what the socket takes now. After `WouldBlock` the next call must begin with the same bytes: TLS may have sent
-    /// some of them.
+    /// Writes as much as the socket accepts now. After `WouldBlock`, the next call must start with the same bytes, because TLS
+    /// may already have sent some of them.
     ///
     /// # Errors
-    /// `WouldBlock` when it takes nothing now; else the connection is broken.
+    /// `WouldBlock` if the socket is full. Any other error means that the connection is broken.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Tcp(stream) => stream.try_write(bytes),
@@ -52,10 +52,10 @@ impl Stream {
         }
     }
 
-    /// Reads what has arrived into the buffer's spare room.
+    /// Reads the available input into the buffer's spare capacity.
     ///
     /// # Errors
-    /// `WouldBlock` when nothing has arrived; else the connection is broken.
+    /// `WouldBlock` if there is no input. Any other error means that the connection is broken.
     pub fn try_read(&self, buffer: &mut bytes::BytesMut) -> io::Result<usize> {
         match self {
             Self::Tcp(stream) => stream.try_read_buf(buffer),
@@ -64,11 +64,11 @@ impl Stream {
         }
     }
 
-    /// Everything that had arrived was read: tokio learns it otherwise from one more read, which finds nothing. What arrives from
-    /// here on is announced anew, as the thread that would hear of it is this one.
+    /// Tells tokio that all input has been read, which saves the read that would return `WouldBlock`. No readiness event can be
+    /// lost, because this thread is also the one that polls for them.
     pub fn note_drained(&self) {
         let nothing = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
-        // The closure's own error, which is what the call is for.
+        // Returning `WouldBlock` from the closure clears the readiness flag.
         drop(match self {
             Self::Tcp(stream) => stream.try_io(Interest::READABLE, nothing),
             Self::Unix(stream) => stream.try_io(Interest::READABLE, nothing),
@@ -76,7 +76,7 @@ impl Stream {
         });
     }
 
-    /// Resolves when something may have arrived.
+    /// Ready when there may be input.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Tcp(stream) => stream.poll_read_ready(context),
@@ -85,7 +85,7 @@ impl Stream {
         }
     }
 
-    /// Resolves when the socket may take something.
+    /// Ready when the socket may accept output.
     pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Tcp(stream) => stream.poll_write_ready(context),
@@ -94,7 +94,7 @@ impl Stream {
         }
     }
 
-    /// The client's address, where it has one.
+    /// The remote address; `None` for a Unix socket.
     pub fn peer(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(stream) => stream.peer_addr().ok(),
@@ -103,7 +103,7 @@ impl Stream {
         }
     }
 
-    /// The address that the client connected to, where it has one.
+    /// The local address; `None` for a Unix socket.
     pub fn local(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(stream) => stream.local_addr().ok(),
@@ -112,7 +112,7 @@ impl Stream {
         }
     }
 
-    /// The name of the socket that the client connected to, if that is a Unix socket.
+    /// The path of the socket, if it is a Unix socket.
     pub fn unix_path(&self) -> Option<String> {
         let Self::Unix(stream) = self else {
             return None;
@@ -121,7 +121,7 @@ impl Stream {
         Some(address.as_pathname()?.display().to_string())
     }
 
-    /// Lends its socket, beneath TLS if there is any.
+    /// Calls `act` with the underlying socket.
     pub fn with_socket<T>(&self, act: impl FnOnce(BorrowedFd<'_>) -> T) -> T {
         match self {
             Self::Tcp(stream) => act(stream.as_fd()),
@@ -130,12 +130,12 @@ impl Stream {
         }
     }
 
-    /// Whether what is said here is encrypted.
+    /// Whether the connection uses TLS.
     pub const fn is_tls(&self) -> bool {
         matches!(self, Self::Tls(_))
     }
 
-    /// Whether the other end has still to agree on a TLS connection.
+    /// Whether a TLS handshake is in progress.
     pub fn is_handshaking(&self) -> bool {
         match self {
             Self::Tls(stream) => stream.borrow().is_handshaking(),
@@ -143,7 +143,7 @@ impl Stream {
         }
     }
 
-    /// Says that nothing more comes, where the protocol has words for it.
+    /// Sends a TLS `close_notify`. Does nothing without TLS.
     pub fn end(&self) {
         if let Self::Tls(stream) = self {
             stream.borrow_mut().end();

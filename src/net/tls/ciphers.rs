@@ -1,5 +1,5 @@
-//! Protocol versions and cipher suites: what OpenSSL's names in the options mean here. Only suites with forward secrecy and
-//! authenticated encryption are there, so that no choice among them is a weak one.
+//! Maps OpenSSL's names of protocol versions and cipher suites to rustls. Every available suite has forward secrecy and
+//! authenticated encryption, so no selection is weak.
 
 use rustls::crypto::ring;
 use rustls::version::{TLS12, TLS13};
@@ -8,8 +8,8 @@ use tracing::warn;
 
 use super::{Settings, TlsError};
 
-/// `tls-ciphers`: suites of TLS 1.2.
-const OF_TLS12: &[(&str, CipherSuite)] = &[
+/// The TLS 1.2 suites, for `tls-ciphers`.
+const TLS12_SUITES: &[(&str, CipherSuite)] = &[
     (
         "ECDHE-ECDSA-AES256-GCM-SHA384",
         CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
@@ -36,8 +36,8 @@ const OF_TLS12: &[(&str, CipherSuite)] = &[
     ),
 ];
 
-/// `tls-ciphersuites`: those of TLS 1.3.
-const OF_TLS13: &[(&str, CipherSuite)] = &[
+/// The TLS 1.3 suites, for `tls-ciphersuites`.
+const TLS13_SUITES: &[(&str, CipherSuite)] = &[
     (
         "TLS_AES_256_GCM_SHA384",
         CipherSuite::TLS13_AES_256_GCM_SHA384,
@@ -52,16 +52,16 @@ const OF_TLS13: &[(&str, CipherSuite)] = &[
     ),
 ];
 
-/// The suites of both options, in their order.
+/// The suites that both options select, in the configured order.
 pub(super) fn suites(settings: &Settings) -> Vec<SupportedCipherSuite> {
-    let mut names = chosen(&settings.ciphersuites, "tls-ciphersuites", OF_TLS13);
-    names.extend(chosen(&settings.ciphers, "tls-ciphers", OF_TLS12));
+    let mut names = chosen(&settings.ciphersuites, "tls-ciphersuites", TLS13_SUITES);
+    names.extend(chosen(&settings.ciphers, "tls-ciphers", TLS12_SUITES));
     let offered = ring::ALL_CIPHER_SUITES;
     let suite = |name: &CipherSuite| offered.iter().find(|suite| suite.suite() == *name);
     names.iter().filter_map(suite).copied().collect()
 }
 
-/// What one option names; everything if it names nothing that is there, as an expression of OpenSSL may.
+/// The suites that one option names. If it names none, as with an OpenSSL expression, all are selected.
 fn chosen(text: &str, option: &'static str, offered: &[(&str, CipherSuite)]) -> Vec<CipherSuite> {
     let mut chosen = Vec::new();
     let mut unknown = Vec::new();
@@ -75,9 +75,9 @@ fn chosen(text: &str, option: &'static str, offered: &[(&str, CipherSuite)]) -> 
         let names: Vec<&str> = offered.iter().map(|(name, _)| *name).collect();
         warn!(
             option,
-            passed_over = unknown.join(" "),
-            offered = names.join(" "),
-            "only names of suites that are offered count; without any, all of them are"
+            ignored = unknown.join(" "),
+            supported = names.join(" "),
+            "ignoring unsupported cipher suites and expressions; if no supported suite is named, all are enabled"
         );
     }
     if chosen.is_empty() {
@@ -97,7 +97,7 @@ pub(super) fn versions(
     }
     let wrong = || TlsError::Value {
         option: OPTION,
-        reason: format!("'{text}' is no combination of TLSv1.2 and TLSv1.3"),
+        reason: format!("'{text}' is invalid: use TLSv1.2, TLSv1.3 or both"),
     };
     let mut versions = Vec::new();
     for word in text.split_whitespace() {
@@ -106,8 +106,8 @@ pub(super) fn versions(
             "tlsv1.3" => versions.push(&TLS13),
             "tlsv1" | "tlsv1.1" => warn!(
                 option = OPTION,
-                passed_over = word,
-                "this version is not safe any more, and not offered"
+                ignored = word,
+                "ignoring an obsolete TLS version"
             ),
             _ => return Err(wrong()),
         }
@@ -118,7 +118,7 @@ pub(super) fn versions(
     Ok(versions)
 }
 
-/// The complaint about versions for which no suite is left.
+/// The error for protocol versions that have no selected suite.
 pub(super) fn no_usable_suite(error: rustls::Error) -> TlsError {
     TlsError::Value {
         option: "tls-protocols",
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_are_not_safe_are_passed_over_but_never_alone() {
+    fn obsolete_versions_are_ignored_but_are_an_error_alone() {
         for (text, count) in [
             ("", Some(2)),
             ("TLSv1.3", Some(1)),

@@ -1,8 +1,7 @@
-//! Links between nodes over TLS, where both ends must have a certificate. The greeting of nodes follows inside, with the secret
-//! of the cluster (`raft/src/peer/hello.rs`).
+//! Mutual TLS between nodes. Raft's own handshake, which checks `cluster-secret`, runs inside the TLS connection.
 //!
-//! Always holds: handshakes are made on threads of their own, one for each direction. After a change of the leader each client of
-//! the other nodes costs one, which is milliseconds of arithmetic, and neither heartbeats nor the links for them can wait behind that.
+//! TLS handshakes run on dedicated threads, one per direction. After a failover every forwarded client needs one, each costs
+//! milliseconds of CPU, and heartbeats must not wait behind them.
 
 use std::io;
 use std::sync::Arc;
@@ -17,24 +16,24 @@ use tokio::sync::{Semaphore, mpsc};
 use super::Credentials;
 use crate::TlsStream;
 
-/// A node that connects has agreed within this time, or loses its connection.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
-/// Connections at most whose other end has not shown a certificate yet; more are closed at once.
-const STRANGERS_COUNT_MAX: usize = 256;
-/// Connections that wait for the raft thread, at most.
-const AGREED_COUNT_MAX: usize = 64;
-/// How long nothing is accepted after that has failed.
+/// The time limit of a handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most concurrent incoming handshakes. Further connections are closed at once.
+const HANDSHAKES_COUNT_MAX: usize = 256;
+/// The most established connections that wait for the Raft thread.
+const ESTABLISHED_COUNT_MAX: usize = 64;
+/// The pause after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A thread for handshakes.
+/// A thread that runs handshakes.
 #[derive(Debug)]
 pub struct HandshakeThread(Handle);
 
 impl HandshakeThread {
-    /// Starts it. It ends with the process.
+    /// Starts the thread, which runs until the process exits.
     ///
     /// # Errors
-    /// The operating system has no thread left.
+    /// The thread or its runtime cannot be created.
     pub fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
@@ -57,22 +56,22 @@ pub struct TlsDial {
 impl Dial for TlsDial {
     fn dial(&self, address: &str) -> Dialing {
         let (credentials, address) = (self.credentials.clone(), address.to_owned());
-        let agreeing = async move {
+        let handshake = async move {
             let socket = socket(TcpDial.dial(&address).await?)?;
             let mut stream = credentials.connect_peer(socket)?;
             stream.agree().await?;
             Ok(stream)
         };
-        // Whoever dials may have given up by then.
-        let agreeing = self.handshakes.0.spawn(async {
-            let agreed = tokio::time::timeout(HANDSHAKE_MAX, agreeing).await;
-            agreed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        // The task has its own timeout, because the caller may stop waiting for it.
+        let handshake = self.handshakes.0.spawn(async {
+            let established = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+            established.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         });
-        Box::pin(async move { adopted(agreeing.await.map_err(io::Error::other)?) })
+        Box::pin(async move { adopted(handshake.await.map_err(io::Error::other)?) })
     }
 }
 
-/// Takes connections from other nodes.
+/// Accepts connections from other nodes.
 #[derive(Debug)]
 pub struct TlsAccept {
     /// The listening sockets.
@@ -85,29 +84,29 @@ pub struct TlsAccept {
 
 impl Accept for TlsAccept {
     fn incoming(&self) -> io::Result<Incoming> {
-        let (sender, receiver) = mpsc::channel(AGREED_COUNT_MAX);
+        let (sender, receiver) = mpsc::channel(ESTABLISHED_COUNT_MAX);
         let (sockets, credentials) = (Arc::clone(&self.sockets), self.credentials.clone());
         self.handshakes.0.spawn(async move {
             match sockets.incoming() {
-                Ok(incoming) => agree_with_all(incoming, credentials, sender).await,
+                Ok(incoming) => accept_all(incoming, credentials, sender).await,
                 Err(error) => drop(sender.send(Err(error)).await),
             }
         });
         let next = |mut receiver: mpsc::Receiver<io::Result<TlsStream>>| async move {
-            let agreed = receiver.recv().await?;
-            Some((adopted(agreed), receiver))
+            let established = receiver.recv().await?;
+            Some((adopted(established), receiver))
         };
         Ok(Box::pin(futures_util::stream::unfold(receiver, next)))
     }
 }
 
-/// Accepts until nobody takes the connections any more.
-async fn agree_with_all(
+/// Accepts connections and runs their handshakes until the receiver is dropped.
+async fn accept_all(
     mut incoming: Incoming,
     credentials: Credentials,
     sender: mpsc::Sender<io::Result<TlsStream>>,
 ) {
-    let places = Arc::new(Semaphore::new(STRANGERS_COUNT_MAX));
+    let permits = Arc::new(Semaphore::new(HANDSHAKES_COUNT_MAX));
     loop {
         let accepted = tokio::select! {
             biased;
@@ -123,22 +122,26 @@ async fn agree_with_all(
                 continue;
             }
         };
-        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
             continue;
         };
         let (credentials, sender) = (credentials.clone(), sender.clone());
         tokio::spawn(async move {
-            let agreeing = tokio::time::timeout(HANDSHAKE_MAX, agree(stream, &credentials));
+            let handshake =
+                tokio::time::timeout(HANDSHAKE_TIMEOUT, accept_one(stream, &credentials));
             // The stream has logged a failed handshake. It is not passed on: an error would pause the listener.
-            if let Ok(Ok(stream)) = agreeing.await {
+            if let Ok(Ok(stream)) = handshake.await {
                 drop(sender.send(Ok(stream)).await);
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
 
-async fn agree(stream: Box<dyn PeerStream>, credentials: &Credentials) -> io::Result<TlsStream> {
+async fn accept_one(
+    stream: Box<dyn PeerStream>,
+    credentials: &Credentials,
+) -> io::Result<TlsStream> {
     let mut stream = credentials.accept_peer(socket(stream)?)?;
     stream.agree().await?;
     Ok(stream)
@@ -151,7 +154,7 @@ fn socket(stream: Box<dyn PeerStream>) -> io::Result<TcpStream> {
         .map_err(|_| io::ErrorKind::Unsupported.into())
 }
 
-/// The connection, watched by this thread from now on.
-fn adopted(agreed: io::Result<TlsStream>) -> io::Result<Box<dyn PeerStream>> {
-    Ok(Box::new(agreed?.adopt()?))
+/// Registers the connection with the current thread's runtime.
+fn adopted(established: io::Result<TlsStream>) -> io::Result<Box<dyn PeerStream>> {
+    Ok(Box::new(established?.adopt()?))
 }

@@ -1,8 +1,10 @@
-//! TLS over a socket that does not block: the bytes that clients and other nodes see as plain, encrypted on their way.
+//! A TLS connection over a non-blocking socket.
 //!
-//! Always holds: what was decrypted has been handed on or stands in `early`, so that nothing readable hides in the library
-//! while the socket is quiet; and at most one record of what is written is under way, which counts as written once the socket
-//! has taken all of it. The other end can decrypt no part of a record, so it never answers what does not count yet.
+//! Two invariants:
+//!
+//! - All decrypted input has been returned or is in `buffered`. None stays inside rustls, where no readiness event reveals it.
+//! - At most one record of output is in flight, and it counts as written only once the socket has taken all of it. The other
+//!   side cannot decrypt part of a record, so it never responds to bytes that do not count as written yet.
 
 use std::future::poll_fn;
 use std::io::{self, BufRead as _, Write as _};
@@ -19,23 +21,23 @@ use tokio::net::TcpStream;
 
 use super::failure::{self, FailureLog, Remote};
 
-/// What is read from the socket at once, in bytes.
+/// The most bytes read from the socket at once.
 const READ_BYTES: usize = 16 * 1024;
-/// The plaintext of one record, at most (RFC 8446, section 5.1).
+/// The most plaintext in one record (RFC 8446, section 5.1).
 const RECORD_BYTES_MAX: usize = 16 * 1024;
 
-/// One end of a TLS connection.
+/// One side of a TLS connection.
 #[derive(Debug)]
 pub struct TlsStream {
     socket: TcpStream,
     tls: Connection,
-    /// Decrypted before anybody read: what came behind the end of the handshake, while that was driven by a write.
-    early: BytesMut,
-    /// Plaintext of the record that is under way, in bytes.
-    leaving_bytes: usize,
-    /// The last read took all that the socket had.
+    /// Plaintext that has not been read yet, such as data that followed a handshake driven by a write.
+    buffered: BytesMut,
+    /// The plaintext size of the record in flight.
+    in_flight_bytes: usize,
+    /// The last read emptied the socket.
     is_drained: bool,
-    /// The other end says nothing more.
+    /// The other side has closed the connection.
     has_ended: bool,
     /// The handshake has begun. A connection that closes before that, such as a health check, is not worth a log line.
     has_begun: bool,
@@ -46,28 +48,28 @@ pub struct TlsStream {
 }
 
 impl TlsStream {
-    /// The end of a server, for a socket that was accepted.
+    /// The server side, for an accepted socket.
     ///
     /// # Errors
-    /// The library refuses the configuration.
+    /// rustls rejects the configuration.
     pub fn accept(socket: TcpStream, config: Arc<ServerConfig>) -> io::Result<Self> {
         let tls = ServerConnection::new(config).map_err(io::Error::other)?;
         Ok(Self::new(socket, tls.into()))
     }
 
-    /// The end of a client, for a socket that was connected.
+    /// The client side, for a connected socket.
     ///
     /// # Errors
-    /// The library refuses the configuration.
+    /// rustls rejects the configuration.
     pub fn connect(socket: TcpStream, config: Arc<ClientConfig>) -> io::Result<Self> {
-        // An address is not announced to the other end, unlike a name: nobody asks for a certificate by name here.
+        // With an IP address rustls sends no SNI, and host names are not verified.
         let name = ServerName::from(socket.peer_addr()?.ip());
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         Ok(Self::new(socket, tls.into()))
     }
 
     fn new(socket: TcpStream, mut tls: Connection) -> Self {
-        // The bound is one record, as `write` keeps it: a record that the library took in part would be counted wrong.
+        // `write` limits the buffer to one record. With a limit here, rustls could take part of a record.
         tls.set_buffer_limit(None);
         Self {
             has_begun: tls.wants_write(),
@@ -75,8 +77,8 @@ impl TlsStream {
             failure_log: None,
             socket,
             tls,
-            early: BytesMut::new(),
-            leaving_bytes: 0,
+            buffered: BytesMut::new(),
+            in_flight_bytes: 0,
             is_drained: false,
             has_ended: false,
         }
@@ -87,21 +89,21 @@ impl TlsStream {
         self
     }
 
-    /// Whether both ends have not agreed yet: nobody has proved anything.
+    /// Whether the handshake is in progress, so the other side is not authenticated yet.
     pub fn is_handshaking(&self) -> bool {
         self.tls.is_handshaking()
     }
 
-    /// Reads what has arrived into the buffer. 0 means that the other end has hung up, whether it said so or not: many clients
-    /// do not, and each command is whole or not, whatever ends the connection.
+    /// Appends the available plaintext to `buffer`. Returns 0 at the end of input, with or without `close_notify`: many clients
+    /// omit it, and RESP framing already detects a truncated command.
     ///
     /// # Errors
-    /// `WouldBlock` when no plaintext has arrived; else the connection is broken, and the other end has been told why.
+    /// `WouldBlock` if there is no plaintext. Any other error means that the connection is broken.
     pub fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
         let before = buffer.len();
-        if !self.early.is_empty() {
-            self.is_drained = false; // what the socket has by now is not known
-            buffer.extend_from_slice(&std::mem::take(&mut self.early));
+        if !self.buffered.is_empty() {
+            self.is_drained = false; // the socket may have received more since
+            buffer.extend_from_slice(&std::mem::take(&mut self.buffered));
         } else if !self.has_ended {
             self.receive(buffer)?;
         }
@@ -127,11 +129,11 @@ impl TlsStream {
         self.has_ended = count == 0;
         let mut rest = arrived.get(..count).unwrap_or_default();
         while !rest.is_empty() && !self.has_ended {
-            // The library takes some kilobytes at a time, and none once the other end has ended the connection.
+            // rustls takes a few kilobytes per call, and nothing after `close_notify`.
             self.tls.read_tls(&mut rest)?;
             if let Err(error) = self.tls.process_new_packets() {
-                // Best effort: the alert tells the other end why, if it still listens.
-                drop(self.send_own());
+                // Best effort: send the alert that tells the other side why.
+                drop(self.send_control());
                 return Err(match error {
                     rustls::Error::InvalidMessage(_) if self.is_handshaking() => {
                         self.fail(&format!("does not speak TLS ({error})"))
@@ -144,13 +146,12 @@ impl TlsStream {
         if self.has_ended && self.is_handshaking() {
             return Err(self.fail("closed the connection during the handshake: it may not use TLS, or not trust this node's certificate"));
         }
-        self.send_own()
+        self.send_control()
     }
 
-    /// Sends what the library has to say by itself: its part of the handshake, tickets, alerts. A record that is under way is
-    /// left to `write`, which counts it.
-    fn send_own(&mut self) -> io::Result<()> {
-        if self.leaving_bytes > 0 {
+    /// Sends handshake messages, tickets and alerts. A record in flight is left to `write`, which accounts for it.
+    fn send_control(&mut self) -> io::Result<()> {
+        if self.in_flight_bytes > 0 {
             return Ok(());
         }
         match self.send_all() {
@@ -161,38 +162,40 @@ impl TlsStream {
 
     fn send_all(&mut self) -> io::Result<()> {
         while self.tls.wants_write() {
-            self.tls.write_tls(&mut Unblocked(&self.socket))?;
+            self.tls.write_tls(&mut SocketWriter(&self.socket))?;
         }
         Ok(())
     }
 
-    /// Writes the first of these bytes, a record at most. After `WouldBlock` the next call must begin with the same bytes, of
-    /// which some may have left already.
+    /// Writes at most one record from the start of `bytes`. After `WouldBlock`, the next call must start with the same bytes,
+    /// because some of them may have been sent.
     ///
     /// # Errors
-    /// `WouldBlock` when the socket takes nothing now, or the handshake is not over; else the connection is broken.
+    /// `WouldBlock` if the socket is full or the handshake is in progress. Any other error means that the connection is broken.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         while self.tls.is_handshaking() {
-            self.shake_hands()?;
+            self.step_handshake()?;
         }
-        if self.leaving_bytes == 0 {
+        if self.in_flight_bytes == 0 {
             let record = bytes.get(..RECORD_BYTES_MAX).unwrap_or(bytes);
-            self.leaving_bytes = self.tls.writer().write(record)?;
+            self.in_flight_bytes = self.tls.writer().write(record)?;
         }
-        if bytes.len() < self.leaving_bytes {
-            return Err(io::Error::other("bytes were taken back that are under way"));
+        if bytes.len() < self.in_flight_bytes {
+            return Err(io::Error::other(
+                "a retried TLS write is shorter than the record in flight",
+            ));
         }
         self.send_all()?;
-        Ok(std::mem::take(&mut self.leaving_bytes))
+        Ok(std::mem::take(&mut self.in_flight_bytes))
     }
 
-    /// Resolves once both ends have agreed. The end of a server knows by then that the client's certificate is valid.
+    /// Completes the handshake. On the server side, the client's certificate has then been verified.
     ///
     /// # Errors
-    /// They do not agree, or the connection is broken.
+    /// The handshake fails or the connection breaks.
     pub async fn agree(&mut self) -> io::Result<()> {
         while self.tls.is_handshaking() {
-            match self.shake_hands() {
+            match self.step_handshake() {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     poll_fn(|context| self.poll_writable(context)).await?;
                 }
@@ -203,39 +206,39 @@ impl TlsStream {
     }
 
     /// One step of the handshake.
-    fn shake_hands(&mut self) -> io::Result<()> {
+    fn step_handshake(&mut self) -> io::Result<()> {
         self.send_all()?;
-        let mut early = std::mem::take(&mut self.early);
-        let received = self.receive(&mut early);
-        self.early = early;
+        let mut buffered = std::mem::take(&mut self.buffered);
+        let received = self.receive(&mut buffered);
+        self.buffered = buffered;
         received
     }
 
-    /// Everything that had arrived was read: see [`Stream::note_drained`](crate::Stream::note_drained).
+    /// See [`Stream::note_drained`](crate::Stream::note_drained).
     pub fn note_drained(&self) {
         if self.is_drained {
             let nothing = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
-            // The closure's own error, which is what the call is for.
+            // Returning `WouldBlock` from the closure clears the readiness flag.
             drop(self.socket.try_io(Interest::READABLE, nothing));
         }
     }
 
-    /// Resolves when `read` may have something to say.
+    /// Ready when `read` may make progress.
     pub fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if !self.early.is_empty() || self.has_ended {
+        if !self.buffered.is_empty() || self.has_ended {
             return Poll::Ready(Ok(()));
         }
-        // What the socket did not take of the handshake goes out from here: nobody else waits to write yet.
-        while self.leaving_bytes == 0 && self.tls.wants_write() {
+        // Flush pending handshake output here, because no writer is polling yet.
+        while self.in_flight_bytes == 0 && self.tls.wants_write() {
             if self.socket.poll_write_ready(context)?.is_pending() {
                 break;
             }
-            self.send_own()?;
+            self.send_control()?;
         }
         self.socket.poll_read_ready(context)
     }
 
-    /// Resolves when `write` may get on. During the handshake that takes a word of the other end.
+    /// Ready when `write` may make progress. During the handshake that requires input.
     pub fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.tls.is_handshaking() && !self.tls.wants_write() {
             return self.socket.poll_read_ready(context);
@@ -243,26 +246,26 @@ impl TlsStream {
         self.socket.poll_write_ready(context)
     }
 
-    /// Tells the other end that this was all, so that it need not fear that something was cut off. Best effort.
+    /// Sends `close_notify`, so that the other side can rule out truncation. Best effort.
     pub fn end(&mut self) {
-        // Behind half a record nothing could be understood; and the other half must not go out any more, as whoever wrote it
-        // may have given it to somebody else since.
-        if self.leaving_bytes == 0 && !self.tls.is_handshaking() {
+        // An alert cannot follow half a record. The rest of that record must not be sent either: the caller saw it as unwritten
+        // and may have given the data to another client.
+        if self.in_flight_bytes == 0 && !self.tls.is_handshaking() {
             self.tls.send_close_notify();
             drop(self.send_all());
         }
     }
 
-    /// The same connection, whose socket this thread's runtime watches from now on.
+    /// Registers the socket with the current thread's runtime.
     ///
     /// # Errors
-    /// The socket cannot be watched.
+    /// The socket cannot be registered.
     pub fn adopt(self) -> io::Result<Self> {
         let socket = TcpStream::from_std(self.socket.into_std()?)?;
         Ok(Self { socket, ..self })
     }
 
-    /// The socket, to ask it for addresses.
+    /// The underlying socket.
     pub const fn socket(&self) -> &TcpStream {
         &self.socket
     }
@@ -285,7 +288,7 @@ impl TlsStream {
     }
 }
 
-/// Moves what was decrypted to the end of `plaintext`. Returns whether the other end has said that this was all.
+/// Appends all decrypted input to `plaintext`. Returns whether `close_notify` has been received.
 fn take_plaintext(tls: &mut Connection, plaintext: &mut BytesMut) -> io::Result<bool> {
     let mut reader = tls.reader();
     loop {
@@ -302,10 +305,10 @@ fn take_plaintext(tls: &mut Connection, plaintext: &mut BytesMut) -> io::Result<
     }
 }
 
-/// A socket as the library wants to write to it.
-struct Unblocked<'s>(&'s TcpStream);
+/// Adapts a non-blocking socket to `io::Write`, for rustls.
+struct SocketWriter<'s>(&'s TcpStream);
 
-impl io::Write for Unblocked<'_> {
+impl io::Write for SocketWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.try_write(bytes)
     }
@@ -319,7 +322,7 @@ impl io::Write for Unblocked<'_> {
     }
 }
 
-// Between nodes, whose links are tokio's.
+// Peer connections use tokio's I/O traits.
 
 impl AsyncRead for TlsStream {
     fn poll_read(
@@ -328,20 +331,20 @@ impl AsyncRead for TlsStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         loop {
-            if self.early.is_empty() {
+            if self.buffered.is_empty() {
                 ready!(self.poll_readable(context))?;
-                let mut plaintext = std::mem::take(&mut self.early);
+                let mut plaintext = std::mem::take(&mut self.buffered);
                 let read = self.read(&mut plaintext);
-                self.early = plaintext;
+                self.buffered = plaintext;
                 match read {
                     Ok(_) => {}
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
                     Err(error) => return Poll::Ready(Err(error)),
                 }
             }
-            let count = self.early.len().min(buffer.remaining());
-            buffer.put_slice(self.early.get(..count).unwrap_or_default());
-            self.early.advance(count);
+            let count = self.buffered.len().min(buffer.remaining());
+            buffer.put_slice(self.buffered.get(..count).unwrap_or_default());
+            self.buffered.advance(count);
             return Poll::Ready(Ok(()));
         }
     }
@@ -363,7 +366,7 @@ impl AsyncWrite for TlsStream {
         }
     }
 
-    /// What counts as written has left.
+    /// Everything reported as written is already in the socket.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -108,7 +108,7 @@ async fn the_other_end_never_hears_what_does_not_count_as_written() {
     tokio::join!(say(&mut server, b"x"), say(&mut client, b"x"));
     assert_eq!(hear(&mut client).await, b"x"[..]);
     let written = fill(&mut server).await;
-    assert!(server.leaving_bytes > 0, "a record is under way");
+    assert!(server.in_flight_bytes > 0, "a record is under way");
     // It is given up half-way: neither its rest nor a good-bye may follow.
     server.end();
     drop(server);
