@@ -2,7 +2,7 @@
 //! the configuration file, the command line and `CONFIG SET` alike, so that all three agree.
 //! The error texts are those that Redis's clients know.
 
-use super::words;
+use super::parsers;
 
 /// What an option's value may be.
 #[derive(Clone, Copy, Debug)]
@@ -158,7 +158,7 @@ impl Kind {
     /// How a line of the configuration file says this value.
     pub fn lines(self, name: &str, value: &Value) -> Vec<String> {
         match self {
-            Self::Words(_) => words::lines(name, &value.text),
+            Self::Words(_) => parsers::lines(name, &value.text),
             Self::Text => vec![format!("{name} {}", quoted(&value.text))],
             _ => vec![format!("{name} {}", value.string())],
         }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::super::words as readers;
+use super::super::parsers as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::nodes::{parse_list, parse_primary};
 

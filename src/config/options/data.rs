@@ -3,7 +3,7 @@
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
 
-use super::super::words as readers;
+use super::super::parsers as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 
 const LAZY: &str = "large values are always freed in the background";

@@ -8,7 +8,7 @@ use std::time::Duration;
 use holdfast_wal::Method;
 
 use super::super::kind::Kind;
-use super::super::words as readers;
+use super::super::parsers as readers;
 use super::super::{LogFormat, SavePoint};
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 

@@ -1,6 +1,6 @@
 //! Options of sockets and of the clients behind them.
 
-use super::super::{Permission, words as readers};
+use super::super::{Permission, parsers as readers};
 use super::{
     Definition, INT_MAX, LONG_MAX, UINT_MAX, choice, integer, memory, text, words, yes_no,
 };

@@ -1,6 +1,6 @@
 //! Options of the process: its log, its place in the system, slow commands, scripts, ACL files.
 
-use super::super::words as readers;
+use super::super::parsers as readers;
 use super::super::{ChannelDefault, LastSnapshot, LogLevel};
 use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
 
