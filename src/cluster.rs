@@ -171,9 +171,9 @@ fn announced(config: &Config, listed: &str) -> String {
         &config.announced.host
     };
     let [plain, tls] = [Port::Plain, Port::Tls].map(|told| Address::parse(listed, told).port);
-    let told_plain = config.told_port(Port::Plain, plain);
+    let told_plain = config.advertised_port(Port::Plain, plain);
     // One port in the list is that of all clients.
-    let told_tls = config.told_port(Port::Tls, if tls == plain { told_plain } else { tls });
+    let told_tls = config.advertised_port(Port::Tls, if tls == plain { told_plain } else { tls });
     match told_plain == told_tls {
         true => format!("{host}:{told_plain}"),
         false => format!("{host}:{told_plain}/{told_tls}"),

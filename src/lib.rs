@@ -71,7 +71,7 @@ pub mod watch;
 pub use holdfast_net::{self as net, tls};
 #[doc(hidden)]
 pub mod config {
-    pub use holdfast_config::*;
+    pub use holdfast_config::{LagLimits as Laggards, StartupFlags as ForThisStart, *};
 
     pub mod start {
         pub use holdfast_config::start::{Start, StartError};

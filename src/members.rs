@@ -132,8 +132,8 @@ impl Core {
                 (true, bound) => bound.to_owned(),
             },
             port: match told {
-                Port::Tls if config.tls.port != 0 => config.told_port(told, config.tls.port),
-                _ => config.told_port(told, config.client_port()),
+                Port::Tls if config.tls.port != 0 => config.advertised_port(told, config.tls.port),
+                _ => config.advertised_port(told, config.client_port()),
             },
         }
     }

@@ -2,31 +2,31 @@
 
 use std::path::PathBuf;
 
-/// What is to be exported.
+/// The destination and format of an export.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExportOptions {
-    /// Where to: a name that ends in `.rdb` is a file, any other an append-only directory.
+    /// A path that ends in `.rdb` becomes an RDB file, and any other an append-only directory.
     pub path: PathBuf,
-    /// For which server.
+    /// The server that must be able to load it.
     pub target: ExportTarget,
 }
 
-/// A server that loads what is exported.
+/// A server version that an export is written for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExportTarget {
     /// Redis 7.0 and 7.2, and Valkey up to 8.
     #[default]
     Redis7_0,
-    /// Redis 7.4, which has deadlines of hash fields.
+    /// Redis 7.4, which adds hash field TTLs.
     Redis7_4,
-    /// Redis 8, which has filters and time series, too.
+    /// Redis 8, which adds Bloom filters and time series.
     Redis8,
     /// Redis Stack 7.4.
     Stack,
 }
 
 impl ExportTarget {
-    /// The target of this name.
+    /// Parses the argument of `--target`.
     #[must_use]
     pub fn of_name(name: &[u8]) -> Option<Self> {
         match name.to_ascii_lowercase().as_slice() {

@@ -1,5 +1,5 @@
-//! The syntax of redis.conf: one option a line, words in quotes as in Redis, `#` before comments,
-//! `include` for other files, by a name or a pattern.
+//! Reads files in the redis.conf syntax: one directive per line, Redis's quoting, `#` comment lines, and `include` with a path
+//! or a glob pattern.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -7,42 +7,44 @@ use std::path::{Path, PathBuf};
 use holdfast_resp::split_inline;
 use thiserror::Error;
 
-/// Files that may include each other: beyond it they include themselves.
+/// The deepest nesting of `include`. Deeper nesting almost certainly is a cycle.
 const INCLUDE_DEPTH_MAX: usize = 16;
 
-/// One option as a file or the command line gives it.
+/// One directive from a file or the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     /// Its name and the words of its value.
     pub words: Vec<Vec<u8>>,
-    /// Where it stands, for error messages.
+    /// Its origin, for error messages.
     pub place: String,
 }
 
 /// Why a file cannot be read.
 #[derive(Debug, Error)]
 pub enum FileError {
-    /// The operating system refused.
+    /// The file cannot be opened or decoded.
     #[error("cannot read the configuration file {}: {source}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
-    /// A line has quotes that do not end.
+    /// A line has unbalanced quotes.
     #[error("{place}: unbalanced quotes")]
     Quotes {
         /// File and line.
         place: String,
     },
-    /// Files include each other without end.
-    #[error("{place}: files include each other more than {INCLUDE_DEPTH_MAX} deep")]
+    /// Includes are nested too deeply.
+    #[error(
+        "{place}: `include` is nested more than {INCLUDE_DEPTH_MAX} levels deep; check for a cycle"
+    )]
     Depth {
         /// File and line.
         place: String,
     },
-    /// `include` with a pattern that is none.
+    /// `include` has an invalid pattern.
     #[error("{place}: {source}")]
     Pattern {
         /// File and line.
@@ -50,8 +52,8 @@ pub enum FileError {
         /// What is wrong with it.
         source: glob::PatternError,
     },
-    /// `include` without a file, or with several.
-    #[error("{place}: `include` takes one file")]
+    /// `include` does not have exactly one argument.
+    #[error("{place}: `include` takes exactly one path or pattern")]
     Include {
         /// File and line.
         place: String,
@@ -97,14 +99,13 @@ fn read_into(path: &Path, depth: usize, into: &mut Vec<Line>) -> Result<(), File
     Ok(())
 }
 
-/// The files that an `include` means: the one that it names, or all that match its pattern, in alphabetical order. There may be
-/// none of those.
+/// The files of an `include`: the named one, or all that match the pattern, in alphabetical order. A pattern may match nothing.
 fn included(name: &[u8]) -> Result<Vec<PathBuf>, glob::PatternError> {
     let name = String::from_utf8_lossy(name);
     if !name.contains(['*', '?', '[']) {
         return Ok(vec![PathBuf::from(name.as_ref())]);
     }
-    // What cannot be looked into holds nothing that could be read.
+    // Unreadable directories are skipped.
     Ok(glob::glob(&name)?.filter_map(Result::ok).collect())
 }
 
@@ -117,7 +118,7 @@ fn text_of(path: &Path) -> io::Result<Vec<u8>> {
     std::fs::read(path)
 }
 
-/// The words of a line; none for a comment or an empty line, `None` for quotes that do not end.
+/// Splits a line into words. A comment or blank line has none. Returns `None` for unbalanced quotes.
 pub(super) fn split_line(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let line = line.trim_ascii();
     if line.first() == Some(&b'#') {
@@ -126,7 +127,7 @@ pub(super) fn split_line(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     split_words(line)
 }
 
-/// Words separated by blanks, with Redis's quotes.
+/// Splits at whitespace, with Redis's quoting.
 pub(super) fn split_words(text: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut bytes = Vec::new();
     let mut places = Vec::new();

@@ -8,7 +8,7 @@ use holdfast_wal::Method;
 
 use crate::{ExportOptions, Renames, file};
 
-/// Who may use commands that look into the process or stop it: `enable-debug-command`.
+/// Who may use a protected command or option.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Permission {
     /// Nobody.
@@ -31,12 +31,12 @@ impl Permission {
     }
 }
 
-/// A snapshot is due after more than so many seconds, if so much has changed.
+/// One pair of `save`: take a snapshot once both thresholds are reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SavePoint {
-    /// Seconds since the last one.
+    /// Seconds since the last snapshot.
     pub seconds: i64,
-    /// Changes since the last one.
+    /// Changes since the last snapshot.
     pub changes: u64,
 }
 
@@ -56,60 +56,60 @@ impl SavePoint {
     }
 }
 
-/// What the configuration says of users.
+/// ACL options and configured users.
 #[derive(Clone, Debug, Default)]
 pub struct AclOptions {
-    /// Lines of the file that define them.
+    /// The `user` lines of the configuration file.
     pub user_lines: Vec<file::Line>,
-    /// `aclfile`: where they are defined, in place of `user` lines.
+    /// `aclfile`, the alternative to `user` lines.
     pub file: Option<PathBuf>,
     /// `acl-pubsub-default`.
     pub channel_default: ChannelDefault,
     /// `acllog-max-len`.
     pub log_length_max: usize,
-    /// `rename-command`, which holds for all of them.
+    /// `rename-command`, which applies to all users.
     pub renames: Renames,
 }
 
-/// What users may do with channels about whom nothing is said (`acl-pubsub-default`).
+/// `acl-pubsub-default`: the channels that a new user may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ChannelDefault {
-    /// Nothing.
+    /// No channels.
     #[default]
     None,
-    /// Everything.
+    /// All channels.
     All,
 }
 
-/// What is no option, and holds for one start.
+/// Command-line flags that apply to one start only.
 #[derive(Clone, Debug, Default)]
-pub struct ForThisStart {
-    /// Serve although a part of the data is lost, if this node alone cannot without.
+pub struct StartupFlags {
+    /// `--accept-data-loss`: a single node starts even if part of its log is lost.
     pub accept_data_loss: bool,
-    /// Put the data directory's content aside and join the cluster afresh.
+    /// `--rejoin`: set the old data aside and join the cluster as an empty node.
     pub rejoin: bool,
-    /// Make a new cluster of this node alone.
+    /// `--force-new-cluster`: form a new cluster from this node alone.
     pub force_new_cluster: bool,
-    /// That was asked for, be it in vain.
+    /// `--force-new-cluster` was given, even if it is ignored as a repeat.
     pub names_force: bool,
-    /// What to import.
+    /// `--import`.
     pub import: Option<PathBuf>,
-    /// Where to export to, before the process ends.
+    /// `--export` and `--target`.
     pub export: Option<ExportOptions>,
 }
 
-/// How the log is written.
+/// Options for log segments.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogFiles {
-    /// `wal-method`: how it reaches the disk.
+    /// `wal-method`.
     pub method: Method,
-    /// `wal-segment-bytes`: the size of a file.
+    /// `wal-segment-bytes`.
     pub segment_bytes: u64,
-    /// `holdfast-log-recycled-bytes`: files that are used again, in bytes at most.
+    /// `holdfast-log-recycled-bytes`.
     pub recycled_bytes: u64,
 }
 
-/// Where files of the log are kept once snapshots hold what is in them.
+/// Options for the archive of log segments that snapshots cover.
 #[derive(Clone, Debug, Default)]
 pub struct LogArchive {
     /// `log-archive-dir`, if it is set.
@@ -118,18 +118,18 @@ pub struct LogArchive {
     pub bytes_max: Option<u64>,
 }
 
-/// What HOLDFAST EXPORT, HOLDFAST IMPORT and MIGRATE may do.
+/// Options for HOLDFAST EXPORT, HOLDFAST IMPORT and MIGRATE.
 #[derive(Clone, Debug, Default)]
 pub struct TransferOptions {
-    /// `holdfast-files-dir`: where clients may have files written and read.
+    /// `holdfast-files-dir`, if it is set.
     pub dir: Option<String>,
-    /// `holdfast-import-skips-modules`, which `--import` follows, too.
+    /// `holdfast-import-skips-modules`, which also applies to `--import`.
     pub skips_modules: bool,
-    /// `holdfast-migrations-max`: MIGRATE commands under way at once.
+    /// `holdfast-migrations-max`.
     pub migrations_count_max: usize,
 }
 
-/// Where clients and other nodes are told to find this one.
+/// The address that this node advertises.
 #[derive(Clone, Debug, Default)]
 pub struct Announced {
     /// `announce-ip`; empty for the one in `cluster`.
@@ -140,21 +140,21 @@ pub struct Announced {
     pub tls_port: u16,
 }
 
-/// What one transaction may take.
+/// Limits on one transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionLimits {
-    /// `holdfast-transaction-bytes-max`: bytes of the commands that it queues.
+    /// `holdfast-transaction-bytes-max`.
     pub queued_bytes_max: usize,
-    /// `holdfast-transaction-effects-max`: bytes of effects, beyond which it begins no further write.
+    /// `holdfast-transaction-effects-max`. Above it, a transaction starts no further write.
     pub effects_bytes_max: usize,
 }
 
-/// What one script may take.
+/// Limits on one script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScriptLimits {
     /// `holdfast-script-memory-max`: bytes that each of the two Lua states may use.
     pub memory_bytes_max: usize,
-    /// `holdfast-script-steps-max`: steps of the interpreter; 0 for any number.
+    /// `holdfast-script-steps-max`; 0 means no limit.
     pub steps_max: u64,
     /// `holdfast-script-effects-max`: bytes of effects.
     pub effects_bytes_max: usize,
@@ -170,28 +170,28 @@ impl Default for ScriptLimits {
     }
 }
 
-/// How many followers a leader must hear from to take writes; 0 for any number.
+/// How many followers must be responding for the leader to accept writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MinReplicas {
     /// `min-replicas-to-write`.
     pub count: usize,
-    /// `min-replicas-max-lag`: seconds within which they must have answered; 0 asks for no followers at all.
+    /// `min-replicas-max-lag`; 0 disables the check.
     pub lag_seconds: u64,
 }
 
-/// Whether a snapshot is taken before the process ends. The log holds all that was acknowledged in any case.
+/// Whether to take a snapshot at shutdown. The log holds every acknowledged write either way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LastSnapshot {
-    /// None is.
+    /// No snapshot.
     None,
-    /// The process ends even if it fails.
+    /// Take one, and exit even if it fails.
     Tried,
-    /// The process stays if it fails.
+    /// Take one, and keep running if it fails.
     Required,
 }
 
 impl LastSnapshot {
-    /// By SHUTDOWN's flags SAVE and FORCE.
+    /// From the SAVE and FORCE flags of SHUTDOWN.
     pub const fn by_flags(saves: bool, is_forced: bool) -> Self {
         match (saves, is_forced) {
             (false, _) => Self::None,
@@ -206,10 +206,10 @@ impl LastSnapshot {
     }
 }
 
-/// Redis's own replication, in both directions.
+/// Options for Redis replication, as a replica and as a primary.
 #[derive(Clone, Debug, Default)]
 pub struct RedisReplication {
-    /// `repl-ping-replica-period`: seconds between two signs of life to a Redis replica.
+    /// `repl-ping-replica-period`.
     pub ping_seconds: u64,
     /// `replicaof`.
     pub primary: Option<Address>,
@@ -219,19 +219,19 @@ pub struct RedisReplication {
     pub user: Vec<u8>,
     /// `masterauth`; empty for none.
     pub password: Vec<u8>,
-    /// `repl-timeout`: for how long the primary may be silent.
+    /// `repl-timeout`.
     pub timeout: Duration,
     /// `replica-serve-stale-data`.
     pub serves_stale_data: bool,
 }
 
-/// What is done about nodes that are slow or behind.
+/// Limits for slow and lagging nodes.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Laggards {
-    /// `holdfast-transfer-rate-limit`, in bytes a second; 0 for none.
+pub struct LagLimits {
+    /// `holdfast-transfer-rate-limit`, in bytes per second; 0 means no limit.
     pub transfer_rate_bytes_max: u64,
     /// `holdfast-lagging-log-bytes-max`.
     pub lagging_log_bytes_max: u64,
-    /// `holdfast-leader-sync-max`: a leader hands over when a sync takes longer; zero for never.
+    /// `holdfast-leader-sync-max`; zero means no limit.
     pub leader_sync_max: Duration,
 }

@@ -1,61 +1,66 @@
-//! What `--help` prints: the table of options with its own words.
-
-use std::fmt::Write;
+//! The text of `--help`: the usage, then the option table.
 
 use super::options::{self, Changes, Definition, Meaning};
 
-const USAGE: &str = "\
-holdfast: a Redis-protocol database that syncs every write before it answers
+/// Descriptions are wrapped to this width.
+const WIDTH: usize = 100;
+const INDENT: &str = "            ";
 
-    holdfast [file] [--option value ...] [-]
+const USAGE: &str = "\
+holdfast: a Redis-compatible database that fsyncs every write on a quorum before it replies
+
+Usage:
+    holdfast [FILE] [--option value ...] [-]
     holdfast --version | --help
 
-    file    a configuration file with the syntax of redis.conf; - for standard input
-    --import PATH
-            once, for a node alone with an empty directory: take in the data of a Redis or Valkey
-            server from an RDB file, an append-only file, or a data directory
-    --export PATH [--target 7.0|7.4|8|stack]
-            once, without serving: write the data of the data directory, which must be one of a node
-            alone, as an RDB file (if PATH ends in .rdb) or an append-only directory that this
-            version of Redis loads, say what it would lose, and end
-    --rejoin
-            for this start only, in a cluster whose other nodes are well: put the data directory's
-            content aside and begin afresh; RAFT REPLACE then gives the node its place back;
-            ignored if the last start had it, too
-    --force-new-cluster
-            for this start only, when the majority of the nodes is lost for good: this node alone
-            becomes a new cluster, with the data that it has; what only others had is lost;
-            ignored if the start before had it, too
-    --accept-data-loss
-            for this start only, of a node alone that refuses its damaged log: go on without what is
-            behind the damage, or without the log if that is all, from the newest whole snapshot;
-            what is given up is kept beside as *.lost
-    --rename-command NAME NEW
-            clients and scripts of this node know the command as NEW only, or not at all if that is empty
+FILE is a configuration file in the redis.conf syntax; - reads one from standard input.
+Options on the command line override the file.
 
-Options, with their defaults. Each can stand in the file or on the command line; all but those with
-a * can be changed by CONFIG SET. Memory takes the units k, kb, m, mb, g and gb.
+Import and export:
+    --import PATH
+            Load the data of a Redis or Valkey server from an RDB file, an append-only file or a
+            data directory. Requires a single node with an empty data directory.
+    --export PATH [--target 7.0|7.4|8|stack]
+            Write a single node's data for the given Redis version, report what that version
+            cannot store, and exit. PATH becomes an RDB file if it ends in .rdb, and otherwise an
+            append-only directory.
+
+Recovery (each flag applies to one start):
+    --rejoin
+            Set this node's data aside and join a healthy cluster as an empty node. Then run
+            RAFT REPLACE to make it a member again. Ignored if the previous start used it too.
+    --force-new-cluster
+            After the quorum is permanently lost, form a new cluster from this node and its data.
+            Writes that only other nodes had are lost. Ignored if the previous start used it too.
+    --accept-data-loss
+            Start a single node whose log is damaged. It drops the log from the damage onward, or
+            the whole log if necessary, and continues from the newest intact snapshot. The dropped
+            data is kept in *.lost files.
+
+Commands:
+    --rename-command NAME NEW
+            Make a command available to this node's clients and scripts only as NEW. An empty NEW
+            disables it.
+
+The options follow with their defaults. Each can be set in the file or on the command line, and
+with CONFIG SET unless it is marked *. Sizes accept the units k, kb, m, mb, g and gb.
 ";
 
 /// The whole text.
 pub(super) fn text() -> String {
     let mut text = USAGE.to_owned();
-    text.push('\n');
-    let is_used = |definition: &&Definition| matches!(definition.meaning, Meaning::Applied(_));
-    for definition in shown().filter(is_used) {
-        write_option(&mut text, definition);
+    let is_applied = |definition: &&Definition| matches!(definition.meaning, Meaning::Applied(_));
+    for (title, definitions) in options::SECTIONS {
+        text += &format!("\n{title}:\n");
+        for definition in definitions.iter().filter(is_applied) {
+            write_option(&mut text, definition);
+        }
     }
-    text.push_str(
-        "\nOptions of redis.conf that are accepted, with a warning, and change nothing here, and why:\n\n",
-    );
-    for definition in shown().filter(|definition| !is_used(definition)) {
+    text += "\nRedis options that are accepted but have no effect:\n";
+    for definition in options::all().filter(|it| !is_applied(it) && !it.is_hidden) {
         write_option(&mut text, definition);
     }
     text
-}
-
-fn shown() -> impl Iterator<Item = &'static Definition> {
-    options::all().filter(|definition| !definition.is_hidden)
 }
 
 fn write_option(text: &mut String, definition: &Definition) {
@@ -66,10 +71,14 @@ fn write_option(text: &mut String, definition: &Definition) {
     let default = definition.default_value().string();
     let shown = if default.is_empty() { "\"\"" } else { &default };
     let name = definition.names().collect::<Vec<_>>().join(", --");
-    // Writing to a string cannot fail.
-    let _ = writeln!(
-        text,
-        "    --{name} {shown}{mark}\n            {}",
-        definition.summary
-    );
+    *text += &format!("    --{name} {shown}{mark}\n");
+    let mut line = INDENT.to_owned();
+    for word in definition.summary.split(' ') {
+        if line.len() + word.len() > WIDTH {
+            *text += &format!("{}\n", line.trim_end());
+            line = INDENT.to_owned();
+        }
+        line += &format!("{word} ");
+    }
+    *text += &format!("{}\n", line.trim_end());
 }

@@ -1,36 +1,35 @@
-//! What the value of an option may be: how its text is read, checked and written back. Called for
-//! the configuration file, the command line and `CONFIG SET` alike, so that all three agree.
-//! The error texts are those that Redis's clients know.
+//! The types of option values: how they are parsed, validated and written back. The configuration file, the command line and
+//! `CONFIG SET` all use this code. The error texts are Redis's.
 
 use super::parsers;
 
-/// What an option's value may be.
+/// The type of an option's value.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     /// `yes` or `no`.
     YesNo,
-    /// A whole number.
+    /// An integer within bounds.
     Integer {
-        /// The smallest.
+        /// The minimum.
         min: i64,
-        /// The largest.
+        /// The maximum.
         max: i64,
     },
-    /// A whole number that is not negative; what is beyond a bound counts as the bound.
+    /// A non-negative integer that is clamped to its bounds.
     Clamped {
-        /// The smallest that counts.
+        /// The minimum.
         min: i64,
-        /// The largest that counts.
+        /// The maximum.
         max: i64,
     },
     /// Bytes, with or without a unit.
     Memory {
-        /// The fewest.
+        /// The minimum.
         min: i64,
-        /// The most.
+        /// The maximum.
         max: i64,
     },
-    /// Bytes, or a share of `maxmemory`.
+    /// Bytes, or a percentage of `maxmemory`.
     MemoryOrPercent,
     /// A file mode in octal digits.
     Octal,
@@ -38,30 +37,30 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     /// Any text.
     Text,
-    /// Several words, read and written by a function of their own.
+    /// Several words, with a parser of their own.
     Words(Reader),
 }
 
-/// Reads the words of an option with several. It is given the value so far.
+/// Parses a multi-word value. It receives the previous value and returns the new one in canonical form.
 pub type Reader = fn(&[u8], &[&[u8]], Origin) -> Result<Vec<u8>, String>;
 
-/// Where a value comes from: a file's lines may add to each other.
+/// Where a value comes from. Repeated lines of some options accumulate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The option's first line in a file or on the command line.
     First,
-    /// A further line.
+    /// A later line of the same option.
     Further,
-    /// `CONFIG SET`: replaces what was.
+    /// `CONFIG SET`, which replaces the value.
     Command,
 }
 
-/// A value that has been read and checked.
+/// A parsed and validated value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Value {
     /// As `CONFIG GET` shows it.
     pub text: Box<[u8]>,
-    /// The number that it means: of a yes or no 1 or 0, of a choice its place in the list.
+    /// The numeric value: 1 or 0 for yes or no, and the index for a choice.
     pub number: i64,
 }
 
@@ -78,7 +77,7 @@ impl Value {
         self.number == 1
     }
 
-    /// As an unsigned number: the kind's bounds keep negative ones out.
+    /// As an unsigned number, or `most` if it does not fit. Negative numbers become 0.
     pub fn unsigned<T: TryFrom<i64>>(&self, most: T) -> T {
         T::try_from(self.number.max(0)).unwrap_or(most)
     }
@@ -88,17 +87,17 @@ impl Value {
         self.unsigned(usize::MAX)
     }
 
-    /// As text; what is not UTF-8 is replaced.
+    /// As text, with invalid UTF-8 replaced.
     pub fn string(&self) -> String {
         String::from_utf8_lossy(&self.text).into_owned()
     }
 }
 
 impl Kind {
-    /// Reads a value from its words.
+    /// Parses a value from its words. `before` is the previous value.
     ///
     /// # Errors
-    /// What is wrong with it, in Redis's words.
+    /// The value is invalid. The text is Redis's.
     pub fn read(self, before: &[u8], words: &[&[u8]], origin: Origin) -> Result<Value, String> {
         if let Self::Words(reader) = self {
             // `CONFIG SET` gives all words as one argument.
@@ -155,7 +154,7 @@ impl Kind {
         }
     }
 
-    /// How a line of the configuration file says this value.
+    /// The lines that set this value in a configuration file.
     pub fn lines(self, name: &str, value: &Value) -> Vec<String> {
         match self {
             Self::Words(_) => parsers::lines(name, &value.text),
@@ -165,7 +164,7 @@ impl Kind {
     }
 }
 
-/// The complaint about a word that is none of the choices.
+/// The error for a word that is not one of the choices.
 pub(super) fn one_of(choices: &[&str]) -> String {
     format!(
         "argument(s) must be one of the following: {}",
@@ -200,7 +199,7 @@ fn within(number: i64, min: i64, max: i64) -> Result<(), String> {
     }
 }
 
-/// A whole number as Redis reads it: no sign but a minus, no leading zeros.
+/// Parses an integer as Redis does: no plus sign and no leading zeros.
 pub(super) fn integer(text: &str) -> Option<i64> {
     holdfast_engine::number::parse_i64(text.as_bytes())
 }
@@ -236,7 +235,7 @@ fn read_memory_or_percent(text: &str) -> Result<Value, String> {
     Ok(Value::new(bytes.to_string(), bytes))
 }
 
-/// A word as a line of the file must write it: in quotes where it could be misread.
+/// A word for the configuration file, quoted if necessary.
 pub(super) fn quoted(word: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'' | b'\\');
     if !word.is_empty() && word.iter().all(is_plain) && word.first() != Some(&b'#') {
@@ -248,7 +247,7 @@ pub(super) fn quoted(word: &[u8]) -> String {
     String::from_utf8_lossy(&quoted).into_owned()
 }
 
-/// Writes bytes between quotes, with escapes for what cannot be printed.
+/// Appends `bytes` in double quotes, with Redis's escapes for unprintable bytes.
 pub fn quote(bytes: &[u8], into: &mut Vec<u8>) {
     into.push(b'"');
     for &byte in bytes {

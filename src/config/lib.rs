@@ -1,9 +1,15 @@
-//! The configuration in force: typed values that the rest of the server reads, and beside them the
-//! text of every option. Only [`Config::set`] changes either, so that both always agree.
+//! The server's configuration: the option table, the redis.conf syntax and the command line.
 //!
-//! - `options` the table of all options · `kind`, `words` how their values are read
-//! - `file` the syntax of redis.conf · `start` the command line · `help` what `--help` prints
-//! - `rewrite` `CONFIG REWRITE` · `descriptors` `maxclients` · `renames` `rename-command`
+//! [`Config`] holds typed values for the server to read, and the text of every option for `CONFIG GET`. [`Config::set`] updates
+//! both together. This crate does not know the running server.
+//!
+//! - `options`            the table of all options
+//! - `kind`, `parsers`    parse and validate values
+//! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
+//! - `start`, `help`      the command line; `--help`
+//! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
+//! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
+//! - `descriptors`        fits `maxclients` to the limit on open files
 
 pub mod descriptors;
 mod export;
@@ -37,8 +43,8 @@ use options::{Changes, Definition, Meaning, Settings};
 
 pub use export::{ExportOptions, ExportTarget};
 pub use groups::{
-    AclOptions, Announced, ChannelDefault, ForThisStart, Laggards, LastSnapshot, LogArchive,
-    LogFiles, MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits,
+    AclOptions, Announced, ChannelDefault, LagLimits, LastSnapshot, LogArchive, LogFiles,
+    MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits, StartupFlags,
     TransactionLimits, TransferOptions,
 };
 pub use kind::quote;
@@ -46,47 +52,47 @@ pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
 pub use renames::Renames;
 
-/// Why an option was not set. `Display` is the reason in Redis's words.
+/// Why an option was not set. `Display` gives Redis's text.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum SetError {
     /// No option has this name.
     #[error("unknown option")]
     Unknown,
-    /// It is read at start only.
+    /// It can be set only at startup.
     #[error("can't set immutable config")]
     Immutable,
-    /// It names a file, and `enable-protected-configs` does not allow this client to set it.
+    /// It is protected, and `enable-protected-configs` does not allow this client to set it.
     #[error("can't set protected config")]
     Protected,
-    /// The value is refused.
+    /// The value is invalid.
     #[error("{0}")]
     Refused(String),
 }
 
-/// The configuration in force.
+/// The current configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Every option as text.
     pub settings: Settings,
-    /// Options that were set and are not followed, each with what is done instead, until that has been logged.
-    unfollowed: Vec<(&'static str, &'static str)>,
-    /// The file that it was read from, which `CONFIG REWRITE` writes.
+    /// Ignored options that were set and not yet logged, each with the reason.
+    pending_warnings: Vec<(&'static str, &'static str)>,
+    /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
-    /// The node serves: what can only be chosen at start is refused.
+    /// Startup is over, so options that are fixed at startup can no longer be set.
     pub is_running: bool,
-    /// What the command line asks for this start.
-    pub once: ForThisStart,
-    /// Users, as far as they are configured.
+    /// The command-line flags that apply to this start only.
+    pub once: StartupFlags,
+    /// ACL options and configured users.
     pub acl: AclOptions,
     /// `maxmemory-clients`.
     pub clients_bound: ClientsBound,
     /// `tracking-table-max-keys`; 0 for no limit.
     pub tracking_keys_count_max: usize,
-    /// `bind`: addresses to listen on; a leading `-` lets one be missing.
+    /// `bind`. A leading `-` marks an address as optional.
     pub bind: Vec<String>,
     /// `port`; 0 for none.
     pub port: u16,
-    /// Where TLS is spoken, and with what.
+    /// The TLS options and the certificates in use.
     pub tls: Tls,
     /// `unixsocket`.
     pub unix_socket: Option<PathBuf>,
@@ -98,11 +104,11 @@ pub struct Config {
     pub tcp_backlog: u32,
     /// `tcp-keepalive`, in seconds; 0 for none.
     pub tcp_keepalive_seconds: u32,
-    /// `timeout`: idle clients are closed after so many seconds; 0 for never.
+    /// `timeout`; 0 means never.
     pub timeout_seconds: u64,
-    /// `busy-reply-threshold`: a script that runs for so long makes the node answer BUSY; 0 for never.
+    /// `busy-reply-threshold`; 0 means never.
     pub busy_reply_threshold_ms: u64,
-    /// What one script may take.
+    /// Limits on one script.
     pub scripts: ScriptLimits,
     /// `holdfast-script-growth-max`, in bytes.
     pub script_growth_bytes_max: usize,
@@ -114,7 +120,7 @@ pub struct Config {
     pub clients_max: usize,
     /// `protected-mode`.
     pub protected_mode: bool,
-    /// `requirepass`: passwords of the default user; none for no authentication.
+    /// `requirepass`: the passwords of the default user. Empty means no authentication.
     pub passwords: Vec<Box<[u8]>>,
     /// `dir`: the data directory.
     pub dir: PathBuf,
@@ -130,17 +136,17 @@ pub struct Config {
     pub query_buffer_bytes_max: usize,
     /// `client-output-buffer-limit`.
     pub output_limits: OutputLimits,
-    /// Replies held for one client before it is not read any more, in bytes.
+    /// `holdfast-held-bytes-max`.
     pub held_bytes_max: usize,
-    /// What one transaction may take.
+    /// Limits on one transaction.
     pub transactions: TransactionLimits,
-    /// The log's files.
+    /// Options for log segments.
     pub log_files: LogFiles,
-    /// What comes from other servers, and goes to them.
+    /// Options for import, export and MIGRATE.
     pub transfers: TransferOptions,
-    /// Where files of the log are kept.
+    /// Options for the log archive.
     pub log_archive: LogArchive,
-    /// Bounds of uncommitted work.
+    /// Limits on uncommitted writes.
     pub replication: ReplicationLimits,
     /// `save`.
     pub save_points: Vec<SavePoint>,
@@ -148,13 +154,13 @@ pub struct Config {
     pub snapshot_log_bytes: u64,
     /// `holdfast-snapshot-log-seconds`; 0 for never.
     pub snapshot_log_seconds: i64,
-    /// `holdfast-snapshot-rate-limit`, in bytes a second; 0 for none.
+    /// `holdfast-snapshot-rate-limit`, in bytes per second; 0 means no limit.
     pub snapshot_rate_bytes_max: u64,
     /// `holdfast-snapshot-generations`.
     pub snapshot_generations: usize,
-    /// `dbfilename`: a second name of the newest snapshot, in `dir`.
+    /// `dbfilename`.
     pub dump_file: String,
-    /// Thresholds of the compact encodings; the seed is not the configuration's.
+    /// Thresholds of the compact encodings. The hash seed in it is unused: the node's identity has the real one.
     pub encodings: Encodings,
     /// `notify-keyspace-events`.
     pub notify: NotifyClasses,
@@ -178,7 +184,7 @@ pub struct Config {
     pub latency_tracking: bool,
     /// `latency-tracking-info-percentiles`.
     pub latency_percentiles: Vec<f64>,
-    /// What the process logs, and where.
+    /// Options for the server log.
     pub logging: Logging,
     /// `pidfile`.
     pub pid_file: Option<PathBuf>,
@@ -190,23 +196,23 @@ pub struct Config {
     pub debug_command: Permission,
     /// `enable-protected-configs`.
     pub protected_configs: Permission,
-    /// `hz`: how often a second the core looks after time-outs and expiry.
+    /// `hz`.
     pub hz: u32,
-    /// Servers that follow this one by Redis's protocol, and the one that this follows.
+    /// Options for Redis replication, as a replica and as a primary.
     pub redis_replication: RedisReplication,
-    /// `node-id`; none for what the data directory says.
+    /// `node-id`; `None` uses the id in the data directory.
     pub node_id: Option<u64>,
-    /// `cluster`: the ids of the listed nodes; none for a node that stays alone.
+    /// The node ids in `cluster`; empty for a single node.
     pub cluster: Vec<u64>,
     /// `cluster-secret`.
     pub cluster_secret: String,
     /// `peer-port`; 0 for the one in `cluster`.
     pub peer_port: u16,
-    /// What is done about nodes that are slow or behind.
-    pub laggards: Laggards,
-    /// `holdfast-clock-ahead-max`: how far a node alone believes its clock to be ahead of the log.
+    /// Limits for slow and lagging nodes.
+    pub laggards: LagLimits,
+    /// `holdfast-clock-ahead-max`.
     pub clock_ahead_max: Duration,
-    /// What others are told of this node's place.
+    /// The advertised address.
     pub announced: Announced,
 }
 
@@ -224,15 +230,15 @@ impl Default for Config {
 }
 
 impl Config {
-    /// What no option has been applied to yet.
+    /// Placeholder values, before the defaults are applied.
     #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn unset() -> Self {
         Self {
             settings: Settings::default(),
-            unfollowed: Vec::new(),
+            pending_warnings: Vec::new(),
             file: None,
             is_running: false,
-            once: ForThisStart::default(),
+            once: StartupFlags::default(),
             acl: AclOptions::default(),
             clients_bound: ClientsBound::Bytes(0),
             tracking_keys_count_max: 0,
@@ -296,7 +302,7 @@ impl Config {
             cluster: Vec::new(),
             cluster_secret: String::new(),
             peer_port: 0,
-            laggards: Laggards::default(),
+            laggards: LagLimits::default(),
             clock_ahead_max: Duration::ZERO,
             announced: Announced::default(),
         }
@@ -305,39 +311,39 @@ impl Config {
     /// Sets one option.
     ///
     /// # Errors
-    /// The option is unknown or its value refused; nothing was changed.
+    /// The option is unknown or immutable, or the value is invalid. Nothing was changed.
     pub fn set(&mut self, name: &[u8], words: &[&[u8]], origin: Origin) -> Result<(), SetError> {
-        let (place, definition) = options::find(name).ok_or(SetError::Unknown)?;
+        let (index, definition) = options::find(name).ok_or(SetError::Unknown)?;
         if self.is_running && definition.changes == Changes::AtStart {
             return Err(SetError::Immutable);
         }
-        let before = self.settings.at(place);
+        let before = self.settings.at(index);
         let value = definition
             .kind
             .read(&before.text, words, origin)
             .map_err(SetError::Refused)?;
         let is_fixed = self.is_running && definition.changes == Changes::AtStartUnlikeRedis;
         if is_fixed && value != *before {
-            let reason = format!("{} is read at start only", definition.name);
+            let reason = format!("{} can only be set at startup", definition.name);
             return Err(SetError::Refused(reason));
         }
         self.apply(definition, &value).map_err(SetError::Refused)?;
         let name = definition.name;
-        self.unfollowed.retain(|(known, _)| *known != name);
-        self.unfollowed
+        self.pending_warnings.retain(|(known, _)| *known != name);
+        self.pending_warnings
             .extend(definition.warning(&value).map(|why| (name, why)));
-        self.settings.set(place, value);
+        self.settings.set(index, value);
         Ok(())
     }
 
-    /// Sets `replicaof`, which a running node changes by the command of that name only.
+    /// Sets `replicaof`. At run time only the REPLICAOF command changes it.
     pub fn set_primary(&mut self, address: Option<Address>) {
-        let (place, _) = options::find(b"replicaof").expect("it is in the table");
+        let (index, _) = options::find(b"replicaof").expect("it is in the table");
         let text = address
             .as_ref()
             .map(|Address { host, port }| format!("{host} {port}"));
         self.settings
-            .set(place, Value::new(text.unwrap_or_default().into_bytes(), 0));
+            .set(index, Value::new(text.unwrap_or_default().into_bytes(), 0));
         self.redis_replication.primary = address;
     }
 
@@ -348,14 +354,17 @@ impl Config {
         }
     }
 
-    /// Logs the options that were set since the last time and do not do what they do in Redis: one line for each reason.
+    /// Warns about the ignored options that were set since the last call, with one line per reason.
     pub fn warn_of_unfollowed(&mut self) {
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
-        for (name, why) in self.unfollowed.drain(..) {
+        for (name, why) in self.pending_warnings.drain(..) {
             by_reason.entry(why).or_default().push(name);
         }
         for (why, names) in by_reason {
-            warn!(options = names.join(" "), why, "accepted, and not followed");
+            warn!(
+                options = names.join(" "),
+                why, "these options are accepted but have no effect"
+            );
         }
     }
 
@@ -367,7 +376,7 @@ impl Config {
         }
     }
 
-    /// The port of clients: the one for TLS if there is no other.
+    /// The plain client port, or the TLS port if there is no plain one.
     pub const fn client_port(&self) -> u16 {
         if self.port == 0 {
             self.tls.port
@@ -376,10 +385,10 @@ impl Config {
         }
     }
 
-    /// The port that clients are told for this node: the announced one, or else `otherwise`.
-    pub const fn told_port(&self, told: Port, otherwise: u16) -> u16 {
+    /// The port to advertise to clients: the `announce-*` port if it is set, or else `otherwise`.
+    pub const fn advertised_port(&self, kind: Port, otherwise: u16) -> u16 {
         let serves_both = self.port != 0 && self.tls.port != 0;
-        let announced = match told {
+        let announced = match kind {
             Port::Tls if serves_both || self.announced.tls_port != 0 => self.announced.tls_port,
             Port::Plain | Port::Tls => self.announced.port,
         };

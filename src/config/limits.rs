@@ -3,18 +3,18 @@
 /// `maxmemory-clients`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientsBound {
-    /// Bytes; 0 for no bound.
+    /// Bytes; 0 means no limit.
     Bytes(usize),
-    /// So many hundredths of `maxmemory`.
+    /// A percentage of `maxmemory`.
     Percent(usize),
 }
 
-/// Limits on what a client may leave unread: hard at once, soft after a time.
+/// Limits on a client's unread replies. The hard limit applies at once, the soft limit after a delay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OutputLimit {
-    /// Bytes; 0 for none.
+    /// Bytes; 0 means no limit.
     pub hard_bytes: usize,
-    /// Bytes; 0 for none.
+    /// Bytes; 0 means no limit.
     pub soft_bytes: usize,
     /// How long the soft limit may be exceeded.
     pub soft_seconds: u64,
@@ -47,7 +47,7 @@ impl Default for OutputLimits {
 }
 
 impl OutputLimit {
-    /// The hard limit in bytes; without one, more than there can be.
+    /// The hard limit, or `usize::MAX` if there is none.
     pub const fn bytes_max(self) -> usize {
         match self.hard_bytes {
             0 => usize::MAX,
@@ -56,14 +56,14 @@ impl OutputLimit {
     }
 }
 
-/// Bounds of uncommitted work.
+/// Limits on uncommitted writes.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicationLimits {
-    /// Batches proposed and not committed; the next one fills while they are. One where a node is alone and busy.
+    /// Batches that are proposed but not committed. The next batch fills meanwhile. A busy single node uses one.
     pub batches_in_flight_max: usize,
-    /// Bytes of uncommitted effects; beyond it write commands are parked.
+    /// Bytes of uncommitted effects. Above it, write commands wait.
     pub uncommitted_bytes_max: usize,
-    /// Size at which a batch is closed before its turn ends, in bytes.
+    /// The size at which a batch is sealed before the end of the event-loop iteration.
     pub batch_bytes_target: usize,
 }
 

@@ -3,20 +3,20 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The process's own log.
+/// The options of the server log.
 #[derive(Clone, Debug, Default)]
 pub struct Logging {
     /// `loglevel`.
     pub level: LogLevel,
     /// `log-format`.
     pub format: LogFormat,
-    /// `logfile`; none for standard error.
+    /// `logfile`; `None` means standard error.
     pub file: Option<PathBuf>,
-    /// Changes how much is logged.
+    /// Applies a new `loglevel` at run time.
     pub level_control: LevelControl,
 }
 
-/// How much the process logs: `loglevel`.
+/// `loglevel`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the configuration")]
 pub enum LogLevel {
@@ -27,13 +27,13 @@ pub enum LogLevel {
     Warning,
 }
 
-/// The form of the process's log: `log-format`.
+/// `log-format`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// Lines for people.
+    /// Plain text.
     #[default]
     Human,
-    /// A JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 

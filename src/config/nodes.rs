@@ -4,13 +4,13 @@ use holdfast_engine::{CommandError, number};
 use holdfast_net::Address;
 use holdfast_raft::Listed;
 
-/// Peers listen so many ports above the clients' unless `peer-port` says otherwise.
+/// The default distance from a node's client port to its peer port.
 pub const PEER_PORT_OFFSET: i32 = 10_000;
 
-/// Reads one `id=host:port[:peer-port][/tls-port]` of `cluster`. A peer port that is not named lies `offset` above the other.
+/// Parses one `id=host:port[:peer-port][/tls-port]`. The peer port defaults to the client port plus `offset`.
 ///
 /// # Errors
-/// It is written differently; the text says how.
+/// The entry is malformed.
 pub fn parse_listed(word: &str, offset: i32) -> Result<Listed, String> {
     let wrong = || format!("'{word}' is not id=host:port[:peer-port][/tls-port]");
     let (id, address) = word.split_once('=').ok_or_else(wrong)?;
@@ -19,7 +19,7 @@ pub fn parse_listed(word: &str, offset: i32) -> Result<Listed, String> {
         None => (address, None),
     };
     let id: u64 = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
-    // An IPv6 address stands in brackets, so that its colons are its own.
+    // An IPv6 address is in brackets, because it contains colons.
     let (host, ports) = match address.rfind(']') {
         Some(end) => address.split_at(end + 1),
         None => address.split_at(address.find(':').ok_or_else(wrong)?),
@@ -28,8 +28,9 @@ pub fn parse_listed(word: &str, offset: i32) -> Result<Listed, String> {
     let port = ports.next().and_then(read_port).ok_or_else(wrong)?;
     let peer_port = match ports.next() {
         Some(peer_port) => read_port(peer_port).ok_or_else(wrong)?,
-        None => u16::try_from(i32::from(port) + offset)
-            .map_err(|_| format!("'{word}' needs a peer port: {port} + {offset} is none"))?,
+        None => u16::try_from(i32::from(port) + offset).map_err(|_| {
+            format!("'{word}' needs a peer port: {port} + {offset} is out of range")
+        })?,
     };
     if host.is_empty() || ports.next().is_some() {
         return Err(wrong());
@@ -49,10 +50,10 @@ pub fn read_port(text: &str) -> Option<u16> {
     text.parse().ok().filter(|port| *port > 0)
 }
 
-/// Reads all of `cluster`, with the `offset` of [`parse_listed`].
+/// Parses the value of `cluster`. `offset` is as in [`parse_listed`].
 ///
 /// # Errors
-/// A word is no node, or two have one id.
+/// An entry is malformed, or an id occurs twice.
 pub fn parse_list(text: &str, offset: i32) -> Result<Vec<Listed>, String> {
     let list: Vec<Listed> = text
         .split_whitespace()

@@ -1,11 +1,11 @@
-//! The table of options: one line for each says its name, what its value may be, its default, when
-//! it may change, and what it means here. The configuration file, the command line, `CONFIG` and
-//! `--help` all read it.
+//! The option table. Each entry gives an option's name, type, default, mutability, effect and description. The configuration
+//! file, the command line, `CONFIG`, `--help` and `docs/configuration.md` are all driven by it.
 //!
-//! Every option of Redis 7.0's redis.conf stands in it. Those whose meaning is the same are mapped
-//! onto the typed [`Config`]; the others are kept and shown, and who sets them is warned.
+//! It contains every option of Redis 7.0. Those that apply to Holdfast set a field of [`Config`]. The others are stored and
+//! shown by `CONFIG GET`, and setting one logs a warning.
 //!
-//! - `network`, `data`, `durability`, `cluster`, `tls`, `process` the lines, by subject
+//! To add an option, add an entry to the submodule of its topic and a field to [`Config`], then regenerate the reference as
+//! `tests/reference.rs` describes.
 
 mod cluster;
 mod data;
@@ -17,44 +17,44 @@ mod tls;
 use super::Config;
 use super::kind::{Kind, Origin, Reader, Value};
 
-/// The lines of the table, in the order in which `--help` shows them.
-const TABLE: &[&[Definition]] = &[
-    network::OPTIONS,
-    data::OPTIONS,
-    durability::OPTIONS,
-    cluster::OPTIONS,
-    tls::OPTIONS,
-    process::OPTIONS,
+/// The options by topic, in the order of `--help` and the configuration reference.
+pub const SECTIONS: &[(&str, &[Definition])] = &[
+    ("Network and clients", network::OPTIONS),
+    ("Keyspace and memory", data::OPTIONS),
+    ("Log and snapshots", durability::OPTIONS),
+    ("Cluster and replication", cluster::OPTIONS),
+    ("TLS", tls::OPTIONS),
+    ("Process, scripts and ACL", process::OPTIONS),
 ];
 
 /// When an option may change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Changes {
-    /// By `CONFIG SET`.
+    /// At any time, with `CONFIG SET`.
     AtRunTime,
-    /// At start only.
+    /// Only at startup.
     AtStart,
-    /// At start only, where Redis changes it at run time: setting what it is already succeeds.
+    /// Only at startup, although Redis allows `CONFIG SET`. Setting the current value again succeeds.
     AtStartUnlikeRedis,
-    /// At start, and by `CONFIG SET` with `enable-protected-configs`, as in Redis.
+    /// At startup, and with `CONFIG SET` if `enable-protected-configs` allows it, as in Redis.
     Protected,
 }
 
-/// What an option does here.
+/// What setting an option does.
 #[derive(Clone, Copy, Debug)]
 pub enum Meaning {
-    /// What it does in Redis: it sets a part of the configuration in force.
+    /// It changes a field of [`Config`].
     Applied(Apply),
-    /// It is kept and shown, and nothing follows from it: who sets it is warned.
+    /// It is stored and shown but has no effect. Setting it logs a warning.
     Ignored {
-        /// What is done instead.
+        /// What Holdfast does instead.
         why: &'static str,
-        /// The value that says what is done here anyway, and needs no warning.
+        /// The value that matches Holdfast's behaviour, and so needs no warning.
         but: Option<&'static str>,
     },
 }
 
-/// Puts a value into the configuration in force.
+/// Stores a parsed value in the [`Config`].
 pub type Apply = fn(&mut Config, &Value) -> Result<(), String>;
 
 /// One option.
@@ -64,17 +64,17 @@ pub struct Definition {
     pub name: &'static str,
     /// Its older name.
     pub alias: Option<&'static str>,
-    /// What its value may be.
+    /// The type of its value.
     pub kind: Kind,
-    /// Its default, as a line of the file would say it.
+    /// Its default, in the syntax of the configuration file.
     pub default: &'static str,
     /// When it may change.
     pub changes: Changes,
     /// What it does.
     pub meaning: Meaning,
-    /// One line for `--help`.
+    /// Its description in full sentences, for `--help` and the configuration reference.
     pub summary: &'static str,
-    /// Only who asks for it by its whole name sees it: the ones that Redis's own tests use.
+    /// Omitted from `--help` and from `CONFIG GET` patterns. These options exist for Redis's test suite.
     pub is_hidden: bool,
 }
 
@@ -123,14 +123,14 @@ impl Definition {
         self
     }
 
-    /// No value of it is followed.
+    /// The option is ignored, and every value causes a warning.
     const fn ignored(mut self, why: &'static str) -> Self {
         self.summary = why;
         self.meaning = Meaning::Ignored { why, but: None };
         self
     }
 
-    /// Whatever is set, things are as this value says.
+    /// The option is ignored, and Holdfast always behaves as if it had this value.
     const fn only(mut self, value: &'static str, why: &'static str) -> Self {
         let but = Some(value);
         self.summary = why;
@@ -142,7 +142,7 @@ impl Definition {
         self.only(self.default, why)
     }
 
-    /// What is done instead, if this value is not followed.
+    /// The reason to log if this value has no effect.
     pub(super) fn warning(&self, value: &Value) -> Option<&'static str> {
         match self.meaning {
             Meaning::Applied(_) => None,
@@ -152,7 +152,7 @@ impl Definition {
         }
     }
 
-    /// Whether this is one of its names, in any case.
+    /// Whether `name` is its name or alias, ignoring case.
     pub fn is_called(&self, name: &[u8]) -> bool {
         let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
         is(self.name) || self.alias.is_some_and(is)
@@ -212,10 +212,10 @@ const LONG_MAX: i64 = i64::MAX;
 
 /// All options, in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Definition> {
-    TABLE.iter().flat_map(|part| part.iter())
+    SECTIONS.iter().flat_map(|(_, options)| options.iter())
 }
 
-/// The option with this name or older name, and its place in the table.
+/// The option with this name or alias, and its index in the table.
 pub fn find(name: &[u8]) -> Option<(usize, &'static Definition)> {
     all()
         .enumerate()
@@ -243,7 +243,7 @@ impl Settings {
         all().zip(&self.values)
     }
 
-    /// The value of the option at this place of the table.
+    /// The value of the option at this index.
     pub fn at(&self, place: usize) -> &Value {
         &self.values[place]
     }
@@ -253,7 +253,7 @@ impl Settings {
         find(name.as_bytes()).map(|(place, _)| &*self.at(place).text)
     }
 
-    /// Replaces the value of the option at this place.
+    /// Replaces the value of the option at this index.
     pub fn set(&mut self, place: usize, value: Value) {
         self.values[place] = value;
     }
@@ -272,7 +272,11 @@ mod tests {
         assert_eq!(names.len(), count);
         for definition in all() {
             let value = definition.default_value();
-            assert!(!definition.summary.is_empty(), "{}", definition.name);
+            assert!(
+                definition.summary.ends_with('.'),
+                "{} needs a description in full sentences",
+                definition.name
+            );
             let again = definition.kind.read(b"", &[&value.text], Origin::Command);
             assert_eq!(again, Ok(value), "{}", definition.name);
         }

@@ -1,12 +1,12 @@
-//! Options whose value is several words: `save`, `bind`, `client-output-buffer-limit` and others.
-//! Each reader takes the value so far and the words of one line or of one `CONFIG SET`.
+//! Parsers for options with several words, such as `save`, `bind` and `client-output-buffer-limit`. Each takes the previous
+//! value and the words of one line or one `CONFIG SET`, and returns the new value in canonical form.
 
 use holdfast_engine::notify::NotifyClasses;
 
 use super::kind::{Origin, integer, memory, one_of, quoted};
 use crate::{OutputLimit, OutputLimits};
 
-/// Addresses one may listen on.
+/// The most addresses in `bind`.
 const ADDRESSES_MAX: usize = 16;
 /// The classes of clients, as `CONFIG GET` names them.
 const CLIENT_CLASSES: [&str; 3] = ["normal", "slave", "pubsub"];
@@ -15,7 +15,7 @@ fn joined(words: &[&[u8]]) -> Vec<u8> {
     words.join(&b' ')
 }
 
-/// The lines of the file that say a value of several words.
+/// The lines that set a multi-word value in a configuration file.
 pub(super) fn lines(name: &str, text: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(text);
     let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
@@ -34,7 +34,7 @@ pub(super) fn lines(name: &str, text: &[u8]) -> Vec<String> {
     words.chunks(per_line).map(line).collect()
 }
 
-/// Words that are read by who applies them.
+/// Accepts any words. They are validated when the option is applied.
 pub(super) fn plain(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, String> {
     Ok(joined(words))
 }
@@ -47,7 +47,7 @@ pub(super) fn bind(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, Stri
     Ok(joined(words))
 }
 
-/// `save`: pairs of seconds and changes; a file's lines add up.
+/// `save`: pairs of seconds and changes. Lines in a file accumulate.
 pub(super) fn save(before: &[u8], words: &[&[u8]], origin: Origin) -> Result<Vec<u8>, String> {
     let refused = || "Invalid save parameters".to_owned();
     if words.is_empty() {
@@ -70,7 +70,7 @@ pub(super) fn save(before: &[u8], words: &[&[u8]], origin: Origin) -> Result<Vec
     Ok(all)
 }
 
-/// `client-output-buffer-limit`: classes not named keep their limits.
+/// `client-output-buffer-limit`. Classes that are not named keep their limits.
 pub(super) fn output_limits(before: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, String> {
     if words.is_empty() || !words.len().is_multiple_of(4) {
         return Err("Wrong number of arguments in buffer limit configuration.".to_owned());
@@ -110,7 +110,7 @@ pub(super) fn output_limits(before: &[u8], words: &[&[u8]], _: Origin) -> Result
     Ok(texts.collect::<Vec<_>>().join(" ").into_bytes())
 }
 
-/// The limits that a checked value means.
+/// Converts a validated `client-output-buffer-limit` value.
 pub(super) fn parse_output_limits(text: &[u8]) -> OutputLimits {
     let text = String::from_utf8_lossy(text);
     let words: Vec<&str> = text.split(' ').collect();

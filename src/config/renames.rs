@@ -1,7 +1,7 @@
-//! `rename-command`: the names by which clients and scripts know commands. All behind them (the log, ACL rules, statistics, other
-//! nodes) uses the commands' own names, so a rename can be changed at any start.
+//! `rename-command`: maps the names that clients and scripts use to the original command names. The Raft log, ACL rules,
+//! statistics and peers use only the original names, so renames may change at any restart.
 
-/// Commands by their own names, each with the one that it was given: an empty one if it is switched off.
+/// The original and the new name of each renamed command. An empty new name disables the command.
 #[derive(Clone, Debug, Default)]
 pub struct Renames(Vec<(&'static str, Box<[u8]>)>);
 
@@ -11,7 +11,7 @@ impl Renames {
         self.0.is_empty()
     }
 
-    /// Takes the words of a line, which sees the names that those before it have left.
+    /// Applies one `rename-command` line. Its names are resolved through the earlier lines.
     pub(super) fn add(
         &mut self,
         words: &[&[u8]],
@@ -21,43 +21,43 @@ impl Renames {
             return Err("wrong number of arguments");
         };
         let command = |name| {
-            let name = self.own_name(name)?;
+            let name = self.original_name(name)?;
             commands
                 .iter()
                 .copied()
                 .find(|command| name.eq_ignore_ascii_case(command.as_bytes()))
         };
-        let own = command(old).ok_or("No such command in rename-command")?;
-        if command(new).is_some_and(|other| other != own) {
+        let original = command(old).ok_or("No such command in rename-command")?;
+        if command(new).is_some_and(|other| other != original) {
             return Err("Target command name already exists");
         }
-        self.0.retain(|(renamed, _)| *renamed != own);
-        self.0.push((own, new.into()));
+        self.0.retain(|(renamed, _)| *renamed != original);
+        self.0.push((original, new.into()));
         Ok(())
     }
 
-    /// Puts the command's own name in front of a line. `None` if the name that stood there was taken away.
+    /// Replaces the first argument with the original command name. Returns `None` if that name was renamed away.
     pub fn translate<'l, 'w>(&self, line: &'l mut [&'w [u8]]) -> Option<&'l [&'w [u8]]> {
         let name = line.first_mut()?;
-        *name = self.own_name(name)?;
+        *name = self.original_name(name)?;
         Some(line)
     }
 
-    /// The own name of the command that was given this one.
+    /// The original name of the command that was renamed to `name`.
     pub fn given(&self, name: &[u8]) -> Option<&'static [u8]> {
         let found = self
             .0
             .iter()
             .find(|(_, given)| !given.is_empty() && name.eq_ignore_ascii_case(given));
-        found.map(|(own, _)| own.as_bytes())
+        found.map(|(original, _)| original.as_bytes())
     }
 
-    fn own_name<'w>(&self, name: &'w [u8]) -> Option<&'w [u8]> {
-        let is_taken_away = self
+    fn original_name<'w>(&self, name: &'w [u8]) -> Option<&'w [u8]> {
+        let is_renamed = self
             .0
             .iter()
-            .any(|(own, _)| name.eq_ignore_ascii_case(own.as_bytes()));
-        self.given(name).or((!is_taken_away).then_some(name))
+            .any(|(original, _)| name.eq_ignore_ascii_case(original.as_bytes()));
+        self.given(name).or((!is_renamed).then_some(name))
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
         };
         assert!(add("FLUSHALL", "") && add("get", "x") && add("set", "GET") && add("X", "y"));
         assert!(!add("flushall", "a") && !add("", "a") && !add("del", "y") && !add("del", "ping"));
-        for (name, own) in [
+        for (name, original) in [
             ("Y", Some("get")),
             ("get", Some("set")),
             ("DEL", Some("DEL")),
@@ -85,8 +85,8 @@ mod tests {
             ("", Some("")),
         ] {
             assert_eq!(
-                renames.own_name(name.as_bytes()),
-                own.map(str::as_bytes),
+                renames.original_name(name.as_bytes()),
+                original.map(str::as_bytes),
                 "{name}"
             );
         }

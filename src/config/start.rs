@@ -1,4 +1,5 @@
-//! The command line: `holdfast [file] [--option value]… [-]`, with the file's syntax and names. `-` stands for standard input.
+//! Parses the command line, `holdfast [file] [--option value]… [-]`. Options have the same names and syntax as in the
+//! configuration file, and `-` reads a file from standard input.
 
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -25,19 +26,19 @@ pub struct Program {
 /// What the command line asks for.
 #[derive(Debug)]
 pub enum Start {
-    /// To serve with this configuration.
+    /// Run the server with this configuration.
     Serve(Box<Config>),
-    /// To print this text and end.
+    /// Print this text and exit.
     Print(String),
 }
 
-/// Why the process does not start.
+/// Why the command line is rejected.
 #[derive(Debug, Error)]
 pub enum StartError {
     /// The configuration file cannot be read.
     #[error(transparent)]
     File(#[from] FileError),
-    /// An option is unknown, or its value is refused.
+    /// An option is unknown or has an invalid value.
     #[error("{place}: {name}: {source}")]
     Option {
         /// File and line, or the command line.
@@ -47,15 +48,15 @@ pub enum StartError {
         /// What is wrong.
         source: SetError,
     },
-    /// Not understood at all.
+    /// An argument is missing or misplaced.
     #[error("{0}")]
     Arguments(String),
 }
 
-/// Reads the command line, without the program's name, and the file that it names.
+/// Parses the arguments (without the program name) and the configuration file that they name.
 ///
 /// # Errors
-/// Something in it is not understood; nothing was done.
+/// An argument or a line of the file is invalid.
 pub fn start(
     arguments: impl IntoIterator<Item = OsString>,
     program: &Program,
@@ -88,11 +89,13 @@ pub fn start(
     }
     lines.extend(option_lines(rest, &mut config)?);
     set_all(&mut config, &lines, program)?;
-    if let Some(wish) = &config.once.export {
-        if wish.path.as_os_str().is_empty() {
-            return Err(StartError::Arguments("--target is for --export".to_owned()));
+    if let Some(export) = &config.once.export {
+        if export.path.as_os_str().is_empty() {
+            return Err(StartError::Arguments(
+                "--target requires --export".to_owned(),
+            ));
         }
-        // Nobody is served: the process ends once the export has.
+        // An export serves no clients, and the process exits when it is done.
         config.port = 0;
         config.tls.port = 0;
         config.unix_socket = None;
@@ -105,7 +108,7 @@ pub fn start(
     Ok(Start::Serve(Box::new(config)))
 }
 
-/// `CONFIG GET dir` answers where the directory is, wherever the process was started.
+/// Stores the absolute path, which `CONFIG GET dir` returns.
 fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
     let words: [&[u8]; 1] = [dir.as_os_str().as_encoded_bytes()];
     config
@@ -117,7 +120,7 @@ fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
         })
 }
 
-/// The options of the command line, as lines of a file.
+/// Converts the options on the command line to configuration lines, and applies the startup flags.
 fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>, StartError> {
     let place = "command line";
     let mut lines: Vec<Line> = Vec::new();
@@ -144,7 +147,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             let target = arguments
                 .next()
                 .and_then(|name| ExportTarget::of_name(name));
-            let why = "--target is one of 7.0, 7.4, 8 and stack";
+            let why = "--target must be 7.0, 7.4, 8 or stack";
             let target = target.ok_or_else(|| StartError::Arguments(why.to_owned()))?;
             config.once.export.get_or_insert_default().target = target;
             continue;
@@ -162,7 +165,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             continue;
         }
         if let Some(option) = argument.strip_prefix(b"--") {
-            // `"--save 60 1"` in one argument is an option with its words.
+            // One argument may hold an option and its value: `"--save 60 1"`.
             let mut words = file::split_words(option).ok_or_else(|| FileError::Quotes {
                 place: place.to_owned(),
             })?;
@@ -176,7 +179,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
         let Some(line) = lines.last_mut() else {
             let shown = String::from_utf8_lossy(argument);
             return Err(StartError::Arguments(format!(
-                "{shown:?} is no option; see --help"
+                "{shown:?} is not an option; see --help"
             )));
         };
         line.words.push(argument.clone());
@@ -184,7 +187,8 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
     Ok(lines)
 }
 
-/// What follows an option's name is its value, whatever it looks like. Only `--save` may stand alone: for no points at all.
+/// The argument after an option is its value, even if it starts with `--`. Only `--save` may have no value, which disables save
+/// points.
 fn first_value<'a>(
     option: &[u8],
     arguments: &mut Peekable<impl Iterator<Item = &'a Vec<u8>>>,
@@ -203,12 +207,12 @@ fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(),
             continue;
         };
         let origin = match options::find(name) {
-            Some((place, _)) if !seen.insert(place) => Origin::Further,
+            Some((index, _)) if !seen.insert(index) => Origin::Further,
             _ => Origin::First,
         };
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let refused = |why: &str| SetError::Refused(why.to_owned());
-        // Some lines are no options: CONFIG knows nothing of them.
+        // Some directives are not options, and `CONFIG` does not know them.
         let lower = name.to_ascii_lowercase();
         let set = match lower.as_slice() {
             b"user" => {
@@ -216,11 +220,11 @@ fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(),
                 Ok(())
             }
             b"loadmodule" => {
-                let why = "no module is loaded; Bloom filters and time series are built in";
-                config.unfollowed.push(("loadmodule", why));
+                let why = "Modules are not supported; Bloom filters and time series are built in.";
+                config.pending_warnings.push(("loadmodule", why));
                 Ok(())
             }
-            // Redis 7.0 still takes these of older versions, and does nothing with them.
+            // Redis 7.0 accepts and ignores these obsolete options.
             b"list-max-ziplist-entries" | b"list-max-ziplist-value" | b"lua-replicate-commands" => {
                 Ok(())
             }
@@ -229,7 +233,9 @@ fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(),
                 .renames
                 .add(&words, &program.commands)
                 .map_err(refused),
-            b"sentinel" => Err(refused("this is no Sentinel")),
+            b"sentinel" => Err(refused(
+                "Sentinel mode is not supported; every node answers SENTINEL queries itself",
+            )),
             _ => config.set(name, &words, origin),
         };
         set.map_err(|source| StartError::Option {
@@ -258,7 +264,11 @@ mod tests {
     }
 
     fn warned(config: &Config) -> Vec<&str> {
-        config.unfollowed.iter().map(|(name, _)| *name).collect()
+        config
+            .pending_warnings
+            .iter()
+            .map(|(name, _)| *name)
+            .collect()
     }
 
     #[test]
@@ -310,9 +320,9 @@ mod tests {
         assert!(serve(&["--save", ""]).is_ok());
         assert!(serve(&["--replicaof", "no", "one"]).is_ok());
         let config = serve(&["--export", "/a/b.rdb", "--target", "stack"]).expect("valid");
-        let wish = config.once.export.expect("an export");
+        let export = config.once.export.expect("an export");
         assert_eq!(
-            (wish.path, wish.target),
+            (export.path, export.target),
             ("/a/b.rdb".into(), ExportTarget::Stack)
         );
         assert_eq!(config.port, 0);
@@ -328,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_here_is_warned_of() {
+    fn ignored_options_cause_warnings() {
         let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
         assert_eq!(warned(&config), ["loadmodule", "cluster-enabled"]);
         for (arguments, count) in [

@@ -1,100 +1,98 @@
-//! Options of Redis's replication and cluster: what each means for a server that replicates
-//! through Raft.
+//! Options for the Raft cluster and for Redis replication. The Redis Cluster options are ignored.
 
 use std::time::Duration;
 
-use super::super::parsers as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::nodes::{parse_list, parse_primary};
+use crate::parsers;
 
-const NO_REPLICAS: &str =
-    "nodes replicate through Raft; a Redis replica always gets a snapshot file and the stream";
-const NO_SLOTS: &str = "Redis Cluster is not offered yet";
+const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always gets a full sync from a snapshot file, then the command stream.";
+const NO_SLOTS: &str = "Redis Cluster is not supported.";
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
-        "this node's id in its cluster, from 1; 0 for what the data directory says",
+        "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory.",
         |config, value| {
             config.node_id = Some(value.unsigned(u64::MAX)).filter(|id| *id > 0);
             Ok(())
         },
     ),
-    words("cluster", readers::plain, "").at_start_unlike_redis().sets(
-        "all members and this node: id=host:port[:peer-port] for each; three or more form a cluster by themselves, fewer at RAFT INIT; \
-         empty for a node that stays alone",
+    words("cluster", parsers::plain, "").at_start_unlike_redis().sets(
+        "All nodes, including this one, each as `id=host:port[:peer-port][/tls-port]`. Three or more nodes bootstrap \
+         automatically; fewer need RAFT INIT. Empty runs a single node.",
         |config, value| {
-            // Where peer ports lie that are not named, `peer-port` may still say.
+            // Only the ids are needed here. Default peer ports depend on `peer-port`, which may be set later.
             let list = parse_list(&value.string(), 0)?;
             config.cluster = list.iter().map(|listed| listed.id).collect();
             Ok(())
         },
     ),
     integer("peer-port", 0, 65_535, "0").at_start_unlike_redis().sets(
-        "port for other nodes; 0 for the one in `cluster`, which is the clients' + 10000 unless it says so; where it names none, all nodes' are as far from their clients' as this one",
+        "Port for connections from other nodes; 0 uses the peer port in `cluster`, which defaults to the client port + 10000. \
+         If this node's entry has no peer port, the offset from its client port applies to all such entries.",
         |config, value| {
             config.peer_port = value.unsigned(u64::from(u16::MAX)) as u16;
             Ok(())
         },
     ),
     text("cluster-secret", "").at_start_unlike_redis().sets(
-        "what all nodes of the cluster know and nobody else: peers prove it to each other",
+        "Shared secret with which nodes authenticate each other. It must be the same on all nodes.",
         |config, value| {
             config.cluster_secret = value.string();
             Ok(())
         },
     ),
     memory("holdfast-transfer-rate-limit", 0, LONG_MAX, "100mb").at_start_unlike_redis().sets(
-        "bytes a second that a snapshot is sent to another node with at most; 0 for no limit",
+        "Maximum bytes per second for sending a snapshot to another node; 0 means no limit.",
         |config, value| {
             config.laggards.transfer_rate_bytes_max = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("holdfast-leader-sync-max", 0, INT_MAX, "1000").sets(
-        "milliseconds that a sync of a leader's log may take before it lets another node lead; 0 for no limit",
+        "Milliseconds that an fsync of the leader's log may take before it transfers leadership; 0 means no limit.",
         |config, value| {
             config.laggards.leader_sync_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
     memory("holdfast-lagging-log-bytes-max", 0, LONG_MAX, "1gb").at_start_unlike_redis().sets(
-        "while the log is smaller than this it keeps what a follower still lacks, although a snapshot contains it",
+        "While the log is smaller than this, it keeps entries that a lagging follower needs, even if a snapshot covers them.",
         |config, value| {
             config.laggards.lagging_log_bytes_max = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     text("announce-ip", "").at_start_unlike_redis().sets(
-        "host that clients and other nodes are told for this node; empty for the one in `cluster`",
+        "Host that this node advertises to clients; empty uses the host in `cluster`.",
         |config, value| {
             config.announced.host = value.string();
             Ok(())
         },
     ),
     integer("announce-port", 0, 65_535, "0").at_start_unlike_redis().sets(
-        "port that clients are told for this node; 0 for the one in `cluster`",
+        "Port that this node advertises to clients; 0 uses the port in `cluster`.",
         |config, value| {
             config.announced.port = value.unsigned(u64::from(u16::MAX)) as u16;
             Ok(())
         },
     ),
     integer("announce-tls-port", 0, 65_535, "0").at_start_unlike_redis().sets(
-        "the same for clients that use TLS, where there is a port for others, too",
+        "Port that this node advertises to TLS clients when it also has a plain port; 0 uses the TLS port in `cluster`.",
         |config, value| {
             config.announced.tls_port = value.unsigned(u64::from(u16::MAX)) as u16;
             Ok(())
         },
     ),
     text("sentinel-master-name", "mymaster").at_start_unlike_redis().sets(
-        "the name by which Sentinel's clients ask for the leader of this cluster",
-        |_, _| Ok(()), // read as text where it is needed
+        "Name under which Sentinel clients look up the leader.",
+        |_, _| Ok(()), // its users read it from `Config::settings`
     ),
-    words("replicaof", readers::replica_of, "")
+    words("replicaof", parsers::replica_of, "")
         .alias("slaveof")
         .at_start()
         .sets(
-            "host and port of a server that this node, alone and empty, copies until REPLICAOF NO ONE",
+            "Host and port of a Redis or Valkey server to replicate from until REPLICAOF NO ONE. Requires an empty single node.",
             |config, value| {
                 if let Some((host, port)) = value.string().split_once(' ') {
                     let address = parse_primary(host.as_bytes(), port.as_bytes());
@@ -105,18 +103,18 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    text("masteruser", "").sets("as whom to log in at the server of `replicaof`", |config, value| {
+    text("masteruser", "").sets("User name for the `replicaof` primary; empty means the default user.", |config, value| {
         config.redis_replication.user = value.text.to_vec();
         Ok(())
     }),
-    text("masterauth", "").sets("the password at the server of `replicaof`", |config, value| {
+    text("masterauth", "").sets("Password for the `replicaof` primary.", |config, value| {
         config.redis_replication.password = value.text.to_vec();
         Ok(())
     }),
     integer("min-replicas-to-write", 0, INT_MAX, "0")
         .alias("min-slaves-to-write")
         .sets(
-            "a leader with fewer followers that answer refuses writes; a majority is needed anyway",
+            "The leader refuses writes while fewer followers than this are responding. A quorum is always required as well.",
             |config, value| {
                 config.min_replicas.count = value.size();
                 Ok(())
@@ -125,7 +123,8 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("min-replicas-max-lag", 0, INT_MAX, "10")
         .alias("min-slaves-max-lag")
         .sets(
-            "seconds within which a follower must have answered to count; more than 2 count as 2",
+            "Seconds within which a follower must have responded to count for `min-replicas-to-write`. Values above 2 are treated \
+         as 2; 0 disables the check.",
             |config, value| {
                 config.min_replicas.lag_seconds = value.unsigned(u64::MAX);
                 Ok(())
@@ -133,18 +132,18 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     yes_no("replica-serve-stale-data", "yes")
         .alias("slave-serve-stale-data")
-        .sets("whether reads are answered while the link of `replicaof` is down", |config, value| {
+        .sets("Whether reads are served while the link to the `replicaof` primary is down.", |config, value| {
             config.redis_replication.serves_stale_data = value.is_yes();
             Ok(())
         }),
     yes_no("replica-read-only", "yes")
         .alias("slave-read-only")
-        .only_default("a replica takes no writes: the next image of its primary would undo them"),
+        .only_default("A replica never accepts writes, because the next full sync would discard them."),
     yes_no("replica-ignore-disk-write-errors", "no")
-        .only_default("a disk that fails a write stops the node: its log cannot be trusted any more"),
+        .only_default("A failed disk write stops the node, because its log can no longer be trusted."),
     yes_no("replica-ignore-maxmemory", "yes")
         .alias("slave-ignore-maxmemory")
-        .only_default("a replica evicts nothing: it has the keys that its primary has"),
+        .only_default("A replica never evicts; it holds the same keys as its primary."),
     integer("replica-priority", 0, INT_MAX, "100")
         .alias("slave-priority")
         .ignored(NO_REPLICAS),
@@ -168,13 +167,13 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("repl-ping-replica-period", 1, INT_MAX, "10")
         .alias("repl-ping-slave-period")
         .sets(
-            "seconds between two signs of life to a Redis replica",
+            "Seconds between pings to a Redis replica.",
             |config, value| {
                 config.redis_replication.ping_seconds = value.unsigned(u64::MAX);
                 Ok(())
             },
         ),
-    integer("repl-timeout", 1, INT_MAX, "60").sets("seconds for which the server of `replicaof` may be silent", |config, value| {
+    integer("repl-timeout", 1, INT_MAX, "60").sets("Seconds of silence after which the link to the `replicaof` primary is dropped.", |config, value| {
         config.redis_replication.timeout = Duration::from_secs(value.unsigned(u64::MAX));
         Ok(())
     }),
@@ -185,10 +184,10 @@ pub(super) const OPTIONS: &[Definition] = &[
         &["ignore", "panic", "panic-on-replicas"],
         "ignore",
     )
-    .ignored("an effect that does not apply always stops the node"),
+    .ignored("A log entry that cannot be applied always stops the node."),
     yes_no("cluster-enabled", "no")
         .at_start()
-        .only_default("there are no slots: clients connect as to one server; `cluster` names the other nodes"),
+        .only_default("Redis Cluster is not supported. Clients connect as to a single server, and `cluster` lists the nodes."),
     text("cluster-config-file", "nodes.conf")
         .at_start()
         .ignored(NO_SLOTS),

@@ -1,55 +1,54 @@
-//! Options of the data: databases, memory, encodings, notifications, expiry.
+//! Options for the keyspace: databases, eviction, encodings and notifications.
 
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
 
-use super::super::parsers as readers;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use crate::parsers;
 
-const LAZY: &str = "large values are always freed in the background";
-const NO_DEFRAGMENTATION: &str = "values are never moved in memory";
+const LAZY: &str = "Large values are always freed in the background.";
+const NO_DEFRAGMENTATION: &str = "There is no active defragmentation.";
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
     integer("databases", 1, INT_MAX, "16").at_start().sets(
-        "number of databases",
+        "Number of databases.",
         |config, value| {
             config.databases_count = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
     memory("maxmemory", 0, LONG_MAX, "0").sets(
-        "bytes beyond which keys are evicted or writes refused; 0 for no limit",
+        "Memory limit. Above it, keys are evicted or writes are refused, as `maxmemory-policy` says; 0 means no limit.",
         |config, value| {
             config.maxmemory = value.size();
             Ok(())
         },
     ),
     choice("maxmemory-policy", POLICIES, "noeviction").sets(
-        "which keys are evicted",
+        "Which keys are evicted at `maxmemory`.",
         |config, value| {
             config.maxmemory_policy = policy(value.number);
             Ok(())
         },
     ),
     integer("maxmemory-samples", 1, INT_MAX, "5").sets(
-        "keys looked at for each one evicted",
+        "Number of keys sampled for each eviction.",
         |config, value| {
             config.maxmemory_samples = value.size();
             Ok(())
         },
     ),
     integer("maxmemory-eviction-tenacity", 0, 100, "10")
-        .ignored("keys are evicted in short slices, and writes wait for the room"),
+        .ignored("Eviction runs in short time slices, and writes wait until memory is free."),
     integer("lfu-log-factor", 0, INT_MAX, "10").sets(
-        "how slowly the counter of a key's uses grows",
+        "How slowly a key's LFU counter grows.",
         |config, value| {
             config.lfu_log_factor = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
     integer("lfu-decay-time", 0, INT_MAX, "1").sets(
-        "minutes after which that counter loses one; 0 for never",
+        "Minutes after which a key's LFU counter is decremented; 0 means never.",
         |config, value| {
             config.lfu_decay_minutes = value.unsigned(u32::MAX);
             Ok(())
@@ -57,14 +56,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     integer("hash-max-listpack-entries", 0, LONG_MAX, "512")
         .alias("hash-max-ziplist-entries")
-        .sets("fields of a compact hash", |config, value| {
+        .sets("Maximum number of fields in a compactly encoded hash.", |config, value| {
             config.encodings.hash_max_listpack_entries = value.size();
             Ok(())
         }),
     memory("hash-max-listpack-value", 0, LONG_MAX, "64")
         .alias("hash-max-ziplist-value")
         .sets(
-            "bytes of a field or value in a compact hash",
+            "Maximum size of a field or value in a compactly encoded hash.",
             |config, value| {
                 config.encodings.hash_max_listpack_value = value.size();
                 Ok(())
@@ -73,63 +72,63 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("list-max-listpack-size", -(1 << 31), INT_MAX, "-2")
         .alias("list-max-ziplist-size")
         .sets(
-            "elements of a list's node, or -1 to -5 for 4 to 64 KiB",
+            "Maximum number of elements in a list node, or -1 to -5 for a size of 4 to 64 KiB.",
             |config, value| {
                 config.encodings.list_max_listpack_size = value.number;
                 Ok(())
             },
         ),
     integer("list-compress-depth", 0, INT_MAX, "0")
-        .only_default("nodes of lists are not compressed"),
+        .only_default("List nodes are never compressed."),
     integer("set-max-intset-entries", 0, LONG_MAX, "512").sets(
-        "members of a compact set of integers",
+        "Maximum number of members in a compactly encoded set of integers.",
         |config, value| {
             config.encodings.set_max_intset_entries = value.size();
             Ok(())
         },
     ),
     integer("set-max-listpack-entries", 0, LONG_MAX, "128")
-        .ignored("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
+        .ignored("As in Redis 7.0, only sets of integers have a compact encoding."),
     memory("set-max-listpack-value", 0, LONG_MAX, "64")
-        .ignored("of a later Redis: sets of 7.0 have no compact encoding but that of integers"),
+        .ignored("As in Redis 7.0, only sets of integers have a compact encoding."),
     integer("zset-max-listpack-entries", 0, LONG_MAX, "128")
         .alias("zset-max-ziplist-entries")
-        .sets("members of a compact sorted set", |config, value| {
+        .sets("Maximum number of members in a compactly encoded sorted set.", |config, value| {
             config.encodings.zset_max_listpack_entries = value.size();
             Ok(())
         }),
     memory("zset-max-listpack-value", 0, LONG_MAX, "64")
         .alias("zset-max-ziplist-value")
         .sets(
-            "bytes of a member of a compact sorted set",
+            "Maximum size of a member in a compactly encoded sorted set.",
             |config, value| {
                 config.encodings.zset_max_listpack_value = value.size();
                 Ok(())
             },
         ),
     memory("hll-sparse-max-bytes", 0, LONG_MAX, "3000").sets(
-        "bytes of a HyperLogLog that is kept as runs",
+        "Maximum size of a HyperLogLog in the sparse encoding.",
         |config, value| {
             config.encodings.hll_sparse_max_bytes = value.size();
             Ok(())
         },
     ),
     memory("stream-node-max-bytes", 0, LONG_MAX, "4096").sets(
-        "bytes of a stream's node; 0 for no limit",
+        "Maximum size of a stream node; 0 means no limit.",
         |config, value| {
             config.encodings.stream_node_max_bytes = value.size();
             Ok(())
         },
     ),
     integer("stream-node-max-entries", 0, LONG_MAX, "100").sets(
-        "entries of a stream's node; 0 for no limit",
+        "Maximum number of entries in a stream node; 0 means no limit.",
         |config, value| {
             config.encodings.stream_node_max_entries = value.size();
             Ok(())
         },
     ),
-    words("notify-keyspace-events", readers::notify, "").sets(
-        "classes of events that are published, as letters",
+    words("notify-keyspace-events", parsers::notify, "").sets(
+        "Classes of keyspace notifications to publish, as Redis's letters; empty disables them.",
         |config, value| {
             config.notify = NotifyClasses::parse(&value.string())
                 .ok_or_else(|| "Invalid event class character.".to_owned())?;
@@ -137,8 +136,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("active-expire-effort", 1, 10, "1")
-        .ignored("keys are found by their deadlines, not by sampling"),
-    yes_no("activerehashing", "yes").ignored("tables never rehash as a whole"),
+        .ignored("Expired keys are found through an index of expiry times, not by sampling."),
+    yes_no("activerehashing", "yes").ignored("Hash tables are never rehashed as a whole."),
     yes_no("lazyfree-lazy-eviction", "no").only("yes", LAZY),
     yes_no("lazyfree-lazy-expire", "no").only("yes", LAZY),
     yes_no("lazyfree-lazy-server-del", "no").only("yes", LAZY),
@@ -154,7 +153,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("active-defrag-threshold-upper", 0, 1000, "100").ignored(NO_DEFRAGMENTATION),
     integer("active-defrag-max-scan-fields", 1, LONG_MAX, "1000").ignored(NO_DEFRAGMENTATION),
     memory("active-defrag-ignore-bytes", 1, LONG_MAX, "100mb").ignored(NO_DEFRAGMENTATION),
-    text("locale-collate", "").ignored("SORT ALPHA compares bytes, in every locale"),
+    text("locale-collate", "").ignored("SORT ALPHA compares bytes in every locale."),
 ];
 
 const POLICIES: &[&str] = &[
@@ -168,8 +167,8 @@ const POLICIES: &[&str] = &[
     "noeviction",
 ];
 
-const fn policy(place: i64) -> EvictionPolicy {
-    match place {
+const fn policy(index: i64) -> EvictionPolicy {
+    match index {
         0 => EvictionPolicy::VolatileLru,
         1 => EvictionPolicy::VolatileLfu,
         2 => EvictionPolicy::VolatileRandom,

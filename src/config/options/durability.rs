@@ -1,36 +1,36 @@
-//! Options of the log, of snapshots, and those of Redis's RDB and AOF files.
+//! Options for the Raft log and snapshots, and Redis's RDB and AOF options.
 //!
-//! None of Redis's can weaken the promise: whatever they say, a write is in the log and synced
-//! before its reply leaves.
+//! No option weakens durability: a write is always fsynced before it is acknowledged.
 
 use std::time::Duration;
 
 use holdfast_wal::Method;
 
-use super::super::kind::Kind;
-use super::super::parsers as readers;
-use super::super::{LogFormat, SavePoint};
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use crate::SavePoint;
+use crate::kind::Kind;
+use crate::parsers;
 
-const LOG: &str = "there is no AOF: the log is always on, and synced before each reply";
-const SLOWNESS: &str = "saving and loading are never slowed down";
-const SNAPSHOT: &str = "snapshots of Holdfast are always checksummed and synced";
+const LOG: &str =
+    "There is no AOF. The Raft log is always on, and is fsynced before a write is acknowledged.";
+const SLOWNESS: &str = "Saving and loading are never delayed for tests.";
+const SNAPSHOT: &str = "Snapshots are always checksummed and fsynced.";
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
     text("dir", "data").protected().sets(
-        "data directory: log, snapshots and the node's identity",
+        "Data directory, which holds the log, the snapshots and the node's identity. It cannot change while the node runs.",
         |config, value| {
             let dir = std::path::PathBuf::from(value.string());
             if config.is_running && dir != config.dir {
-                return Err("the data directory of a running node does not change".to_owned());
+                return Err("the data directory cannot be changed while the node runs".to_owned());
             }
             config.dir = dir;
             Ok(())
         },
     ),
     Definition::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
-        "mode of data files in octal, such as 600; directories also get the matching search bits. 0 means 640, or less if the umask says so",
+        "Permissions of data files in octal, such as 600; directories also get the matching search bits. 0 means 640, or less \
+         if the umask is stricter.",
         |config, value| {
             let mode: u32 = value.unsigned(0o777);
             if mode != 0 && mode & 0o711 != 0o600 {
@@ -41,7 +41,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     text("dbfilename", "dump.rdb").protected().sets(
-        "second name of the newest snapshot in the data directory; empty for none",
+        "Additional file name for the newest snapshot, in `dir`; empty disables it.",
         |config, value| {
             if value.text.contains(&b'/') {
                 return Err("dbfilename can't be a path, just a filename".to_owned());
@@ -50,45 +50,46 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    words("save", readers::save, "3600 1 300 100 60 10000").sets(
-        "a snapshot is taken after so many seconds with so many changes; none is needed for durability",
+    words("save", parsers::save, "3600 1 300 100 60 10000").sets(
+        "Pairs of seconds and changes: take a snapshot once that much time has passed with that many changes. Durability does \
+         not depend on snapshots.",
         |config, value| {
             config.save_points = SavePoint::read(&value.text);
             Ok(())
         },
     ),
     memory("holdfast-snapshot-log-bytes", 0, LONG_MAX, "1gb").sets(
-        "a snapshot is taken once so much was written to the log since the last one; 0 for never",
+        "Take a snapshot once this much has been written to the log since the last one; 0 disables it.",
         |config, value| {
             config.snapshot_log_bytes = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("holdfast-snapshot-log-seconds", 0, INT_MAX, "0").sets(
-        "a snapshot is taken so many seconds after the last one, if anything changed; 0 for never",
+        "Take a snapshot this many seconds after the last one if anything has changed; 0 disables it.",
         |config, value| {
             config.snapshot_log_seconds = value.number;
             Ok(())
         },
     ),
     memory("holdfast-snapshot-rate-limit", 0, LONG_MAX, "0").sets(
-        "bytes a second that a snapshot is written with at most; 0 for no limit",
+        "Maximum bytes per second for writing a snapshot; 0 means no limit.",
         |config, value| {
             config.snapshot_rate_bytes_max = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("holdfast-snapshot-generations", 1, 16, "2").sets(
-        "snapshots that are kept, with the log from the oldest on: so damage to the newest costs nothing",
+        "Number of snapshots to keep, along with the log since the oldest. With two or more, a damaged snapshot loses no data.",
         |config, value| {
             config.snapshot_generations = value.size();
             Ok(())
         },
     ),
     yes_no("stop-writes-on-bgsave-error", "yes")
-.only("no", "a snapshot that fails loses nothing: writes go on, and the log keeps them"),
+        .only("no", "Writes continue after a failed snapshot, because the log keeps them."),
     yes_no("rdbcompression", "yes").sets(
-        "whether SAVE and BGSAVE compress strings",
+        "Whether strings in snapshots are compressed.",
         |config, value| {
             config.rdb_compression = value.is_yes();
             Ok(())
@@ -109,10 +110,10 @@ pub(super) const OPTIONS: &[Definition] = &[
         INT_MAX,
         "2mb",
     )
-    .ignored("clients are served while a file is read")
+    .ignored("Clients are served while data is loading.")
     .hidden(),
     choice("sanitize-dump-payload", &["no", "yes", "clients"], "no")
-        .only("yes", "what RESTORE is given is always checked"),
+        .only("yes", "RESTORE always validates its payload."),
     yes_no("appendonly", "no").only("yes", LOG),
     choice("appendfsync", &["everysec", "always", "no"], "everysec").only("always", LOG),
     yes_no("no-appendfsync-on-rewrite", "no").only_default(LOG),
@@ -123,27 +124,29 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").ignored(LOG),
     memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").ignored(LOG),
     yes_no("aof-load-truncated", "yes")
-        .only_default("a torn tail that was never acknowledged is cut; other damage is always refused"),
+        .only_default("An unacknowledged partial write at the end of the log is always truncated. Any other damage stops the startup."),
     yes_no("aof-use-rdb-preamble", "yes").ignored(LOG),
     yes_no("aof-timestamp-enabled", "no").only_default(LOG),
     yes_no("aof-rewrite-incremental-fsync", "yes").ignored(LOG),
     yes_no("aof-disable-auto-gc", "no").only_default(LOG),
     memory("wal-segment-bytes", 1 << 20, 1 << 40, "64mb").at_start_unlike_redis().sets(
-        "size of the files that the log is cut into, rounded down to 4 KiB; some of them are always prepared ahead",
+        "Size of a log segment file, rounded down to a multiple of 4 KiB. Segments are preallocated.",
         |config, value| {
             config.log_files.segment_bytes = value.unsigned(u64::MAX) & !4095;
             Ok(())
         },
     ),
     memory("holdfast-log-recycled-bytes", 0, LONG_MAX, "1gb").at_start_unlike_redis().sets(
-        "files of the log up to this size are used again once a snapshot holds what is in them; new ones cost the disk twice as much",
+        "Maximum total size of obsolete log segments that are kept for reuse. A new segment costs twice the disk writes of a \
+         reused one.",
         |config, value| {
             config.log_files.recycled_bytes = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("holdfast-clock-ahead-max", 0, INT_MAX, "2592000").at_start_unlike_redis().sets(
-        "seconds that the clock of a node alone may be ahead of the log at a start while keys have deadlines; 0 to believe any clock. Among several nodes, another one's clock must agree within ten minutes",
+        "A single node with expiring keys refuses to start if its clock is more than this many seconds ahead of the log. In a \
+         cluster, another node's clock must agree within ten minutes instead. 0 trusts any clock.",
         |config, value| {
             config.clock_ahead_max = match value.unsigned(u64::MAX) {
                 0 => Duration::MAX,
@@ -153,28 +156,30 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     yes_no("holdfast-import-skips-modules", "no").sets(
-        "whether an import leaves out what belongs to modules that are not here, and names it in the log; else the first such key ends it",
+        "Whether an import skips and logs the data of unsupported modules. Otherwise the first such key fails the import.",
         |config, value| {
             config.transfers.skips_modules = value.is_yes();
             Ok(())
         },
     ),
     text("holdfast-files-dir", "").at_start_unlike_redis().sets(
-        "directory, from the data directory on, in which HOLDFAST EXPORT and IMPORT may write and read files; empty for none",
+        "Directory in which HOLDFAST EXPORT and HOLDFAST IMPORT may write and read files, relative to `dir`; empty disables \
+         both.",
         |config, value| {
             config.transfers.dir = Some(value.string()).filter(|dir| !dir.is_empty());
             Ok(())
         },
     ),
     text("log-archive-dir", "").at_start_unlike_redis().sets(
-        "directory, from the data directory on, in which files of the log are kept once snapshots hold what is in them; empty for none. The log lets go of no file that is not kept there",
+        "Directory in which log segments are archived once a snapshot covers them, relative to `dir`; empty disables archiving. \
+         A segment is never deleted before it is archived.",
         |config, value| {
             config.log_archive.dir = Some(value.string()).filter(|dir| !dir.is_empty());
             Ok(())
         },
     ),
     memory("log-archive-bytes-max", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
-        "the oldest files in log-archive-dir are removed when there are more bytes than this; 0 for no limit",
+        "Size limit of `log-archive-dir`. Above it, the oldest files are deleted; 0 means no limit.",
         |config, value| {
             let bytes_max = value.unsigned(u64::MAX);
             config.log_archive.bytes_max = (bytes_max > 0).then_some(bytes_max);
@@ -184,7 +189,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     choice("wal-method", &["auto", "fdatasync", "direct"], "auto")
         .at_start_unlike_redis()
         .sets(
-            "how the log reaches the disk: auto, fdatasync or direct",
+            "How the log is made durable: `fdatasync`, `direct` I/O, or chosen automatically.",
             |config, value| {
                 config.log_files.method = match value.number {
                     1 => Method::Fdatasync,
@@ -197,7 +202,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     memory("holdfast-batch-bytes-target", 1 << 10, 1 << 30, "256kb")
         .at_start_unlike_redis()
         .sets(
-            "size at which a batch of effects is closed before its turn ends",
+            "Size at which a group commit batch is sealed early.",
             |config, value| {
                 config.replication.batch_bytes_target = value.size();
                 Ok(())
@@ -206,7 +211,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("holdfast-batches-in-flight-max", 1, 1024, "2")
         .at_start_unlike_redis()
         .sets(
-            "batches that may be proposed and not committed; one while a node that is alone is busy",
+            "Maximum number of batches that are proposed but not yet committed. A busy single node uses one.",
             |config, value| {
                 config.replication.batches_in_flight_max = value.size();
                 Ok(())
@@ -215,20 +220,10 @@ pub(super) const OPTIONS: &[Definition] = &[
     memory("holdfast-uncommitted-bytes-max", 1 << 20, LONG_MAX, "64mb")
         .at_start_unlike_redis()
         .sets(
-            "effects that may be uncommitted before writes wait",
+            "Maximum size of uncommitted writes. Above it, further writes wait.",
             |config, value| {
                 config.replication.uncommitted_bytes_max = value.size();
                 Ok(())
             },
         ),
-    choice("log-format", &["human", "json"], "human")
-        .at_start_unlike_redis()
-        .sets("form of the lines of the process's log", |config, value| {
-            config.logging.format = if value.number == 1 {
-                LogFormat::Json
-            } else {
-                LogFormat::Human
-            };
-            Ok(())
-        }),
 ];

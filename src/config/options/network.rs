@@ -1,16 +1,16 @@
-//! Options of sockets and of the clients behind them.
+//! Options for listeners, clients and their limits.
 
-use super::super::{Permission, parsers as readers};
 use super::{
     Definition, INT_MAX, LONG_MAX, UINT_MAX, choice, integer, memory, text, words, yes_no,
 };
 use crate::ClientsBound;
 use crate::kind::Kind;
+use crate::{Permission, parsers};
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
-    words("bind", readers::bind, "127.0.0.1 -::1").sets(
-        "addresses to listen on; one with a leading - may be missing",
+    words("bind", parsers::bind, "127.0.0.1 -::1").sets(
+        "Addresses to listen on, for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An address \
+         with a leading `-` is skipped if it is unavailable.",
         |config, value| {
             let text = value.string();
             let addresses = text.split(' ').filter(|address| !address.is_empty());
@@ -18,12 +18,12 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("port", 0, 65_535, "6379").sets("TCP port; 0 for none", |config, value| {
+    integer("port", 0, 65_535, "6379").sets("TCP port for clients without TLS; 0 disables it.", |config, value| {
         config.port = value.unsigned(u16::MAX);
         Ok(())
     }),
     text("unixsocket", "").at_start().sets(
-        "path of a Unix socket; empty for none",
+        "Path of a Unix socket for clients; empty disables it.",
         |config, value| {
             config.unix_socket = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
@@ -32,49 +32,49 @@ pub(super) const OPTIONS: &[Definition] = &[
     Definition::new("unixsocketperm", Kind::Octal, "0")
         .at_start()
         .sets(
-            "mode of the Unix socket, in octal; 0 leaves it to the umask",
+            "Permissions of the Unix socket, in octal; 0 leaves them to the umask.",
             |config, value| {
                 config.unix_socket_mode = Some(value.unsigned(0o777)).filter(|mode| *mode != 0);
                 Ok(())
             },
         ),
     integer("tcp-backlog", 0, INT_MAX, "511").at_start().sets(
-        "connections that may wait to be accepted",
+        "Length of the queue of connections that wait to be accepted.",
         |config, value| {
             config.tcp_backlog = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
     integer("tcp-keepalive", 0, INT_MAX, "300").sets(
-        "seconds between probes of silent clients; 0 for none",
+        "Seconds of silence before TCP keepalive probes are sent to a client; 0 disables them.",
         |config, value| {
             config.tcp_keepalive_seconds = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
     integer("timeout", 0, INT_MAX, "0").sets(
-        "seconds after which idle clients are closed; 0 for never",
+        "Seconds after which an idle client is disconnected; 0 means never.",
         |config, value| {
             config.timeout_seconds = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     integer("maxclients", 1, UINT_MAX, "10000").sets(
-        "clients that may be connected at once",
+        "Maximum number of connected clients.",
         |config, value| {
             config.clients_max = value.size();
             Ok(())
         },
     ),
     yes_no("protected-mode", "yes").sets(
-        "without a password, serve clients of this host only",
+        "While the default user has no password, accept only loopback and Unix socket connections.",
         |config, value| {
             config.protected_mode = value.is_yes();
             Ok(())
         },
     ),
     text("requirepass", "").sets(
-        "password of the default user; empty for none",
+        "Password of the default user; empty means none.",
         |config, value| {
             config.passwords = match &*value.text {
                 [] => Vec::new(),
@@ -84,7 +84,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("proto-max-bulk-len", 1 << 20, LONG_MAX, "512mb").sets(
-        "longest argument and string value; more than 2 GiB counts as that",
+        "Maximum size of an argument or a string value. Values above 2 GiB are treated as 2 GiB.",
         |config, value| {
             // Keys, fields and members with their values stand behind lengths of 32 bits.
             config.bulk_bytes_max = value.size().min(i32::MAX as usize);
@@ -92,7 +92,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("client-query-buffer-limit", 1 << 20, LONG_MAX, "1gb").sets(
-        "bytes that a client may send ahead of one complete command",
+        "Maximum size of the unprocessed input of one client.",
         |config, value| {
             config.query_buffer_bytes_max = value.size();
             Ok(())
@@ -100,18 +100,20 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     words(
         "client-output-buffer-limit",
-        readers::output_limits,
+        parsers::output_limits,
         "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60",
     )
     .sets(
-        "class, hard bytes, soft bytes, soft seconds: unread replies beyond it close a client",
+        "For each client class: hard limit, soft limit and soft seconds. A client is disconnected when its unread replies reach \
+         the hard limit, or stay above the soft limit for that long. 0 disables a limit.",
         |config, value| {
-            config.output_limits = readers::parse_output_limits(&value.text);
+            config.output_limits = parsers::parse_output_limits(&value.text);
             Ok(())
         },
     ),
     Definition::new("maxmemory-clients", Kind::MemoryOrPercent, "0").sets(
-        "bytes, or a share of maxmemory, beyond which the largest clients are closed; 0 for none",
+        "Memory limit for all client buffers together, in bytes or as a percentage of `maxmemory`. Above it, the largest \
+         clients are disconnected; 0 means no limit.",
         |config, value| {
             config.clients_bound = if value.text.ends_with(b"%") {
                 ClientsBound::Percent(value.size())
@@ -123,14 +125,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     choice("enable-debug-command", PERMISSIONS, "no")
         .at_start()
-        .sets("who may use DEBUG: no, local or yes", |config, value| {
+        .sets("Who may run DEBUG: nobody, everybody, or local clients only.", |config, value| {
             config.debug_command = permission(value.number);
             Ok(())
         }),
     choice("enable-protected-configs", PERMISSIONS, "no")
         .at_start()
         .sets(
-            "who may CONFIG SET the options that name files: no, local or yes",
+            "Who may change protected options with CONFIG SET: nobody, everybody, or local clients only.",
             |config, value| {
                 config.protected_configs = permission(value.number);
                 Ok(())
@@ -138,9 +140,9 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     choice("enable-module-command", PERMISSIONS, "no")
         .at_start()
-        .only_default("there are no modules"),
+        .only_default("Modules are not supported."),
     text("bind-source-addr", "").sets(
-        "address that the connection to a primary (`replicaof`) leaves from; empty for the system's choice",
+        "Local address for the connection to the `replicaof` primary; empty lets the system choose.",
         |config, value| {
             config.redis_replication.source = (!value.text.is_empty()).then(|| value.string());
             Ok(())
@@ -148,43 +150,43 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     integer("io-threads", 1, 128, "1")
         .at_start()
-        .only_default("sockets are served by the thread of the commands"),
+        .only_default("One thread runs commands and serves all client sockets."),
     yes_no("io-threads-do-reads", "no")
         .at_start()
-        .only_default("see io-threads"),
+        .only_default("One thread runs commands and serves all client sockets."),
     integer("socket-mark-id", 0, UINT_MAX, "0")
         .at_start()
-        .only_default("sockets are not marked"),
+        .only_default("Sockets are not marked."),
     integer("tracking-table-max-keys", 0, LONG_MAX, "1000000").sets(
-        "keys that clients have cached and hear of; 0 for any number",
+        "Maximum number of keys tracked for client-side caching; 0 means no limit.",
         |config, value| {
             config.tracking_keys_count_max = value.size();
             Ok(())
         },
     ),
     memory("holdfast-held-bytes-max", 1 << 10, LONG_MAX, "1mb").sets(
-        "replies held for one client before it is not read any more",
+        "Maximum size of one client's replies that wait for a commit. Above it, the server pauses reading from that client.",
         |config, value| {
             config.held_bytes_max = value.size();
             Ok(())
         },
     ),
     memory("holdfast-transaction-bytes-max", 1 << 10, LONG_MAX, "256mb").sets(
-        "commands queued in one transaction",
+        "Maximum size of the commands queued in one MULTI.",
         |config, value| {
             config.transactions.queued_bytes_max = value.size();
             Ok(())
         },
     ),
     memory("holdfast-transaction-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "bytes that the writes of one transaction may take in the log",
+        "Maximum size of what one transaction writes to the Raft log.",
         |config, value| {
             config.transactions.effects_bytes_max = value.size();
             Ok(())
         },
     ),
     integer("holdfast-migrations-max", 1, 10_000, "64").sets(
-        "MIGRATE commands under way at once; each takes a thread",
+        "Maximum number of concurrent MIGRATE commands. Each uses a thread.",
         |config, value| {
             config.transfers.migrations_count_max = value.size();
             Ok(())
@@ -194,8 +196,8 @@ pub(super) const OPTIONS: &[Definition] = &[
 
 const PERMISSIONS: &[&str] = &["no", "yes", "local"];
 
-const fn permission(place: i64) -> Permission {
-    match place {
+const fn permission(index: i64) -> Permission {
+    match index {
         1 => Permission::Yes,
         2 => Permission::Local,
         _ => Permission::No,

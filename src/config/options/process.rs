@@ -1,20 +1,19 @@
-//! Options of the process: its log, its place in the system, slow commands, scripts, ACL files.
+//! Options for the process: the server log, shutdown, latency statistics, scripts and ACL files.
 
-use super::super::parsers as readers;
-use super::super::{ChannelDefault, LastSnapshot, LogLevel};
 use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
+use crate::parsers;
+use crate::{ChannelDefault, LastSnapshot, LogFormat, LogLevel};
 
-const THREADS: &str = "threads are not bound to processors";
-const CRASHES: &str = "the process never goes on after a failed assertion";
+const THREADS: &str = "Threads are not pinned to CPUs.";
+const CRASHES: &str = "The process always aborts on a failed assertion.";
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
     choice(
         "loglevel",
         &["debug", "verbose", "notice", "warning"],
         "notice",
     )
-    .sets("how much the process logs", |config, value| {
+    .sets("Verbosity of the server log.", |config, value| {
         config.logging.level = match value.number {
             0 => LogLevel::Debug,
             1 => LogLevel::Verbose,
@@ -24,50 +23,60 @@ pub(super) const OPTIONS: &[Definition] = &[
         Ok(())
     }),
     text("logfile", "").at_start().sets(
-        "file that the process logs to; empty for its standard error",
+        "File for the server log; empty means standard error.",
         |config, value| {
             config.logging.file = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
         },
     ),
+    choice("log-format", &["human", "json"], "human")
+        .at_start_unlike_redis()
+        .sets("Format of the server log: text, or one JSON object per line.", |config, value| {
+            config.logging.format = if value.number == 1 {
+                LogFormat::Json
+            } else {
+                LogFormat::Human
+            };
+            Ok(())
+        }),
     text("pidfile", "").at_start().sets(
-        "file that holds the process id while it runs; empty for none",
+        "File that holds the process id while the server runs; empty disables it.",
         |config, value| {
             config.pid_file = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
         },
     ),
     clamped("hz", 1, 500, "10").sets(
-        "how often a second time-outs and expiry are looked after",
+        "How many times per second background tasks such as timeouts and expiry run.",
         |config, value| {
             config.hz = value.unsigned(500);
             Ok(())
         },
     ),
-    yes_no("dynamic-hz", "yes").ignored("the core looks after what is due, however many clients"),
+    yes_no("dynamic-hz", "yes").ignored("The frequency of background tasks does not depend on the number of clients."),
     integer("slowlog-log-slower-than", -1, LONG_MAX, "10000").sets(
-        "microseconds from which on a command is in the slow log; negative for never",
+        "Commands that take at least this many microseconds enter the slow log; -1 disables it.",
         |config, value| {
             config.slowlog_slower_than_micros = value.number;
             Ok(())
         },
     ),
     integer("slowlog-max-len", 0, LONG_MAX, "128").sets(
-        "commands that the slow log keeps",
+        "Maximum number of entries in the slow log.",
         |config, value| {
             config.slowlog_length_max = value.size();
             Ok(())
         },
     ),
     integer("latency-monitor-threshold", 0, LONG_MAX, "0").sets(
-        "milliseconds from which on LATENCY keeps an event; 0 for never",
+        "LATENCY records events that take at least this many milliseconds; 0 disables it.",
         |config, value| {
             config.latency_threshold_ms = value.unsigned(u64::MAX);
             Ok(())
         },
     ),
     yes_no("latency-tracking", "yes").sets(
-        "keep the distribution of each command's duration",
+        "Keep a latency histogram for each command.",
         |config, value| {
             config.latency_tracking = value.is_yes();
             Ok(())
@@ -75,11 +84,11 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     words(
         "latency-tracking-info-percentiles",
-        readers::percentiles,
+        parsers::percentiles,
         "50 99 99.9",
     )
     .sets(
-        "percentiles that INFO latencystats shows",
+        "Percentiles that INFO latencystats reports.",
         |config, value| {
             let text = value.string();
             let percentiles = text.split(' ').filter_map(|word| word.parse().ok());
@@ -87,34 +96,35 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    words("shutdown-on-sigterm", readers::shutdown_flags, "default").sets(
-        "with `save` SIGTERM takes a snapshot first, and with `force` ends the process even if that fails; the log needs none",
+    words("shutdown-on-sigterm", parsers::shutdown_flags, "default").sets(
+        "With `save`, SIGTERM takes a snapshot first; with `save force`, the process exits even if the snapshot fails. No \
+         acknowledged write is lost in any case.",
         |config, value| {
             config.on_sigterm = LastSnapshot::of(&value.string());
             Ok(())
         },
     ),
-    words("shutdown-on-sigint", readers::shutdown_flags, "default").sets(
-        "the same for SIGINT",
+    words("shutdown-on-sigint", parsers::shutdown_flags, "default").sets(
+        "Like `shutdown-on-sigterm`, for SIGINT.",
         |config, value| {
             config.on_sigint = LastSnapshot::of(&value.string());
             Ok(())
         },
     ),
     integer("shutdown-timeout", 0, INT_MAX, "10")
-        .only_default("the end waits for the last writes, for ten seconds at most"),
+        .only_default("Shutdown waits at most ten seconds for pending writes."),
     yes_no("daemonize", "no")
         .at_start()
-        .only_default("the process stays in the foreground; let the service manager start it"),
+        .only_default("The process stays in the foreground; run it under a service manager."),
     choice("supervised", &["no", "auto", "systemd", "upstart"], "no")
         .at_start()
-        .only_default("no service manager is told when the node is ready"),
+        .only_default("The service manager is not notified of readiness."),
     yes_no("syslog-enabled", "no")
         .at_start()
-        .only_default("the log goes to standard error or to `logfile`"),
+        .only_default("The server log goes to standard error or to `logfile`."),
     text("syslog-ident", "redis")
         .at_start()
-        .ignored("see syslog-enabled"),
+        .ignored("The server log goes to standard error or to `logfile`."),
     choice(
         "syslog-facility",
         &[
@@ -123,98 +133,99 @@ pub(super) const OPTIONS: &[Definition] = &[
         "local0",
     )
     .at_start()
-    .ignored("see syslog-enabled"),
+    .ignored("The server log goes to standard error or to `logfile`."),
     yes_no("crash-log-enabled", "yes").ignored(CRASHES),
     yes_no("crash-memcheck-enabled", "yes").ignored(CRASHES),
-    integer("watchdog-period", 0, INT_MAX, "0").ignored("INFO tells the longest turn of the core"),
+    integer("watchdog-period", 0, INT_MAX, "0").ignored("There is no watchdog; INFO reports the longest event-loop iteration."),
     yes_no("always-show-logo", "no")
         .at_start()
-        .only_default("there is none"),
+        .only_default("There is no logo."),
     yes_no("set-proc-title", "yes")
         .at_start()
-        .ignored("the process keeps the title that it was started with"),
+        .ignored("The process title is never changed."),
     words(
         "proc-title-template",
-        readers::title,
+        parsers::title,
         "{title} {listen-addr} {server-mode}",
     )
-    .ignored("the process keeps the title that it was started with"),
+    .ignored("The process title is never changed."),
     yes_no("disable-thp", "yes")
         .at_start()
-        .only_default("huge pages are always turned off: all clients would wait while one is cleared"),
-    yes_no("jemalloc-bg-thread", "yes").ignored("the allocator is mimalloc"),
+        .only_default("Transparent huge pages are always disabled, because clearing one would stall all clients."),
+    yes_no("jemalloc-bg-thread", "yes").ignored("The allocator is mimalloc."),
     choice(
         "oom-score-adj",
         &["no", "yes", "relative", "absolute"],
         "no",
     )
-    .only_default("the score of the process is left as it is"),
-    words("oom-score-adj-values", readers::oom_scores, "0 200 800").ignored("see oom-score-adj"),
+    .only_default("The OOM score of the process is never changed."),
+    words("oom-score-adj-values", parsers::oom_scores, "0 200 800").ignored("The OOM score of the process is never changed."),
     text("server_cpulist", "").at_start().only_default(THREADS),
     text("bio_cpulist", "").at_start().only_default(THREADS),
     text("aof_rewrite_cpulist", "").at_start().only_default(THREADS),
     text("bgsave_cpulist", "").at_start().only_default(THREADS),
-    text("ignore-warnings", "").ignored("no warning can be turned off"),
+    text("ignore-warnings", "").ignored("Warnings cannot be suppressed."),
     integer("busy-reply-threshold", 0, LONG_MAX, "5000")
         .alias("lua-time-limit")
         .sets(
-            "milliseconds after which clients are told BUSY; 0 for never",
+            "Milliseconds that a script may run before other clients get BUSY; 0 means never.",
             |config, value| {
                 config.busy_reply_threshold_ms = value.number.unsigned_abs();
                 Ok(())
             },
         ),
     memory("holdfast-script-memory-max", 1 << 20, LONG_MAX, "256mb").sets(
-        "maximum size of each Lua heap, and of each argument list, reply or encoded value of a script",
+        "Maximum size of each Lua heap, and of each argument list, reply or encoded value of a script.",
         |config, value| {
             config.scripts.memory_bytes_max = value.size();
             Ok(())
         },
     ),
     integer("holdfast-script-steps-max", 0, LONG_MAX, "0").sets(
-        "maximum number of Lua instructions per script; 0 for no limit",
+        "Maximum number of Lua instructions per script; 0 means no limit.",
         |config, value| {
             config.scripts.steps_max = value.number.unsigned_abs();
             Ok(())
         },
     ),
     memory("holdfast-script-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "maximum size of one script's writes in the Raft log",
+        "Maximum size of what one script writes to the Raft log.",
         |config, value| {
             config.scripts.effects_bytes_max = value.size();
             Ok(())
         },
     ),
     memory("holdfast-script-growth-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "maximum memory that one script's commands may allocate for keys, log entries and messages",
+        "Maximum memory that one script's commands may allocate for keys, log entries and messages.",
         |config, value| {
             config.script_growth_bytes_max = value.size();
             Ok(())
         },
     ),
     integer("holdfast-function-load-timeout", 1, 3_600_000, "500").sets(
-        "milliseconds that a library's code may run during FUNCTION LOAD",
+        "Milliseconds that a library's code may run during FUNCTION LOAD.",
         |config, value| {
             config.function_load_timeout_ms = value.number.unsigned_abs();
             Ok(())
         },
     ),
     memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "bytes that SORT may fetch or store, and that random draws with repetition may answer",
+        "Maximum size of what SORT fetches or stores, and of a reply with repeated random elements (SRANDMEMBER with a negative \
+         count, for example).",
         |config, value| {
             config.command_output_bytes_max = value.size();
             Ok(())
         },
     ),
     text("aclfile", "").at_start().sets(
-        "file that defines users; the log takes them over once, and again on ACL LOAD",
+        "File that defines ACL users. They are copied into the Raft log once, and again on ACL LOAD.",
         |config, value| {
             config.acl.file = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
         },
     ),
     integer("acllog-max-len", 0, LONG_MAX, "128").sets(
-        "denied commands that ACL LOG keeps",
+        "Maximum number of entries in ACL LOG.",
         |config, value| {
             config.acl.log_length_max = value.size();
             Ok(())
@@ -226,7 +237,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         "resetchannels",
     )
     .sets(
-        "channels that new users may use: allchannels or resetchannels",
+        "Whether new users may use all Pub/Sub channels or none.",
         |config, value| {
             config.acl.channel_default = if value.number == 0 {
                 ChannelDefault::All

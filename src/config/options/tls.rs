@@ -1,45 +1,44 @@
-//! Options of TLS. Those that name files and choices are read as text by `tls`, all at once: at start, and whenever `CONFIG SET`
-//! names one of them.
+//! Options for TLS. The files are read at startup, and again whenever `CONFIG SET` names any `tls-*` option.
 
 use holdfast_net::tls::ClientAuth;
 
 use super::{Definition, INT_MAX, choice, integer, text, yes_no};
 
-const TICKETS: &str = "clients keep their sessions themselves, as tickets of twelve hours at most, which take no memory here";
+const TICKETS: &str = "Clients store their own sessions as tickets, valid for at most twelve hours. The server has no session cache.";
 
-/// The lines.
 pub(super) const OPTIONS: &[Definition] = &[
     integer("tls-port", 0, 65_535, "0").sets(
-        "port of clients that speak TLS; 0 for none. With `port 0` there are no others",
+        "TCP port for TLS clients; 0 disables it. Set `port 0` to accept only TLS.",
         |config, value| {
             config.tls.port = value.unsigned(u16::MAX);
             Ok(())
         },
     ),
     text("tls-cert-file", "").sets(
-        "this node's certificate, in PEM, with those that lead to its authority",
+        "PEM file with this node's certificate, optionally followed by intermediates. Missing intermediates are taken from the \
+         CA certificates.",
         |config, value| {
             config.tls.settings.cert_file = value.string();
             Ok(())
         },
     ),
-    text("tls-key-file", "").sets("the private key to it, in PEM, not encrypted", |config, value| {
+    text("tls-key-file", "").sets("PEM file with the unencrypted private key for `tls-cert-file`.", |config, value| {
             config.tls.settings.key_file = value.string();
             Ok(())
         }),
     text("tls-ca-cert-file", "").sets(
-        "certificates of the authorities that sign those of clients and nodes",
+        "PEM file with the CA certificates that clients and peers are verified against.",
         |config, value| {
             config.tls.settings.ca_cert_file = value.string();
             Ok(())
         },
     ),
-    text("tls-ca-cert-dir", "").sets("the same, as a folder of files", |config, value| {
+    text("tls-ca-cert-dir", "").sets("Directory of PEM files with further CA certificates.", |config, value| {
             config.tls.settings.ca_cert_dir = value.string();
             Ok(())
         }),
     choice("tls-auth-clients", &["no", "yes", "optional"], "yes").sets(
-        "whether clients need a certificate: yes, no, or optional, which checks the ones that come",
+        "Whether clients must present a certificate. With `optional`, a certificate is verified only if one is presented.",
         |config, value| {
             config.tls.settings.client_auth = match value.number {
                 0 => ClientAuth::No,
@@ -52,57 +51,58 @@ pub(super) const OPTIONS: &[Definition] = &[
     yes_no("tls-replication", "no")
         .at_start_unlike_redis()
         .sets(
-            "nodes speak TLS with each other, with certificates on both sides, and tell clients their TLS ports",
+            "Use mutual TLS between nodes and TLS for REPLICAOF, and advertise TLS ports to all clients.",
             |config, value| {
                 config.tls.secures_replication = value.is_yes();
                 Ok(())
             },
         ),
     yes_no("tls-cluster", "no").at_start_unlike_redis().sets(
-        "nodes speak TLS with each other, and MIGRATE does; clients are told the TLS ports if they ask over TLS",
+        "Use mutual TLS between nodes and TLS for MIGRATE. TLS ports are advertised only to TLS clients.",
         |config, value| {
             config.tls.secures_cluster = value.is_yes();
             Ok(())
         },
     ),
     text("tls-client-cert-file", "").sets(
-        "the certificate for connections that this node makes; empty for tls-cert-file",
+        "Certificate for outgoing connections; empty uses `tls-cert-file`.",
         |config, value| {
             config.tls.settings.client_cert_file = value.string();
             Ok(())
         },
     ),
-    text("tls-client-key-file", "").sets("the private key to it", |config, value| {
+    text("tls-client-key-file", "").sets("Private key for `tls-client-cert-file`.", |config, value| {
             config.tls.settings.client_key_file = value.string();
             Ok(())
         }),
     text("tls-protocols", "").sets(
-        "versions, of TLSv1.2 and TLSv1.3; empty for both",
+        "Allowed versions: `TLSv1.2`, `TLSv1.3` or both; empty allows both.",
         |config, value| {
             config.tls.settings.protocols = value.string();
             Ok(())
         },
     ),
     text("tls-ciphers", "").sets(
-        "suites of TLS 1.2 by OpenSSL's names, with colons between them; empty for all that are safe",
+        "TLS 1.2 cipher suites, as OpenSSL names separated by colons. Empty allows all ECDHE suites with AES-GCM or ChaCha20. \
+         OpenSSL expressions such as `HIGH:!aNULL` are ignored with a warning.",
         |config, value| {
             config.tls.settings.ciphers = value.string();
             Ok(())
         },
     ),
-    text("tls-ciphersuites", "").sets("the same for TLS 1.3", |config, value| {
+    text("tls-ciphersuites", "").sets("TLS 1.3 cipher suites, separated by colons; empty allows all.", |config, value| {
             config.tls.settings.ciphersuites = value.string();
             Ok(())
         }),
     yes_no("tls-prefer-server-ciphers", "no").sets(
-        "the order of these suites counts, not the client's",
+        "Choose the cipher suite by the server's order instead of the client's.",
         |config, value| {
             config.tls.settings.prefers_server_ciphers = value.is_yes();
             Ok(())
         },
     ),
     yes_no("tls-session-caching", "yes").sets(
-        "clients that come again need no whole handshake",
+        "Let clients resume TLS sessions with tickets.",
         |config, value| {
             config.tls.settings.caches_sessions = value.is_yes();
             Ok(())
@@ -111,10 +111,9 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("tls-session-cache-size", 0, INT_MAX, "20480").ignored(TICKETS),
     integer("tls-session-cache-timeout", 0, INT_MAX, "300").ignored(TICKETS),
     text("tls-dh-params-file", "")
-        .only_default("keys are exchanged over elliptic curves, which need no such file"),
+        .only_default("Key exchange uses only elliptic curves, which need no parameter file."),
     text("tls-key-file-pass", "").only_default(NO_PASSWORD),
     text("tls-client-key-file-pass", "").only_default(NO_PASSWORD),
 ];
 
-const NO_PASSWORD: &str =
-    "encrypted key files are refused; `openssl pkey -in FILE -out PLAIN` takes the password off";
+const NO_PASSWORD: &str = "Encrypted keys are not supported; remove the passphrase with `openssl pkey -in FILE -out PLAIN`.";
