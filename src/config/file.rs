@@ -71,11 +71,12 @@ pub fn read(path: &Path) -> Result<Vec<Line>, FileError> {
 }
 
 fn read_into(path: &Path, depth: usize, into: &mut Vec<Line>) -> Result<(), FileError> {
-    let text = text_of(path).map_err(|source| FileError::Io {
+    let unreadable = |source| FileError::Io {
         path: path.to_owned(),
         source,
-    })?;
-    for (number, line) in text.split(|byte| *byte == b'\n').enumerate() {
+    };
+    let text = text_of(path).map_err(unreadable)?;
+    for (number, line) in lines(&text).map_err(unreadable)?.into_iter().enumerate() {
         let place = format!("{}:{}", path.display(), number + 1);
         let Some(words) = split_line(line) else {
             return Err(FileError::Quotes { place });
@@ -116,6 +117,37 @@ fn text_of(path: &Path) -> io::Result<Vec<u8>> {
         return Ok(text);
     }
     std::fs::read(path)
+}
+
+/// Splits a file into lines, which may end in LF, CRLF or (throughout the file) CR. Skips a UTF-8 byte order mark.
+///
+/// # Errors
+/// The file is UTF-16, or a stray CR would make a directive part of a comment.
+pub(super) fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
+    let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..] = text {
+        return Err(invalid(
+            "it is UTF-16 or binary; save it as UTF-8".to_owned(),
+        ));
+    }
+    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let end = match text.trim_ascii_end().contains(&b'\n') {
+        false if text.trim_ascii_end().contains(&b'\r') => b'\r',
+        _ => b'\n',
+    };
+    let text = text.strip_suffix(&[end]).unwrap_or(text);
+    let lines: Vec<&[u8]> = text.split(|byte| *byte == end).collect();
+    let is_directive = |part: &[u8]| part.trim_ascii().first().is_some_and(|byte| *byte != b'#');
+    let hides_directive = |line: &&[u8]| {
+        line.trim_ascii().starts_with(b"#") && line.split(|byte| *byte == b'\r').any(is_directive)
+    };
+    match lines.iter().position(hides_directive) {
+        Some(index) => Err(invalid(format!(
+            "the comment on line {} continues after a carriage return; end all lines with LF or CRLF",
+            index + 1
+        ))),
+        None => Ok(lines),
+    }
 }
 
 /// Splits a line into words. A comment or blank line has none. Returns `None` for unbalanced quotes.
@@ -166,6 +198,36 @@ mod tests {
         ];
         assert_eq!(words, want);
         assert!(lines[2].place.ends_with("outer.conf:5"), "{:?}", lines[2]);
+    }
+
+    #[test]
+    fn every_line_ending_gives_the_same_lines() {
+        for text in [
+            "# c\nport 1\nhz 2\n",
+            "# c\r\nport 1\nhz 2\r\n",
+            "# c\rport 1\rhz 2\r",
+            "# c\rport 1\rhz 2\n",
+            "\u{feff}# c\r\nport 1\r\nhz 2",
+        ] {
+            let lines = lines(text.as_bytes()).expect("valid");
+            let lines: Vec<_> = lines.into_iter().map(<[u8]>::trim_ascii).collect();
+            assert_eq!(lines, [&b"# c"[..], b"port 1", b"hz 2"], "{text:?}");
+        }
+    }
+
+    #[test]
+    fn what_would_be_misread_is_refused_with_its_cause() {
+        for (text, cause) in [
+            (
+                &b"port 1\n# c\rrequirepass x\n"[..],
+                "line 2 continues after a carriage return",
+            ),
+            (b"\xff\xfe#\0", "UTF-16"),
+            (b"#\0 \0c\0", "UTF-16"),
+        ] {
+            let error = lines(text).expect_err("refused").to_string();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 
     #[test]

@@ -241,10 +241,20 @@ fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(),
         set.map_err(|source| StartError::Option {
             place: line.place.clone(),
             name: String::from_utf8_lossy(name).into_owned(),
-            source,
+            source: with_comment_hint(source, &words),
         })?;
     }
     Ok(())
+}
+
+/// As in Redis, `#` after a directive is part of its value, which surprises people.
+fn with_comment_hint(error: SetError, words: &[&[u8]]) -> SetError {
+    match error {
+        SetError::Refused(reason) if words.iter().skip(1).any(|word| word.starts_with(b"#")) => {
+            SetError::Refused(format!("{reason} (a comment must be on a line of its own)"))
+        }
+        other => other,
+    }
 }
 
 #[cfg(test)]
@@ -352,6 +362,15 @@ mod tests {
             let config = serve(&arguments).expect("valid");
             assert_eq!(warned(&config).len(), count, "{arguments:?}");
         }
+    }
+
+    #[test]
+    fn a_comment_after_a_value_is_named_as_the_cause() {
+        let error = serve(&["--maxmemory 1gb # cache"]).expect_err("refused");
+        assert!(
+            error.ends_with("(a comment must be on a line of its own)"),
+            "{error}"
+        );
     }
 
     #[test]
