@@ -86,13 +86,17 @@ fn replies_of_called_commands_are_limited() {
         );
         assert_eq!(eval(&mut client, &fill), (index + 1).to_string());
     }
+    let fill = "for i = 1, 30000 do redis.call('xadd', 'stream', '*', 'field', ('x'):rep(200)) end";
+    assert_eq!(eval(&mut client, fill), "nil");
     for command in [
+        "'xread', 'streams', unpack(streams)",
         "'mget', unpack(keys)",
         "'lrange', 'list', 0, -1",
         "'hgetall', 'hash'",
         "'srandmember', 'set', -100000000",
     ] {
-        let keys = "local keys = {} for i = 1, 7000 do keys[i] = 'k' end";
+        let keys = "local keys, streams = {}, {} \
+            for i = 1, 7000 do keys[i], streams[i] = 'k', i <= 3500 and 'stream' or '0' end";
         let script = format!("{keys} return redis.call({command})");
         assert_fails(&mut client, &script, MEMORY_MAX);
         let script = format!("{keys} redis.pcall({command}) return #redis.call('get', 'k')");

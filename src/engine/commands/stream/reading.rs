@@ -284,7 +284,8 @@ fn write_after(
     };
     write_key(reply, key);
     let entries = stream.range(first, StreamId::MAX, Direction::Forward);
-    let entries = entries.take(count_max);
+    // One stream can be named thousands of times. A reply that has overflowed is discarded anyway.
+    let entries = entries.take(if reply.has_overflowed() { 0 } else { count_max });
     reply.array_of(|reply| entries.inspect(|entry| write_entry(reply, entry)).count());
     true
 }
