@@ -69,7 +69,8 @@ impl Wait {
                  (run RAFT ADD on any node of that cluster)"
             ),
             Self::Replaced(cluster) => format!(
-                "cluster {cluster} knows node {id} by another data directory (run RAFT REPLACE on any node of that cluster)"
+                "cluster {cluster} knows node {id} by another data directory \
+                 (run RAFT REPLACE on any node of that cluster)"
             ),
             Self::Bootstraps => format!("waiting for node {id} to bootstrap the cluster"),
             Self::Rejoins => format!("node {id} is waiting to rejoin a cluster (run RAFT REPLACE)"),

@@ -77,7 +77,7 @@ impl Service {
                 io::ErrorKind::StorageFull => tracing::debug!("closed a peer connection: {error}"),
                 // A wrong secret or an invalid certificate.
                 io::ErrorKind::PermissionDenied => {
-                    self.log_refusal(UNAUTHENTICATED, &error.to_string())
+                    self.log_refusal(UNAUTHENTICATED, &error.to_string());
                 }
                 _ => self.log_refusal(
                     UNAUTHENTICATED,
