@@ -13,58 +13,14 @@
 //! - `blocked`, `watch`, `pubsub`, `monitor` what waits for changes · `delivery` of messages · `info`, `stats`, `sensitive`
 //! - `expiry`, `memory` when keys are removed by time, and by `maxmemory` · `allocator`
 
-pub mod acl;
-mod ahead;
-pub mod allocator;
-pub mod blocked;
-pub mod client_memory;
-pub mod clock;
-pub mod cluster;
-pub mod command_line;
+pub mod client;
 pub mod commands;
-pub mod connection;
-pub mod core;
-mod delivery;
-pub mod dispatch;
-mod expiry;
-pub mod export;
-pub mod forward;
-pub mod hand_over;
-pub mod identity;
-pub mod import;
-pub mod info;
-pub mod latency;
-pub mod loading;
-pub mod logging;
-mod mark;
-mod members;
-pub mod memory;
-pub mod migration;
-pub mod monitor;
-pub mod outgoing;
-pub mod output_limits;
-pub mod pubsub;
-pub mod rates;
-pub mod reaper;
-mod reconfigure;
-pub mod registry;
-mod replica_link;
-pub mod replication;
-pub mod scripting;
-pub mod sensitive;
-mod sentinel;
+pub mod node;
+pub mod platform;
 pub mod server;
-pub mod session;
-pub mod sessions;
-#[cfg(feature = "simulation")]
-pub mod simulation;
-pub mod snapshot;
-pub mod stats;
-mod tracking;
-pub mod transfers;
-mod turns;
-pub mod waiting;
-pub mod watch;
+pub mod shard;
+pub mod storage;
+pub mod transfer;
 
 // Paths that release 0.1.0 exported.
 #[doc(hidden)]
@@ -76,7 +32,7 @@ pub mod config {
     pub mod start {
         pub use holdfast_config::start::{Start, StartError};
 
-        pub use crate::command_line::parse as start;
+        pub use crate::server::command_line::parse as start;
     }
 }
 

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use holdfast::allocator::{self, Counting};
-use holdfast::{command_line, logging};
+use holdfast::platform::allocator::{self, Counting};
+use holdfast::platform::logging;
+use holdfast::server::command_line;
 use holdfast_config::start::Start;
 use holdfast_config::{Config, descriptors};
 use tracing::{error, warn};

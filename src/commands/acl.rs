@@ -4,8 +4,8 @@
 //! - `describe`: GETUSER, LIST, USERS, WHOAMI, LOG
 //! - `trial`: CAT, DRYRUN, GENPASS
 
-mod describe;
-mod trial;
+mod inspect;
+mod tools;
 
 use std::rc::Rc;
 
@@ -15,11 +15,11 @@ use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::acl::rights::{Permissions, merge_selectors};
-use crate::acl::rule::is_one_word;
-use crate::acl::{self, DEFAULT_USER, seeds};
-use crate::core::Core;
-use crate::session::Session;
+use crate::client::acl::permissions::{Permissions, merge_selectors};
+use crate::client::acl::rule::is_one_word;
+use crate::client::acl::{self, DEFAULT_USER, configured};
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[ACL];
@@ -28,18 +28,18 @@ const ACL: Command<ServerHandler> =
     Command::<ServerHandler>::new("acl", Group::Server, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            trial::CAT,
+            tools::CAT,
             DELUSER,
-            trial::DRYRUN,
-            trial::GENPASS,
-            describe::GETUSER,
-            describe::LIST,
+            tools::DRYRUN,
+            tools::GENPASS,
+            inspect::GETUSER,
+            inspect::LIST,
             LOAD,
-            describe::LOG,
+            inspect::LOG,
             SAVE,
             SETUSER,
-            describe::USERS,
-            describe::WHOAMI,
+            inspect::USERS,
+            inspect::WHOAMI,
             HELP,
         ])
         .doc(
@@ -174,9 +174,9 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .clone()
         .ok_or(CommandError::NoAclFile)?;
     let (text, definitions) =
-        seeds::read_file(&path, &core.registry, core.config.acl.channel_default)
+        configured::read_file(&path, &core.registry, core.config.acl.channel_default)
             .map_err(|problems| CommandError::AclFile(problems.into()))?;
-    seeds::replace_all(core, &definitions, &seeds::digest_of_file(&text))?;
+    configured::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
     core.refresh_users(Some(session));
     session.out.reply.ok();
     Ok(())
@@ -189,12 +189,12 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let text = seeds::write_file(core, &path).map_err(|error| {
+    let text = configured::write_file(core, &path).map_err(|error| {
         warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         CommandError::AclNotSaved
     })?;
     // Otherwise the next start would treat the file as edited and undo the changes made since this save.
-    acl::record_config_digest(core, &seeds::digest_of_file(&text))?;
+    acl::record_config_digest(core, &configured::digest_of_file(&text))?;
     session.out.reply.ok();
     Ok(())
 }

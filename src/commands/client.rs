@@ -16,8 +16,8 @@ pub use pause::Pause;
 
 use super::connection::checked_name;
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::session::{ReplyMode, Session, SessionId};
+use crate::client::session::{ReplyMode, Session, SessionId};
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];

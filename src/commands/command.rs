@@ -4,8 +4,8 @@
 
 mod describe;
 mod docs;
-pub(crate) mod keys;
 
+use crate::client::keys;
 use std::rc::Rc;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -14,10 +14,10 @@ use holdfast_engine::pattern::matches;
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, write_help};
-use crate::acl::category;
-use crate::core::Core;
-use crate::registry::Registered;
-use crate::session::Session;
+use crate::client::acl::category;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[COMMAND];

@@ -14,10 +14,10 @@ use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::acl::rights::Permissions;
-use crate::acl::{self, DEFAULT_USER};
-use crate::core::Core;
-use crate::session::Session;
+use crate::client::acl::permissions::Permissions;
+use crate::client::acl::{self, DEFAULT_USER};
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
@@ -145,7 +145,7 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     core.take_effect();
     core.refresh_users(Some(session));
     if has_new_limit {
-        crate::memory::follow_new_limit(core);
+        crate::node::tasks::eviction::follow_new_limit(core);
     }
     core.limit_tracking();
     session.out.reply.ok();

@@ -9,10 +9,10 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Protocol;
 
 use super::ServerHandler;
-use crate::acl::DEFAULT_USER;
-use crate::core::Core;
-use crate::forward::upstream;
-use crate::session::{Closing, Reads, ReplyMode, Session};
+use crate::client::acl::DEFAULT_USER;
+use crate::client::forwarding::upstream;
+use crate::client::session::{Closing, Reads, ReplyMode, Session};
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];

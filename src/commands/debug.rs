@@ -17,8 +17,8 @@ use holdfast_engine::{Args, CommandError, number};
 use tracing::info;
 
 use super::{ServerHandler, write_help};
-use crate::core::Core;
-use crate::session::Session;
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];

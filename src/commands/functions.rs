@@ -16,10 +16,10 @@ use super::scripting::{
     check_keys_count, end_running,
 };
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::scripting::run::{self, ScriptFlags, Start};
-use crate::scripting::{new_vm, sandbox_limits};
-use crate::session::Session;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
+use crate::node::exec::scripts::{new_vm, sandbox_limits};
 
 /// The function commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];

@@ -9,11 +9,11 @@ use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::import::{self, Present};
-use crate::replication::Phase;
-use crate::session::Session;
-use crate::transfers::Errand;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+use crate::transfer::import::{self, Present};
+use crate::transfer::jobs::Errand;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];

@@ -1,13 +1,20 @@
 //! INFO. Its sections are in `info`.
 
+pub(crate) mod activity;
+pub(crate) mod counters;
+pub(crate) mod leader_counts;
+pub(crate) mod node;
+pub(crate) mod replication;
+pub mod sections;
+
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
-use crate::core::Core;
-use crate::info;
-use crate::session::Session;
+use super::info::sections;
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[INFO];
@@ -30,11 +37,11 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
 
 fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let names = args.take_rest();
-    if info::shows_keyspace(names) {
+    if sections::shows_keyspace(names) {
         core.keyspace.observe_all();
     }
     super::functions::sync_caches(core);
-    let text = info::text(core, session, names);
+    let text = sections::text(core, session, names);
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
 }

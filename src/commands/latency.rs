@@ -6,10 +6,10 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::latency::{Event, History, LatencyMonitor, Summary};
-use crate::registry::Registered;
-use crate::session::Session;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::platform::latency::{Event, History, LatencyMonitor, Summary};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[LATENCY];
@@ -163,7 +163,7 @@ fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     let found = known.and_then(|event| core.latency.history(event).map(|history| (event, history)));
     let (event, history) = found
         .ok_or_else(|| CommandError::NoLatencySamples(String::from_utf8_lossy(name).into()))?;
-    let drawn = draw(event, history, crate::clock::wall_ms() / 1000);
+    let drawn = draw(event, history, crate::shard::clock::wall_ms() / 1000);
     session.out.reply.verbatim(*b"txt", drawn.as_bytes());
     Ok(())
 }
@@ -309,7 +309,10 @@ fn histogram(
 }
 
 /// A command by its name, or a subcommand by `container|name`.
-fn find<'r>(registry: &'r crate::registry::Registry, name: &[u8]) -> Option<&'r Registered> {
+fn find<'r>(
+    registry: &'r crate::client::registry::Registry,
+    name: &[u8],
+) -> Option<&'r Registered> {
     let mut words = name.splitn(2, |&byte| byte == b'|');
     let command = registry.command(words.next()?)?;
     match words.next() {
@@ -366,7 +369,7 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::latency::Sample;
+    use crate::platform::latency::Sample;
 
     #[test]
     fn a_graph_has_a_column_for_each_sample() {

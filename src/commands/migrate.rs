@@ -1,5 +1,5 @@
 //! MIGRATE: keys to another server, and away from here once that has them. The options are read here;
-//! what happens then is in [`crate::migration`].
+//! what happens then is in [`crate::transfer::migration`].
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
-use crate::blocked;
-use crate::core::Core;
-use crate::migration::{Existing, Login, Order, Originals, Target};
-use crate::session::Session;
-use crate::snapshot::reload;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::blocking;
+use crate::node::exec::reload;
+use crate::transfer::migration::{Existing, Login, Order, Originals, Target};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
@@ -179,7 +179,7 @@ fn migrate(
     let count_max = core.config.transfers.migrations_count_max;
     core.migrations
         .begin(&mut core.keyspace.interest, names, order, count_max)?;
-    blocked::block_for_work(core, session, args.all());
+    blocking::block_for_work(core, session, args.all());
     Ok(())
 }
 

@@ -6,10 +6,10 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
-use crate::blocked;
-use crate::core::Core;
-use crate::session::Session;
-use crate::snapshot::saving::{AfterSave, Purpose};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::blocking;
+use crate::shard::snapshots::{AfterSave, Purpose};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
@@ -87,7 +87,7 @@ pub(super) fn block_for_save(
 ) {
     core.save_and_then(after);
     // It waits for no key: the end of the save unblocks it.
-    blocked::block_for_work(core, session, args.all());
+    blocking::block_for_work(core, session, args.all());
 }
 
 fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {

@@ -8,9 +8,9 @@ use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::pubsub::ChannelKind;
-use crate::session::Session;
+use crate::client::pubsub::ChannelKind;
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[

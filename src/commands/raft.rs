@@ -8,14 +8,15 @@ use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 use holdfast_raft::{Change, ChangeError};
 
+use super::info::leader_counts::LeaderCounts;
+use super::info::replication::phase_name;
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::core::{Core, Shared};
-use crate::hand_over::Wish;
-use crate::info::leader_counts::LeaderCounts;
-use crate::info::replication::phase_name;
-use crate::registry::Found;
-use crate::session::{Session, SessionId};
-use crate::{blocked, cluster, dispatch};
+use crate::client::registry::Found;
+use crate::client::session::{Session, SessionId};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{blocking, dispatch};
+use crate::shard::cluster;
+use crate::shard::leadership::Wish;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -232,7 +233,7 @@ fn transfer(
 
 /// Has the session wait for the outcome.
 fn wait(core: &mut Core, session: &mut Session, args: &Args<'_>) {
-    blocked::block_for_work(core, session, args.all());
+    blocking::block_for_work(core, session, args.all());
 }
 
 fn begin(core: &mut Core, session: &mut Session, args: &Args<'_>, change: Change) {

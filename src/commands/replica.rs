@@ -8,8 +8,8 @@ use holdfast_engine::{Args, CommandError, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
-use crate::core::Core;
-use crate::session::{Closing, Session};
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];

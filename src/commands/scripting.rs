@@ -9,11 +9,11 @@ use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Job, Kind, Vm};
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::registry::Registered;
-use crate::scripting::run::{self, ScriptFlags, Start};
-use crate::scripting::sandbox_limits;
-use crate::session::Session;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
+use crate::node::exec::scripts::sandbox_limits;
 
 /// The scripting commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];

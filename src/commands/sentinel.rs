@@ -7,9 +7,9 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_net::{Address, Port};
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::members::is_heard;
-use crate::session::Session;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::topology::is_heard;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
@@ -120,7 +120,7 @@ fn node_fields(name: String, id: String, address: &Address, flags: &str) -> Fiel
         ("last-ping-reply", "0".to_owned()),
         (
             "down-after-milliseconds",
-            crate::forward::GRACE.as_millis().to_string(),
+            crate::node::forward::GRACE.as_millis().to_string(),
         ),
     ]
 }

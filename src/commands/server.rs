@@ -1,9 +1,9 @@
 //! The node as a whole: TIME, ROLE, WAIT, MONITOR, SHUTDOWN, LOLWUT, in `following` READONLY, READWRITE, FAILOVER,
 //! and what answers for parts that are not offered: CLUSTER, MODULE.
 
-mod absent;
 mod art;
-mod following;
+mod failover;
+mod unsupported;
 mod wait_aof;
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -14,11 +14,11 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use super::{ANYTIME, ServerHandler};
-use crate::blocked;
-use crate::core::Core;
-use crate::import::primary::LinkState;
-use crate::session::{Closing, Session};
-use crate::snapshot::saving::AfterSave;
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
+use crate::node::exec::blocking;
+use crate::shard::snapshots::AfterSave;
+use crate::transfer::import::primary::LinkState;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -28,13 +28,13 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[
     wait_aof::WAITAOF,
     MONITOR,
     SHUTDOWN,
-    following::READONLY,
-    following::READWRITE,
-    following::FAILOVER,
+    failover::READONLY,
+    failover::READWRITE,
+    failover::FAILOVER,
     art::LOLWUT,
-    absent::ASKING,
-    absent::CLUSTER,
-    absent::MODULE,
+    unsupported::ASKING,
+    unsupported::CLUSTER,
+    unsupported::MODULE,
 ];
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
@@ -186,7 +186,7 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         timeout_ms: None,
         on_timeout: OnTimeout::Zero,
     };
-    blocked::block(core, session, block, args.all());
+    blocking::block(core, session, block, args.all());
     core.wait_for_nodes(session.id, nodes, deadline.filter(|_| timeout_ms > 0));
     Ok(())
 }

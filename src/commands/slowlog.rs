@@ -6,9 +6,9 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::core::Core;
-use crate::session::Session;
-use crate::stats::SlowlogEntry;
+use crate::client::session::Session;
+use crate::client::stats::SlowlogEntry;
+use crate::node::core::Core;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG];

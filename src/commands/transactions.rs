@@ -8,11 +8,11 @@ use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::ServerHandler;
-use crate::acl::denials::DenialContext;
-use crate::core::Core;
-use crate::dispatch;
-use crate::registry::{Found, Registered};
-use crate::session::{OwnedCommand, Session, Transaction};
+use crate::client::acl::log::DenialContext;
+use crate::client::registry::{Found, Registered};
+use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::node::core::Core;
+use crate::node::exec::dispatch;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];

@@ -10,11 +10,12 @@ use holdfast_config::Config;
 use holdfast_raft::PeerOptions;
 use tracing::warn;
 
-use super::data_files::LOG_DIRECTORY;
 use super::{ServerError, rejoin};
-use crate::identity::{self, Identity, IdentityError};
-use crate::mark::Mark;
-use crate::{cluster, import};
+use crate::shard::cluster;
+use crate::storage::data_files::LOG_DIRECTORY;
+use crate::storage::identity::{self, Identity, IdentityError};
+use crate::storage::marker::Mark;
+use crate::transfer::import;
 
 /// A data directory that no other process has, for as long as this lives.
 #[derive(Debug)]

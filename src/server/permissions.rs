@@ -14,7 +14,7 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 use tracing::warn;
 
-use super::data_files::{self, LOG_DIRECTORY};
+use crate::storage::data_files::{self, LOG_DIRECTORY};
 
 /// Gives files mode 0640 and directories mode 0750.
 const DEFAULT_UMASK: u32 = 0o027;

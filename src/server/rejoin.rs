@@ -10,9 +10,10 @@ use std::path::{Path, PathBuf};
 use holdfast_config::Config;
 use tracing::warn;
 
-use super::{ServerError, data_files};
-use crate::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
-use crate::mark::Mark;
+use super::ServerError;
+use crate::storage::data_files;
+use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
+use crate::storage::marker::Mark;
 
 /// Sets the node's files aside, unless the previous start did so.
 ///
@@ -78,7 +79,7 @@ fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
     sync(&staging)?;
     sync(dir)?;
     Mark::REJOINED.set(dir).map_err(failed("write to", dir))?;
-    let aside = (crate::clock::wall_ms()..)
+    let aside = (crate::shard::clock::wall_ms()..)
         .map(|time_ms| dir.join(format!("{SET_ASIDE_PREFIX}{time_ms}")))
         .find(|name| !name.exists())
         .expect("a directory holds finitely many names");

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use tokio::task::JoinHandle;
 
-use crate::core::Shared;
+use crate::node::core::Shared;
 
 /// Starts the task that `make` makes of the core, and times it.
 pub(super) fn spawn<Task>(shared: &Shared, make: impl FnOnce(Shared) -> Task) -> JoinHandle<()>

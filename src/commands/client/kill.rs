@@ -8,11 +8,11 @@ use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
 use super::list::{ClientType, TYPES, local_address};
-use crate::acl::{User, Users};
+use crate::client::acl::{User, Users};
+use crate::client::forwarding::frame::Piece;
+use crate::client::session::{Closing, Session};
 use crate::commands::ServerHandler;
-use crate::core::Core;
-use crate::forward::frame::Piece;
-use crate::session::{Closing, Session};
+use crate::node::core::Core;
 
 pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
     .arity(AtLeast(3))

@@ -10,10 +10,10 @@ use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 
 use super::command;
+use crate::client::forwarding::upstream::Upstream;
+use crate::client::session::{Closing, Session};
 use crate::commands::ServerHandler;
-use crate::core::Core;
-use crate::forward::upstream::Upstream;
-use crate::session::{Closing, Session};
+use crate::node::core::Core;
 
 pub(super) const LIST: Command<ServerHandler> = command("list", list)
     .tips(&["nondeterministic_output"])

@@ -9,12 +9,12 @@ use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
+use crate::client::forwarding::frame::Piece;
+use crate::client::registry::Registered;
+use crate::client::session::{Session, SessionId};
 use crate::commands::{ServerHandler, functions, scripting, transactions};
-use crate::core::Core;
-use crate::forward::frame::Piece;
-use crate::registry::Registered;
-use crate::replication::Phase;
-use crate::session::{Session, SessionId};
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
 
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
     .arity(AtLeast(3))

@@ -8,10 +8,10 @@ use holdfast_engine::{Args, CommandError};
 
 use super::command;
 use super::list::redirection;
+use crate::client::session::{Session, SessionId};
 use crate::commands::ServerHandler;
-use crate::core::Core;
-use crate::session::{Session, SessionId};
-use crate::tracking::{Cacher, Choice, Mode};
+use crate::node::clients::tracking::{Cacher, Choice, Mode};
+use crate::node::core::Core;
 
 pub(super) const TRACKING: Command<ServerHandler> =
     command("tracking", tracking).arity(AtLeast(3)).doc(

@@ -1,9 +1,10 @@
 //! The ten facts of a command that COMMAND INFO answers.
 
-use holdfast_engine::command::{Begin, Categories, Find, KeyAccess, KeySpec, Spec};
+use crate::client::keys::words_of;
+use holdfast_engine::command::{Begin, Categories, Find, KeySpec, Spec};
 use holdfast_resp::Reply;
 
-use crate::registry::Registered;
+use crate::client::registry::Registered;
 
 /// Flags that Redis keeps to itself.
 const UNSHOWN: [&str; 2] = ["may_replicate", "protected"];
@@ -83,14 +84,6 @@ fn key_range(spec: &Spec) -> (i64, i64, i64) {
         };
     }
     covered.unwrap_or_default()
-}
-
-/// What is done to a key.
-pub(super) fn words_of(access: KeyAccess) -> Vec<&'static str> {
-    let mut words = vec![access.mode];
-    words.extend(access.access.then_some("access"));
-    words.extend(access.change);
-    words
 }
 
 /// What a specification says is done to its keys.

@@ -3,7 +3,7 @@
 use holdfast_engine::command::{Argument, ArgumentKind};
 use holdfast_resp::Reply;
 
-use crate::registry::Registered;
+use crate::client::registry::Registered;
 
 /// Writes the documentation of a command and of its subcommands.
 pub(super) fn write(reply: &mut Reply, command: &Registered) {

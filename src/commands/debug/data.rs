@@ -6,10 +6,10 @@ use holdfast_engine::{CommandError, digest, number};
 use holdfast_formats::rdb::Compression;
 use tracing::warn;
 
-use crate::core::Core;
-use crate::session::Session;
-use crate::snapshot::InstallError;
-use crate::snapshot::reload::{self, Present};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::reload::{self, Present};
+use crate::storage::snapshot::InstallError;
 
 /// Keys that are removed in one go before a reload.
 const EXPIRED_MAX: usize = usize::MAX;

@@ -9,8 +9,8 @@ use holdfast_engine::values::list::{ListValue, NodeBytes};
 use holdfast_engine::{CommandError, number, saved};
 use holdfast_formats::rdb::{Compression, DumpWriter};
 
-use crate::core::Core;
-use crate::session::Session;
+use crate::client::session::Session;
+use crate::node::core::Core;
 
 /// Bytes of a DUMP payload that are not the value: its type before, version and checksum after.
 const PAYLOAD_FRAME_BYTES: usize = 11;

@@ -4,9 +4,9 @@ use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
+use crate::client::session::Session;
 use crate::commands::ServerHandler;
-use crate::core::Core;
-use crate::session::Session;
+use crate::node::core::Core;
 
 const WIDTH: usize = 48;
 const HEIGHT: usize = 8;

@@ -7,10 +7,10 @@ use holdfast_engine::command::Arity::Exactly;
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
-use crate::blocked;
+use crate::client::session::Session;
 use crate::commands::ServerHandler;
-use crate::core::Core;
-use crate::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::blocking;
 
 pub(super) const WAITAOF: Command<ServerHandler> =
     Command::<ServerHandler>::new("waitaof", Group::Generic, wait_aof)
@@ -59,7 +59,7 @@ fn wait_aof(
         timeout_ms: None,
         on_timeout: OnTimeout::OneAndZero,
     };
-    blocked::block(core, session, block, args.all());
+    blocking::block(core, session, block, args.all());
     let others = usize::try_from(others).unwrap_or(usize::MAX);
     core.wait_for_nodes(session.id, others, deadline.filter(|_| timeout_ms > 0));
     Ok(())

@@ -1,0 +1,149 @@
+//! Checks a command's name, keys and channels against one selector, and words the resulting denials.
+
+use super::selector::{Access, Selector};
+use crate::client::keys;
+use crate::client::registry::Registered;
+
+/// The reason for a denial. If several selectors deny a command, the greatest reason is reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Denied {
+    /// The command is not allowed.
+    Command,
+    /// The key at this argument index is not allowed.
+    Key(usize),
+    /// The channel at this argument index is not allowed.
+    Channel(usize),
+}
+
+impl Denied {
+    /// The error reply to a denied command.
+    pub(crate) fn text(self, command: &Registered) -> String {
+        let what = match self {
+            Self::Command => {
+                return format!(
+                    "NOPERM this user has no permissions to run the '{}' command",
+                    command.full_name
+                );
+            }
+            Self::Key(_) => "keys",
+            Self::Channel(_) => "channels",
+        };
+        format!("NOPERM this user has no permissions to access one of the {what} used as arguments")
+    }
+
+    /// The reason given by EXEC for a command whose permission was revoked after it was queued.
+    pub(crate) const fn text_at_exec(self) -> &'static str {
+        match self {
+            Self::Command => "no permission to execute the command or subcommand",
+            Self::Key(_) => "no permission to touch the specified keys",
+            Self::Channel(_) => "no permission to access one of the channels used as arguments",
+        }
+    }
+
+    /// The error that `redis.call` raises.
+    pub(crate) const fn text_in_script(self) -> &'static str {
+        match self {
+            Self::Command => {
+                "ERR The user executing the script can't run this command or subcommand"
+            }
+            Self::Key(_) => {
+                "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"
+            }
+            Self::Channel(_) => {
+                "ERR The user executing the script can't publish to the channel mentioned in the command"
+            }
+        }
+    }
+
+    /// The reply of `ACL DRYRUN`.
+    pub(crate) fn dry_run_text(self, command: &Registered, arguments: &[&[u8]]) -> Vec<u8> {
+        let object = self.object(command, arguments);
+        let (doing, kind): (&[u8], &[u8]) = match self {
+            Self::Command => (b"run", b"command"),
+            Self::Key(_) => (b"access", b"key"),
+            Self::Channel(_) => (b"access", b"channel"),
+        };
+        let parts: [&[u8]; 6] = [
+            b"This user has no permissions to ",
+            doing,
+            b" the '",
+            object,
+            b"' ",
+            kind,
+        ];
+        parts.concat()
+    }
+
+    /// The denied command name, key or channel.
+    pub(crate) fn object<'a>(self, command: &Registered, arguments: &[&'a [u8]]) -> &'a [u8] {
+        match self {
+            Self::Command => command.full_name.as_bytes(),
+            Self::Key(at) | Self::Channel(at) => arguments.get(at).copied().unwrap_or_default(),
+        }
+    }
+
+    /// The `reason` field of `ACL LOG`.
+    pub(crate) const fn reason(self) -> &'static str {
+        match self {
+            Self::Command => "command",
+            Self::Key(_) => "key",
+            Self::Channel(_) => "channel",
+        }
+    }
+}
+
+/// Checks that the selector allows the command and all of its keys and channels.
+pub(super) fn check(
+    selector: &Selector,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Denied> {
+    if !selector.allows_command(command, arguments) {
+        return Err(Denied::Command);
+    }
+    if !selector.all_keys && !command.spec.keys.is_empty() {
+        check_keys(selector, command, arguments)?;
+    }
+    if !selector.all_channels {
+        check_channels(selector, command, arguments)?;
+    }
+    Ok(())
+}
+
+fn check_keys(
+    selector: &Selector,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Denied> {
+    for (at, access) in keys::accesses(command, arguments) {
+        let key = arguments.get(at).copied().unwrap_or_default();
+        if !selector.allows_key(key, Access::of(access)) {
+            return Err(Denied::Key(at));
+        }
+    }
+    Ok(())
+}
+
+fn check_channels(
+    selector: &Selector,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Denied> {
+    let (count, is_pattern) = match command.spec.name {
+        "publish" | "spublish" => (1, false),
+        "subscribe" | "ssubscribe" => (usize::MAX, false),
+        "psubscribe" => (usize::MAX, true),
+        _ => return Ok(()),
+    };
+    for (at, channel) in arguments.iter().enumerate().skip(1).take(count) {
+        let is_allowed = if is_pattern {
+            selector.allows_channel_pattern(channel)
+        } else {
+            selector.allows_channel(channel)
+        };
+        if !is_allowed {
+            return Err(Denied::Channel(at));
+        }
+    }
+    Ok(())
+}

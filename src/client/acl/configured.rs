@@ -1,0 +1,325 @@
+//! Users defined in the configuration, by `user` lines or by `aclfile`.
+//!
+//! The Raft log is the source of truth for users. A definition is written to it once, when a node that has the
+//! definition first becomes leader, and is then recognized by its digest. Later ACL SETUSER and DELUSER commands
+//! therefore survive a restart, and an edited definition takes effect at the next start.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use holdfast_config::file::Line;
+use holdfast_config::{ChannelDefault, Config};
+use holdfast_engine::CommandError;
+use holdfast_engine::users::UserStore;
+use thiserror::Error;
+
+use super::permissions::{Permissions, merge_selectors};
+use super::rule::{RuleError, digest_of, is_one_word};
+use super::{DEFAULT_USER, record_config_digest, record_removal, record_user};
+use crate::client::registry::Registry;
+use crate::node::core::Core;
+
+/// The users defined in this node's configuration.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ConfiguredUsers {
+    /// The digest and users of `aclfile`. They replace all other users.
+    file: Option<(String, Vec<UserDefinition>)>,
+    /// The `user` lines with their digests. They leave other users alone.
+    lines: Vec<(String, UserDefinition)>,
+}
+
+/// A user name with its normalized rule string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UserDefinition {
+    pub(crate) name: Box<[u8]>,
+    pub(crate) rules: Arc<[u8]>,
+}
+
+/// Why the configured users are invalid.
+#[derive(Debug, Error)]
+pub enum UserConfigError {
+    /// A `user` line is invalid.
+    #[error("{place}: user '{user}': {reason}")]
+    Line {
+        /// File and line.
+        place: String,
+        /// The user that the line defines.
+        user: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// `aclfile` is unreadable or invalid.
+    #[error("{0}")]
+    File(String),
+    /// The configuration has both `user` lines and `aclfile`.
+    #[error("users are defined both by `user` lines and by `aclfile`: use only one of the two")]
+    Both,
+}
+
+impl ConfiguredUsers {
+    /// Reads and validates the configured users.
+    ///
+    /// # Errors
+    /// A definition is invalid. A node does not start with only some of its users.
+    pub(crate) fn read(config: &Config, registry: &Registry) -> Result<Self, UserConfigError> {
+        if config.acl.file.is_some() && !config.acl.user_lines.is_empty() {
+            return Err(UserConfigError::Both);
+        }
+        let file = match &config.acl.file {
+            None => None,
+            Some(path) => {
+                let (text, definitions) = read_file(path, registry, config.acl.channel_default)
+                    .map_err(UserConfigError::File)?;
+                Some((digest_of(&text), definitions))
+            }
+        };
+        let mut lines: Vec<(String, UserDefinition)> = Vec::new();
+        for line in &config.acl.user_lines {
+            let definition = parse_user_line(line, registry, config.acl.channel_default)?;
+            if lines.iter().any(|(_, known)| known.name == definition.name) {
+                return Err(line_error(
+                    line,
+                    &definition.name,
+                    &RuleError::DuplicateUser,
+                ));
+            }
+            lines.push((digest_of(&line.words.join(&b' ')), definition));
+        }
+        Ok(Self { file, lines })
+    }
+
+    /// Overrides the stored rules with the definitions that are not in the Raft log yet.
+    pub(super) fn apply(
+        &self,
+        store: &UserStore,
+        rules_by_user: &mut BTreeMap<Box<[u8]>, Arc<[u8]>>,
+    ) {
+        let is_new = |digest: &str| !store.has_seeded(digest.as_bytes());
+        if let Some((digest, definitions)) = &self.file
+            && is_new(digest)
+        {
+            rules_by_user.clear();
+            for definition in definitions {
+                rules_by_user.insert(definition.name.clone(), Arc::clone(&definition.rules));
+            }
+        }
+        for (digest, definition) in &self.lines {
+            if is_new(digest) {
+                rules_by_user.insert(definition.name.clone(), Arc::clone(&definition.rules));
+            }
+        }
+    }
+}
+
+impl Core {
+    /// Writes the configured users that are not in the Raft log yet to it.
+    ///
+    /// # Errors
+    /// The engine rejects a change.
+    pub(crate) fn record_configured_users(&mut self) -> Result<(), CommandError> {
+        let configured = std::mem::take(&mut self.users.configured);
+        let result = self.record_new_definitions(&configured);
+        self.users.configured = configured;
+        result
+    }
+
+    fn record_new_definitions(&mut self, configured: &ConfiguredUsers) -> Result<(), CommandError> {
+        if let Some((digest, definitions)) = &configured.file
+            && !self.keyspace.users.has_seeded(digest.as_bytes())
+        {
+            replace_all(self, definitions, digest)?;
+        }
+        for (digest, definition) in &configured.lines {
+            if !self.keyspace.users.has_seeded(digest.as_bytes()) {
+                record_user(self, &definition.name, &definition.rules)?;
+                record_config_digest(self, digest)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces all users with these and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects a change.
+pub(crate) fn replace_all(
+    core: &mut Core,
+    definitions: &[UserDefinition],
+    digest: &str,
+) -> Result<(), CommandError> {
+    let is_defined = |name: &[u8]| definitions.iter().any(|known| *known.name == *name);
+    let deleted: Vec<Box<[u8]>> = core
+        .keyspace
+        .users
+        .iter()
+        .filter(|(name, _)| !is_defined(name))
+        .map(|(name, _)| name.into())
+        .collect();
+    for name in deleted {
+        record_removal(core, &name)?;
+    }
+    for definition in definitions {
+        record_user(core, &definition.name, &definition.rules)?;
+    }
+    if !is_defined(DEFAULT_USER) {
+        // As in Redis, a file without a default user gives it all permissions and no password.
+        record_user(core, DEFAULT_USER, b"on nopass ~* &* +@all")?;
+    }
+    record_config_digest(core, digest)
+}
+
+/// The digest that identifies the contents of an ACL file in the Raft log.
+pub(crate) fn digest_of_file(text: &[u8]) -> String {
+    digest_of(text)
+}
+
+/// Reads an ACL file. Returns its contents and the users that it defines.
+///
+/// # Errors
+/// A list of all problems in the file, in Redis's wording.
+pub(crate) fn read_file(
+    path: &Path,
+    registry: &Registry,
+    channels: ChannelDefault,
+) -> Result<(Vec<u8>, Vec<UserDefinition>), String> {
+    let shown = path.display();
+    let text = std::fs::read(path)
+        .map_err(|error| format!("Error loading ACLs, opening file '{shown}': {error}"))?;
+    let mut definitions: Vec<UserDefinition> = Vec::new();
+    let mut problems = String::new();
+    for (number, line) in (1..).zip(text.split(|&byte| byte == b'\n')) {
+        let line = line.trim_ascii();
+        if line.is_empty() || line.starts_with(b"#") {
+            continue;
+        }
+        match parse_acl_file_line(line, registry, channels) {
+            Ok(definition)
+                if definitions
+                    .iter()
+                    .any(|known| known.name == definition.name) =>
+            {
+                let name = String::from_utf8_lossy(&definition.name);
+                problems += &format!("WARNING: Duplicate user '{name}' found on line {number}. ");
+            }
+            Ok(definition) => definitions.push(definition),
+            Err(problem) => problems += &format!("{shown}:{number}{problem}. "),
+        }
+    }
+    if problems.is_empty() {
+        return Ok((text, definitions));
+    }
+    Err(format!(
+        "{problems}WARNING: ACL errors detected, no change to the previously active ACL rules was performed"
+    ))
+}
+
+fn parse_acl_file_line(
+    line: &[u8],
+    registry: &Registry,
+    channels: ChannelDefault,
+) -> Result<UserDefinition, String> {
+    let words: Vec<&[u8]> = line
+        .split(|&byte| byte == b' ')
+        .filter(|word| !word.is_empty())
+        .collect();
+    let (Some(b"user"), Some(name)) = (words.first().copied(), words.get(1)) else {
+        return Err(" should start with user keyword followed by the username".to_owned());
+    };
+    let rules = words.get(2..).unwrap_or_default();
+    parse_definition(name, rules, registry, channels).map_err(|error| match error {
+        DefinitionError::Name => {
+            format!(": username '{}' contains invalid characters", shown(name))
+        }
+        DefinitionError::Unmatched(word) => {
+            format!(": Unmatched parenthesis in selector definition '{word}'")
+        }
+        DefinitionError::Rule(word, reason) => {
+            format!(": Error in applying operation '{word}': {reason}")
+        }
+    })
+}
+
+fn parse_user_line(
+    line: &Line,
+    registry: &Registry,
+    channels: ChannelDefault,
+) -> Result<UserDefinition, UserConfigError> {
+    let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
+    let name = words.get(1).copied().unwrap_or_default();
+    let rules = words.get(2..).unwrap_or_default();
+    parse_definition(name, rules, registry, channels).map_err(|error| match error {
+        DefinitionError::Name => line_error(
+            line,
+            name,
+            &"the user name is missing or contains whitespace",
+        ),
+        DefinitionError::Unmatched(word) => {
+            line_error(line, name, &format!("unmatched parenthesis in '{word}'"))
+        }
+        DefinitionError::Rule(word, reason) => {
+            line_error(line, name, &format!("'{word}': {reason}"))
+        }
+    })
+}
+
+fn line_error(line: &Line, name: &[u8], reason: &dyn std::fmt::Display) -> UserConfigError {
+    UserConfigError::Line {
+        place: line.place.clone(),
+        user: shown(name),
+        reason: reason.to_string(),
+    }
+}
+
+fn shown(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Why one user definition is invalid.
+enum DefinitionError {
+    Name,
+    Unmatched(String),
+    Rule(String, RuleError),
+}
+
+fn parse_definition(
+    name: &[u8],
+    rules: &[&[u8]],
+    registry: &Registry,
+    channels: ChannelDefault,
+) -> Result<UserDefinition, DefinitionError> {
+    if name.is_empty() || !is_one_word(name) {
+        return Err(DefinitionError::Name);
+    }
+    let merged = merge_selectors(rules).map_err(|at| {
+        DefinitionError::Unmatched(shown(rules.get(at).copied().unwrap_or_default()))
+    })?;
+    let mut permissions = Permissions::none(registry, channels);
+    for rule in merged {
+        permissions
+            .apply(registry, channels, &rule)
+            .map_err(|reason| DefinitionError::Rule(shown(&rule), reason))?;
+    }
+    Ok(UserDefinition {
+        name: name.into(),
+        rules: permissions.text().into(),
+    })
+}
+
+/// Writes all users to an ACL file that [`read_file`] can read. Returns the contents.
+///
+/// # Errors
+/// The file cannot be replaced. The old file is unchanged.
+pub(crate) fn write_file(core: &Core, path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    for user in core.users.iter() {
+        text.extend_from_slice(b"user ");
+        text.extend_from_slice(&user.name);
+        text.push(b' ');
+        text.extend_from_slice(&user.permissions().text());
+        text.push(b'\n');
+    }
+    holdfast_config::rewrite::replace_private_file(path, &text)?;
+    Ok(text)
+}

@@ -1,0 +1,336 @@
+//! The user table. All sessions of a user share one [`User`], so a rule change applies to them at once. The table is
+//! rebuilt from the rule strings in the keyspace whenever those change.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use holdfast_config::{ChannelDefault, Config};
+use holdfast_engine::users::UserStore;
+use tracing::error;
+
+use super::DEFAULT_USER;
+use super::check::Denied;
+use super::configured::ConfiguredUsers;
+use super::log::AclLog;
+use super::permissions::Permissions;
+use super::rule::PasswordHash;
+use crate::client::registry::{Registered, Registry};
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
+use crate::shard::cluster;
+use crate::shard::replication::Phase;
+use crate::storage::marker::Mark;
+
+/// An ACL user, shared by its sessions.
+#[derive(Debug)]
+pub struct User {
+    /// The user name.
+    pub name: Box<[u8]>,
+    /// Lets the permission check return early for a user who may do everything.
+    is_unrestricted: Cell<bool>,
+    is_removed: Cell<bool>,
+    current: RefCell<(Arc<[u8]>, Rc<Permissions>)>,
+}
+
+impl User {
+    fn new(name: &[u8], text: Arc<[u8]>, permissions: Permissions) -> Self {
+        Self {
+            name: name.into(),
+            is_unrestricted: Cell::new(permissions.is_unrestricted()),
+            is_removed: Cell::new(false),
+            current: RefCell::new((text, Rc::new(permissions))),
+        }
+    }
+
+    /// A user with all permissions, for commands that the server itself runs.
+    pub(crate) fn unrestricted(registry: &Registry) -> Self {
+        let text = b"on nopass ~* &* +@all";
+        let permissions = Permissions::parse(registry, text).expect("the built-in rules are valid");
+        Self::new(b"", text.as_slice().into(), permissions)
+    }
+
+    /// The user's current permissions.
+    pub(crate) fn permissions(&self) -> Rc<Permissions> {
+        Rc::clone(&self.current.borrow().1)
+    }
+
+    /// Whether the user may run all commands on all keys and channels.
+    #[inline]
+    pub(crate) fn is_unrestricted(&self) -> bool {
+        self.is_unrestricted.get()
+    }
+
+    /// Checks that the user may run the command with these arguments.
+    ///
+    /// # Errors
+    /// The command, a key or a channel is not allowed.
+    #[inline]
+    pub(crate) fn check(&self, command: &Registered, arguments: &[&[u8]]) -> Result<(), Denied> {
+        if self.is_unrestricted() {
+            return Ok(());
+        }
+        self.permissions().check(command, arguments)
+    }
+
+    /// Whether the user is enabled and needs no password.
+    pub(crate) fn is_passwordless(&self) -> bool {
+        let permissions = self.permissions();
+        permissions.is_enabled && permissions.is_nopass
+    }
+
+    fn set(&self, text: Arc<[u8]>, permissions: Permissions) {
+        self.is_unrestricted.set(permissions.is_unrestricted());
+        self.current.replace((text, Rc::new(permissions)));
+    }
+
+    fn has_rules(&self, text: &[u8]) -> bool {
+        *self.current.borrow().0 == *text
+    }
+}
+
+/// The user table.
+#[derive(Debug)]
+pub struct Users {
+    by_name: BTreeMap<Box<[u8]>, Rc<User>>,
+    default: Rc<User>,
+    /// The version of the stored rules that the table was built from.
+    version: Option<u64>,
+    /// The Raft log defines users but has not been replayed yet. Nobody can authenticate until it has.
+    pub(crate) is_loading: bool,
+    has_marker_file: bool,
+    /// The users defined in configuration files.
+    pub(crate) configured: ConfiguredUsers,
+    /// The ACL LOG.
+    pub(crate) log: AclLog,
+}
+
+/// Rule strings by user name.
+type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
+
+impl Users {
+    /// Creates a table with only the default user.
+    pub(crate) fn new(registry: &Registry, config: &Config) -> Self {
+        let text = default_rules(config);
+        let permissions = parse_or_deny_all(registry, DEFAULT_USER, &text);
+        let default = Rc::new(User::new(DEFAULT_USER, text, permissions));
+        Self {
+            by_name: BTreeMap::from([(DEFAULT_USER.into(), Rc::clone(&default))]),
+            default,
+            version: None,
+            is_loading: false,
+            has_marker_file: false,
+            configured: ConfiguredUsers::default(),
+            log: AclLog::default(),
+        }
+    }
+
+    /// The user of a connection that has not authenticated.
+    pub(crate) const fn default_user(&self) -> &Rc<User> {
+        &self.default
+    }
+
+    /// The user with this name.
+    pub(crate) fn named(&self, name: &[u8]) -> Option<&Rc<User>> {
+        self.by_name.get(name)
+    }
+
+    /// All users, ordered by name.
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &Rc<User>> {
+        self.by_name.values()
+    }
+
+    /// Returns the user if it is enabled and accepts the password.
+    pub(crate) fn authenticate(&self, name: &[u8], password: &[u8]) -> Option<&Rc<User>> {
+        self.named(name)
+            .filter(|user| user.permissions().accepts(password))
+    }
+
+    /// Updates the table from the stored rules and the configuration. Returns the changed and deleted users.
+    fn sync(&mut self, store: &UserStore, registry: &Registry, config: &Config) -> Vec<Rc<User>> {
+        self.version = Some(store.version());
+        let rules_by_user = self.effective_rules(store, config);
+        let mut changed = Vec::new();
+        self.by_name.retain(|name, user| {
+            let is_kept = rules_by_user.contains_key(name);
+            if !is_kept {
+                user.is_removed.set(true);
+                changed.push(Rc::clone(user));
+            }
+            is_kept
+        });
+        for (name, text) in rules_by_user {
+            let known = self.by_name.get(&name);
+            if known.is_some_and(|user| user.has_rules(&text)) {
+                continue;
+            }
+            let permissions = parse_or_deny_all(registry, &name, &text);
+            match known {
+                Some(user) => {
+                    user.set(text, permissions);
+                    changed.push(Rc::clone(user));
+                }
+                None => {
+                    let user = User::new(&name, text, permissions);
+                    self.by_name.insert(name, Rc::new(user));
+                }
+            }
+        }
+        changed
+    }
+
+    /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds the default user if
+    /// neither defines it.
+    fn effective_rules(&self, store: &UserStore, config: &Config) -> RulesByUser {
+        if self.is_loading {
+            return RulesByUser::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
+        }
+        let mut rules_by_user: RulesByUser = store
+            .iter()
+            .map(|(name, text)| (name.into(), Arc::clone(text)))
+            .collect();
+        self.configured.apply(store, &mut rules_by_user);
+        rules_by_user
+            .entry(DEFAULT_USER.into())
+            .or_insert_with(|| default_rules(config));
+        rules_by_user
+    }
+}
+
+/// The default user's rules until ACL rules replace them. `requirepass` is its password.
+fn default_rules(config: &Config) -> Arc<[u8]> {
+    let passwords: Vec<String> = config
+        .passwords
+        .iter()
+        .map(|password| format!("#{}", PasswordHash::of(password).to_hex()))
+        .collect();
+    let passwords = if passwords.is_empty() {
+        "nopass".to_owned()
+    } else {
+        passwords.join(" ")
+    };
+    format!("on {passwords} ~* &* +@all").into_bytes().into()
+}
+
+/// Parses a user's rules. If this version cannot, the user is disabled and has no permissions.
+fn parse_or_deny_all(registry: &Registry, name: &[u8], text: &[u8]) -> Permissions {
+    Permissions::parse(registry, text).unwrap_or_else(|reason| {
+        let user = String::from_utf8_lossy(name).into_owned();
+        error!(%user, %reason, "ALARM: cannot parse a user's ACL rules; the user is disabled");
+        Permissions::none(registry, ChannelDefault::None)
+    })
+}
+
+impl Core {
+    /// Updates the user table if the stored rules have changed or loading has finished.
+    pub(crate) fn sync_users(&mut self) {
+        if self.users.is_loading && self.replication.phase() != Phase::Loading {
+            self.users.is_loading = false;
+            self.refresh_users(None);
+        } else if self.users.version != Some(self.keyspace.users.version()) {
+            self.refresh_users(None);
+        }
+    }
+
+    /// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel that is no
+    /// longer allowed. `running` is the session that is executing a command; it gets its reply first.
+    pub(crate) fn refresh_users(&mut self, running: Option<&mut Session>) {
+        self.write_users_marker();
+        let changed = self
+            .users
+            .sync(&self.keyspace.users, &self.registry, &self.config);
+        if changed.is_empty() {
+            return;
+        }
+        if cluster::is_open_to_peers(&self.config) && !self.users.default_user().is_passwordless() {
+            error!("ALARM: {}", cluster::OPEN_TO_PEERS);
+        }
+        for session in self.sessions.iter_mut() {
+            if must_close(session, &changed) {
+                session.closing = Closing::Now;
+                session.wake();
+            }
+        }
+        if let Some(session) = running
+            && must_close(session, &changed)
+        {
+            session.closing = Closing::AfterReplies;
+        }
+    }
+}
+
+impl Core {
+    /// Creates the marker file that tells the next start to refuse logins until the Raft log is replayed.
+    fn write_users_marker(&mut self) {
+        if self.users.has_marker_file || self.keyspace.users.iter().len() == 0 {
+            return;
+        }
+        self.users.has_marker_file = true;
+        if let Err(error) = Mark::USERS.set(&self.config.dir) {
+            error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
+        }
+    }
+}
+
+fn must_close(session: &Session, changed: &[Rc<User>]) -> bool {
+    let user = &session.user;
+    if !changed.iter().any(|changed| Rc::ptr_eq(changed, user)) {
+        return false;
+    }
+    let permissions = user.permissions();
+    let subscriptions = &session.subscriptions;
+    let mut channels = subscriptions
+        .channels
+        .iter()
+        .chain(&subscriptions.shard_channels);
+    user.is_removed.get()
+        || channels.any(|channel| !permissions.allows_channel(channel))
+        || subscriptions
+            .patterns
+            .iter()
+            .any(|pattern| !permissions.allows_channel_pattern(pattern))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nobody_can_authenticate_while_users_are_loading() {
+        let (registry, config) = (Registry::new(), Config::default());
+        let mut users = Users::new(&registry, &config);
+        assert!(users.default_user().is_passwordless() && users.default_user().is_unrestricted());
+        users.is_loading = true;
+        let mut store = UserStore::default();
+        store.set(b"a", b"on nopass +@all");
+        users.sync(&store, &registry, &config);
+        assert!(!users.default_user().is_passwordless() && !users.default_user().is_unrestricted());
+        assert!(users.authenticate(b"a", b"").is_none());
+        users.is_loading = false;
+        users.sync(&store, &registry, &config);
+        assert!(users.default_user().is_passwordless());
+        assert!(users.authenticate(b"a", b"").is_some());
+    }
+
+    #[test]
+    fn unparsable_rules_allow_nothing() {
+        let (registry, config) = (Registry::new(), Config::default());
+        let mut users = Users::new(&registry, &config);
+        let mut store = UserStore::default();
+        store.set(b"a", b"on nopass +@all +from-the-future");
+        store.set(b"b", b"on nopass +@all");
+        users.sync(&store, &registry, &config);
+        assert!(users.authenticate(b"a", b"").is_none());
+        assert!(
+            users
+                .named(b"a")
+                .is_some_and(|user| !user.is_unrestricted())
+        );
+        assert!(users.authenticate(b"b", b"").is_some());
+        store.set(b"b", b"off");
+        let changed = users.sync(&store, &registry, &config);
+        assert_eq!(changed.len(), 1);
+        assert!(users.authenticate(b"b", b"").is_none());
+    }
+}

@@ -1,0 +1,167 @@
+//! What the leader ran for a client of another node, as it tells that node: so INFO, SLOWLOG and LATENCY there know what their
+//! own clients did, wherever it ran. A report stands before the reply of the command that it belongs to.
+
+use std::rc::Rc;
+
+use crate::client::registry::{Found, Registry};
+use crate::client::session::{OwnedCommand, Session};
+use crate::node::core::Core;
+use crate::node::exec::dispatch;
+
+/// Bytes of an error's code word, at most.
+const CODE_BYTES_MAX: usize = 64;
+
+/// One command that ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ran<'a> {
+    /// Its full name; empty if it was refused, and there is only an error to count.
+    pub name: &'a str,
+    /// How long it took.
+    pub nanos: u64,
+    /// What is to be known of it beside.
+    pub how: How,
+    /// The code word of its error, if it is to be counted.
+    pub error: &'a str,
+}
+
+/// How a command ran.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct How {
+    /// A further attempt of a blocked command that was reported before. Only older leaders set this.
+    pub again: bool,
+    /// A script called it.
+    pub in_script: bool,
+    /// It answered an error.
+    pub failed: bool,
+    /// It did not run at all.
+    pub rejected: bool,
+}
+
+impl Ran<'_> {
+    /// Appends it to a report.
+    pub(crate) fn write(&self, report: &mut Vec<u8>) {
+        let How {
+            again,
+            in_script,
+            failed,
+            rejected,
+        } = self.how;
+        let how = u8::from(again)
+            | u8::from(in_script) << 1
+            | u8::from(failed) << 2
+            | u8::from(rejected) << 3;
+        report.push(how);
+        report.extend_from_slice(&self.nanos.to_le_bytes());
+        let code = self.error.split(' ').next().unwrap_or_default();
+        let code = code.get(..CODE_BYTES_MAX).unwrap_or(code);
+        for text in [self.name, code] {
+            let text = text.as_bytes();
+            let length = u8::try_from(text.len()).unwrap_or(u8::MAX);
+            report.push(length);
+            report.extend_from_slice(text.get(..usize::from(length)).unwrap_or_default());
+        }
+    }
+}
+
+/// Takes the first command off a report. `None` if that is malformed.
+fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
+    let (how, rest) = report.split_first()?;
+    let (nanos, mut rest) = rest.split_first_chunk::<8>()?;
+    let mut text = || {
+        let (length, after) = rest.split_first()?;
+        let (text, after) = after.split_at_checked(usize::from(*length))?;
+        rest = after;
+        std::str::from_utf8(text).ok()
+    };
+    let (name, error) = (text()?, text()?);
+    *report = rest;
+    Some(Ran {
+        name,
+        nanos: u64::from_le_bytes(*nanos),
+        how: How {
+            again: how & 1 != 0,
+            in_script: how & 2 != 0,
+            failed: how & 4 != 0,
+            rejected: how & 8 != 0,
+        },
+        error,
+    })
+}
+
+/// Counts what a report tells as if it had run here. `words` reads the client's command, or those of its transaction, which
+/// only slow ones need.
+pub(crate) fn take(
+    core: &mut Core,
+    session: &Session,
+    mut report: &[u8],
+    words: impl Fn() -> Vec<OwnedCommand>,
+) {
+    let registry = Rc::clone(&core.registry);
+    let mut place = 0;
+    while let Some(ran) = read(&mut report) {
+        if !ran.error.is_empty() {
+            core.stats.count_error(ran.error);
+        }
+        let Some(command) = named(&registry, ran.name) else {
+            continue;
+        };
+        if ran.how.rejected {
+            command.calls.reject();
+            continue;
+        }
+        if ran.how.again {
+            continue;
+        }
+        let is_slow = core.stats.slowlog.takes(ran.nanos / 1000) && !ran.how.in_script;
+        let line = is_slow.then(|| words().into_iter().nth(place)).flatten();
+        let line = line.unwrap_or_default();
+        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        dispatch::note_run(core, session, command, &arguments, ran.nanos, ran.how);
+        place += usize::from(!ran.how.in_script);
+    }
+}
+
+fn named<'r>(
+    registry: &'r Registry,
+    name: &str,
+) -> Option<&'r crate::client::registry::Registered> {
+    let words: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
+    match registry.find(&words) {
+        Found::Command(command) => Some(command),
+        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_read_as_it_was_written() {
+        let ran = Ran {
+            name: "config|set",
+            nanos: 1 << 40,
+            how: How {
+                again: true,
+                in_script: false,
+                failed: true,
+                rejected: true,
+            },
+            error: "ERR",
+        };
+        let refused = Ran {
+            name: "",
+            nanos: 0,
+            how: How::default(),
+            error: "OOM",
+        };
+        let mut report = Vec::new();
+        ran.write(&mut report);
+        refused.write(&mut report);
+        let mut rest = &report[..];
+        assert_eq!(read(&mut rest), Some(ran));
+        assert_eq!(read(&mut rest), Some(refused));
+        assert_eq!(read(&mut rest), None);
+        assert_eq!(read(&mut &report[..5]), None);
+    }
+}

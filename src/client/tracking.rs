@@ -1,0 +1,4 @@
+//! DOC
+
+pub(crate) mod options;
+pub(crate) mod table;

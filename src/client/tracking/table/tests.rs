@@ -1,0 +1,97 @@
+//! Who hears of which changes. Called by `cargo test`.
+
+use std::cell::{Cell, RefCell};
+
+use super::*;
+use crate::node::clients::tracking::{Choice, Mode};
+
+const READER: SessionId = SessionId(1);
+const OTHER: SessionId = SessionId(2);
+
+fn cacher(mode: Mode, no_loop: bool) -> Rc<Cacher> {
+    Rc::new(Cacher {
+        mode,
+        no_loop,
+        redirect: None,
+        has_chosen: Cell::new(false),
+        declared: RefCell::default(),
+        is_broken: Cell::new(false),
+    })
+}
+
+fn told(due: Vec<Due>) -> Vec<(u64, String)> {
+    let keys = |keys: Option<Vec<Bytes>>| match keys {
+        Some(keys) => String::from_utf8_lossy(&keys.join(&b' ')).into_owned(),
+        None => "all".to_owned(),
+    };
+    due.into_iter().map(|(id, due)| (id.0, keys(due))).collect()
+}
+
+#[test]
+fn a_reader_hears_once_of_a_change_and_not_of_its_own_if_it_wants_so() {
+    let mut table = Tracking::default();
+    table.add(READER, cacher(Mode::Keys(Choice::All), true));
+    table.add(OTHER, cacher(Mode::Keys(Choice::All), false));
+    for id in [READER, OTHER, OTHER] {
+        table.remember(b"a", id, |_| true);
+    }
+    assert_eq!((table.keys_count(), table.items_count()), (1, 2));
+    table.invalidate(b"a", Some(READER));
+    table.invalidate(b"a", Some(OTHER));
+    assert_eq!(told(table.take_due()), [(2, "a".to_owned())]);
+    table.remember(b"a", OTHER, |_| true);
+    table.invalidate_all();
+    table.invalidate(b"a", None);
+    let all = "all".to_owned();
+    assert_eq!(told(table.take_due()), [(1, all.clone()), (2, all)]);
+}
+
+#[test]
+fn prefixes_hear_of_all_keys_of_a_turn_at_once() {
+    let mut table = Tracking::default();
+    let prefixes = |prefixes: &[&[u8]]| {
+        let prefixes = prefixes.iter().map(|&prefix| prefix.into());
+        Mode::Broadcast(prefixes.collect())
+    };
+    table.add(READER, cacher(prefixes(&[b"a", b"b"]), false));
+    table.add(OTHER, cacher(prefixes(&[b""]), true));
+    for (key, writer) in [
+        (b"b1", READER),
+        (b"a2", OTHER),
+        (b"c3", OTHER),
+        (b"b1", OTHER),
+    ] {
+        table.invalidate(key, Some(writer));
+    }
+    table.invalidate(b"a1", None);
+    assert!(table.has_broadcast() && !table.has_due());
+    let want = [(2, "a1"), (1, "a1 a2"), (1, "b1")];
+    let want = want.map(|(id, keys)| (id, keys.to_owned()));
+    assert_eq!(told(table.take_broadcast()), want);
+    assert!(!table.has_broadcast());
+    table.remove(OTHER);
+    assert_eq!(table.prefixes_count(), 2);
+}
+
+#[test]
+fn keys_beyond_the_limit_are_forgotten_and_told() {
+    let mut table = Tracking::default();
+    table.add(READER, cacher(Mode::Keys(Choice::All), true));
+    for number in 0..10_u8 {
+        table.remember(&[number], READER, |_| true);
+    }
+    table.forget_beyond(0);
+    assert_eq!(table.keys_count(), 10);
+    table.forget_beyond(3);
+    assert_eq!((table.keys_count(), table.take_due().len()), (3, 7));
+}
+
+#[test]
+fn sessions_that_are_gone_do_not_pile_up() {
+    let mut table = Tracking::default();
+    table.add(READER, cacher(Mode::Keys(Choice::All), false));
+    for number in 10..10_000 {
+        table.remember(b"a", SessionId(number), |id| id.0 == number);
+    }
+    assert!(table.items_count() < 10, "{}", table.items_count());
+}

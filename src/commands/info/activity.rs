@@ -1,0 +1,322 @@
+//! The sections about what happens: persistence, stats, cpu.
+
+use std::time::Duration;
+
+use super::leader_counts::LeaderCounts;
+use super::sections::Text;
+use crate::client::pubsub::ChannelKind;
+use crate::client::session::Session;
+use crate::client::stats::Stats;
+use crate::node::core::Core;
+use crate::platform::process_info;
+use crate::shard::replication::Phase;
+use crate::shard::snapshots::Purpose;
+use crate::storage::export::losses::Losses;
+use crate::transfer::jobs::Transfers;
+
+/// `# Persistence`. Every write is in the log and synced: of Redis's AOF, only what tools wait for.
+pub(crate) fn persistence(core: &Core, _: &Session, text: &mut Text) {
+    let is_loading = core.replication.phase() == Phase::Loading || core.importing;
+    let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
+    text.line("loading", u8::from(is_loading));
+    text.line("async_loading", 0);
+    text.line("current_cow_peak", 0);
+    text.line("current_cow_size", 0);
+    text.line("current_cow_size_age", 0);
+    text.line("current_fork_perc", "0.00");
+    let (processed, total) = core.snapshots.progress();
+    text.line("current_save_keys_processed", processed);
+    text.line("current_save_keys_total", total);
+    let saves = &core.snapshots.facts;
+    let changes = core
+        .keyspace
+        .changes_count
+        .saturating_sub(saves.changes_saved);
+    let status = if saves.last_succeeded { "ok" } else { "err" };
+    let seconds = |took: Option<Duration>| took.map_or(-1, |took| i128::from(took.as_secs()));
+    text.line("rdb_changes_since_last_save", changes);
+    let underway = core.snapshots.underway_for();
+    text.line(
+        "rdb_bgsave_in_progress",
+        u8::from(underway == Some(Purpose::Save)),
+    );
+    text.line("rdb_last_save_time", saves.last_save_seconds);
+    text.line("rdb_last_bgsave_status", status);
+    let (last, current) = (
+        seconds(saves.last_duration),
+        seconds(saves.since.map(|since| since.elapsed())),
+    );
+    text.line("rdb_last_bgsave_time_sec", last);
+    text.line("rdb_current_bgsave_time_sec", current);
+    text.line("rdb_saves", saves.saves_count);
+    text.line("rdb_last_cow_size", 0);
+    text.line("rdb_last_load_keys_expired", 0);
+    let loaded = &core.loading.progress.keys_count;
+    text.line(
+        "rdb_last_load_keys_loaded",
+        loaded.load(std::sync::atomic::Ordering::Relaxed),
+    );
+    text.line("aof_enabled", u8::from(aof_enabled));
+    // A snapshot is what Redis does with both: a file of all data, and a log that forgets what is in it.
+    text.line(
+        "aof_rewrite_in_progress",
+        u8::from(underway == Some(Purpose::Rewrite)),
+    );
+    text.line(
+        "aof_rewrite_scheduled",
+        u8::from(saves.scheduled == Some(Purpose::Rewrite)),
+    );
+    text.line("aof_last_rewrite_time_sec", last);
+    text.line("aof_current_rewrite_time_sec", current);
+    text.line("aof_last_bgrewrite_status", status);
+    text.line("aof_rewrites", saves.saves_count);
+    text.line(
+        "aof_rewrites_consecutive_failures",
+        saves.failed_in_a_row_count,
+    );
+    text.line("aof_last_write_status", "ok");
+    text.line("aof_last_cow_size", 0);
+    text.line("module_fork_in_progress", 0);
+    text.line("module_fork_last_cow_size", 0);
+    if aof_enabled {
+        log_as_aof(core, text);
+    }
+    snapshots(core, text);
+    transfers(core, text);
+    if is_loading {
+        loading(core, text);
+    }
+}
+
+/// The newest snapshot stands for the base of an AOF, the log behind it for the rest.
+fn log_as_aof(core: &Core, text: &mut Text) {
+    let saves = &core.snapshots.facts;
+    let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
+    let is_scheduled = saves.scheduled == Some(Purpose::Rewrite);
+    text.line("aof_current_size", base + log_bytes_since_snapshot(core));
+    text.line("aof_base_size", base);
+    text.line("aof_pending_rewrite", u8::from(is_scheduled));
+    text.line("aof_buffer_length", core.replication.uncommitted_bytes());
+    text.line("aof_pending_bio_fsync", 0);
+    text.line("aof_delayed_fsync", 0);
+}
+
+fn log_bytes_since_snapshot(core: &Core) -> u64 {
+    let saved = core.snapshots.facts.log_bytes_saved;
+    core.log_written_bytes().saturating_sub(saved)
+}
+
+/// What Redis has no words for: the snapshots, and the log that they let go.
+fn snapshots(core: &Core, text: &mut Text) {
+    let saves = &core.snapshots.facts;
+    let log = core.replication.raft().status();
+    let index = |index: Option<u64>| index.map_or(-1, i128::from);
+    let error = saves.last_error.as_deref().unwrap_or_default();
+    text.line("snapshot_last_index", index(log.snapshot_index));
+    let published = saves.last_published.as_ref();
+    text.line(
+        "snapshot_last_bytes",
+        published.map_or(0, |published| published.bytes),
+    );
+    let micros = |took: Option<Duration>| took.map_or(0, |took| took.as_micros());
+    text.line(
+        "snapshot_last_write_usec",
+        micros(published.map(|published| published.wrote_in)),
+    );
+    text.line(
+        "snapshot_last_verify_usec",
+        micros(published.map(|published| published.verified_in)),
+    );
+    let losses = published.map(|published| &published.losses);
+    text.line(
+        "snapshot_beyond_stock_redis_count",
+        losses.map_or(0, Losses::count),
+    );
+    text.line(
+        "snapshot_beyond_stock_redis",
+        losses.map_or_else(String::new, Losses::in_one_line),
+    );
+    text.line("snapshot_failures", saves.ended_count - saves.saves_count);
+    text.line("snapshot_last_error", error.replace(['\r', '\n'], " "));
+    text.line(
+        "snapshot_longest_step_cpu_usec",
+        saves.longest_step.as_micros(),
+    );
+    text.line("log_purged_index", index(log.purged_index));
+    text.line("log_last_index", index(log.last_log_index));
+    text.line("log_disk_bytes", log.wal.disk_bytes);
+    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(core));
+    let Some(archive) = log.wal.archive else {
+        return;
+    };
+    let error = archive.error.unwrap_or_default();
+    text.line("log_archive_segments", archive.segments_count);
+    text.line("log_archive_bytes", archive.bytes);
+    text.line("log_archive_last_index", index(archive.last_index));
+    text.line("log_archive_waiting_segments", archive.waiting_count);
+    text.line("log_archive_last_error", error.replace(['\r', '\n'], " "));
+}
+
+/// Exports and imports that clients asked for.
+fn transfers(core: &Core, text: &mut Text) {
+    let transfers = &core.transfers;
+    let underway = transfers.underway.as_ref();
+    let path = underway.map_or_else(String::new, |(errand, _)| {
+        errand.path().display().to_string()
+    });
+    let seconds = underway.map_or(-1, |(_, since)| i128::from(since.elapsed().as_secs()));
+    text.line("transfer_in_progress", u8::from(underway.is_some()));
+    text.line("transfer_path", path);
+    text.line("transfer_time_sec", seconds);
+    imported(transfers, text);
+    match &transfers.last_export {
+        None => text.line("export_last_status", "none"),
+        Some(Err(error)) => {
+            text.line("export_last_status", "err");
+            text.line("export_last_error", error.replace(['\r', '\n'], " "));
+        }
+        Some(Ok(done)) => {
+            text.line("export_last_status", "ok");
+            text.line("export_last_path", done.path.display());
+            text.line("export_last_keys", done.keys_count);
+            text.line("export_last_bytes", done.bytes);
+            text.line("export_last_index", done.index);
+            text.line("export_last_losses_count", done.losses.count());
+            text.line("export_last_losses", done.losses.in_one_line());
+        }
+    }
+}
+
+/// How the last import ended.
+fn imported(transfers: &Transfers, text: &mut Text) {
+    text.line("import_items", transfers.items_count);
+    match &transfers.last_import {
+        None => text.line("import_last_status", "none"),
+        Some(Err(error)) => {
+            text.line("import_last_status", "err");
+            text.line("import_last_error", error.replace(['\r', '\n'], " "));
+        }
+        Some(Ok(done)) => {
+            text.line("import_last_status", "ok");
+            text.line("import_last_path", done.path.display());
+            text.line("import_last_keys", done.counts.keys);
+            text.line("import_last_commands", done.counts.commands);
+            text.line("import_last_expired", done.counts.expired);
+            text.line("import_last_skipped", done.counts.skipped);
+            text.line("import_last_digest", done.counts.digest);
+        }
+    }
+}
+
+fn loading(core: &Core, text: &mut Text) {
+    let (snapshot, replay) = (core.snapshot_share(), core.replay_share());
+    text.line("loading_start_time", core.loading.start_seconds);
+    text.line("loading_total_bytes", snapshot.total);
+    text.line("loading_rdb_used_mem", 0);
+    text.line("loading_loaded_bytes", snapshot.done);
+    text.line(
+        "loading_loaded_perc",
+        format_args!("{:.2}", snapshot.percent()),
+    );
+    text.line("loading_eta_seconds", core.loading_eta_seconds());
+    text.line("loading_log_entries", replay.done);
+    text.line("loading_log_entries_total", replay.total);
+}
+
+/// What goes over connections, and how fast.
+fn network(stats: &Stats, text: &mut Text) {
+    text.line("total_net_input_bytes", stats.traffic.received_bytes);
+    text.line("total_net_output_bytes", stats.traffic.sent_bytes);
+    text.line("total_net_repl_input_bytes", 0);
+    text.line("total_net_repl_output_bytes", 0);
+    let kib = |rate: f64| format!("{rate:.2}");
+    text.line("instantaneous_input_kbps", kib(stats.rates.received_kib()));
+    text.line("instantaneous_output_kbps", kib(stats.rates.sent_kib()));
+    text.line("instantaneous_input_repl_kbps", kib(0.0));
+    text.line("instantaneous_output_repl_kbps", kib(0.0));
+}
+
+/// `# Stats`.
+pub(crate) fn stats(core: &Core, session: &Session, text: &mut Text) {
+    let stats = &core.stats;
+    let (hits, misses) = core.keyspace.observed.lookups();
+    let counts = LeaderCounts::shown_to(core, session);
+    text.line("total_connections_received", stats.connections);
+    text.line("total_commands_processed", stats.commands);
+    text.line("instantaneous_ops_per_sec", stats.rates.commands());
+    network(stats, text);
+    text.line("rejected_connections", stats.connections_rejected);
+    for name in ["sync_full", "sync_partial_ok", "sync_partial_err"] {
+        text.line(name, 0);
+    }
+    text.line("expired_keys", counts.expired_keys);
+    text.line("expired_subkeys", counts.expired_subkeys);
+    text.line("expired_stale_perc", "0.00");
+    text.line("expired_time_cap_reached_count", 0);
+    text.line(
+        "expire_cycle_cpu_milliseconds",
+        stats.expiry_took.as_millis(),
+    );
+    text.line("evicted_keys", counts.evicted_keys);
+    text.line("evicted_clients", stats.evicted_clients);
+    text.line("total_eviction_exceeded_time", 0);
+    text.line("current_eviction_exceeded_time", 0);
+    text.line("keyspace_hits", hits);
+    text.line("keyspace_misses", misses);
+    let channels = core.pubsub.channels(ChannelKind::Plain).count();
+    text.line("pubsub_channels", channels);
+    text.line("pubsub_patterns", core.pubsub.patterns_count());
+    let shard_channels = core.pubsub.channels(ChannelKind::Shard).count();
+    text.line("pubsubshard_channels", shard_channels);
+    text.line("latest_fork_usec", 0);
+    text.line("total_forks", 0);
+    text.line("migrate_cached_sockets", 0);
+    text.line("slave_expires_tracked_keys", 0);
+    for name in [
+        "active_defrag_hits",
+        "active_defrag_misses",
+        "active_defrag_key_hits",
+        "active_defrag_key_misses",
+        "total_active_defrag_time",
+        "current_active_defrag_time",
+    ] {
+        text.line(name, 0);
+    }
+    text.line("tracking_total_keys", counts.tracking_total_keys);
+    text.line("tracking_total_items", counts.tracking_total_items);
+    text.line("tracking_total_prefixes", counts.tracking_total_prefixes);
+    text.line("unexpected_error_replies", 0);
+    text.line("total_error_replies", stats.errors_count);
+    text.line("dump_payload_sanitizations", 0);
+    text.line("total_reads_processed", stats.traffic.reads_count);
+    text.line("total_writes_processed", stats.traffic.writes_count);
+    for name in [
+        "io_threaded_reads_processed",
+        "io_threaded_writes_processed",
+        "reply_buffer_shrinks",
+        "reply_buffer_expands",
+    ] {
+        text.line(name, 0);
+    }
+    let denied = core.users.log.counts;
+    text.line("acl_access_denied_auth", denied.auth);
+    text.line("acl_access_denied_cmd", denied.command);
+    text.line("acl_access_denied_key", denied.key);
+    text.line("acl_access_denied_channel", denied.channel);
+    text.line("longest_turn_usec", stats.longest_turn_micros);
+}
+
+/// `# CPU`.
+pub(crate) fn cpu(_: &Core, _: &Session, text: &mut Text) {
+    let [process, children, thread] = process_info::cpu_times();
+    for (name, seconds) in [
+        ("used_cpu_sys", process.system),
+        ("used_cpu_user", process.user),
+        ("used_cpu_sys_children", children.system),
+        ("used_cpu_user_children", children.user),
+        ("used_cpu_sys_main_thread", thread.system),
+        ("used_cpu_user_main_thread", thread.user),
+    ] {
+        text.line(name, format_args!("{seconds:.6}"));
+    }
+}

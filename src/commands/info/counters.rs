@@ -1,0 +1,88 @@
+//! The sections of counters by name: commandstats, errorstats, latencystats, keyspace.
+
+use holdfast_engine::keyspace::DatabaseIndex;
+
+use super::sections::Text;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+
+/// `# Commandstats`: commands that were ever called.
+pub(crate) fn commands(core: &Core, _: &Session, text: &mut Text) {
+    for command in core.registry.iter() {
+        write_calls(command, text);
+        for subcommand in &command.subcommands {
+            write_calls(subcommand, text);
+        }
+    }
+}
+
+fn write_calls(command: &Registered, text: &mut Text) {
+    let calls = &command.calls;
+    let (count, micros) = (calls.count.get(), calls.micros.get());
+    let (rejected, failed) = (calls.rejected.get(), calls.failed.get());
+    if count + rejected + failed == 0 {
+        return;
+    }
+    let mean = micros as f64 / count.max(1) as f64;
+    text.line(
+        &format!("cmdstat_{}", command.full_name),
+        format_args!(
+            "calls={count},usec={micros},usec_per_call={mean:.2},rejected_calls={rejected},failed_calls={failed}"
+        ),
+    );
+}
+
+/// `# Latencystats`: percentiles of the durations of commands that were ever called.
+pub(crate) fn latencies(core: &Core, _: &Session, text: &mut Text) {
+    for command in core.registry.iter() {
+        write_percentiles(core, command, text);
+        for subcommand in &command.subcommands {
+            write_percentiles(core, subcommand, text);
+        }
+    }
+}
+
+fn write_percentiles(core: &Core, command: &Registered, text: &mut Text) {
+    let durations = &command.calls.durations;
+    let percentiles = &core.config.latency_percentiles;
+    if durations.count() == 0 || percentiles.is_empty() {
+        return;
+    }
+    let shown: Vec<_> = percentiles
+        .iter()
+        .map(|&percent| format!("p{percent}={:.3}", durations.percentile_micros(percent)))
+        .collect();
+    let name = format!("latency_percentiles_usec_{}", command.full_name);
+    text.line(&name, shown.join(","));
+}
+
+/// `# Errorstats`: error replies by their code word.
+pub(crate) fn errors(core: &Core, _: &Session, text: &mut Text) {
+    let mut errors: Vec<_> = core.stats.errors.iter().collect();
+    errors.sort_unstable();
+    for (code, count) in errors {
+        text.line(&format!("errorstat_{code}"), format_args!("count={count}"));
+    }
+}
+
+/// `# Keyspace`: databases that hold keys. Nothing is said while it is open whether what was
+/// executed is committed.
+pub(crate) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
+    if core.replication.phase() == Phase::Frozen {
+        return;
+    }
+    for number in 0..core.keyspace.databases_count() {
+        let index = DatabaseIndex(number);
+        let keys = core.keyspace.len(index);
+        if keys > 0 {
+            let expires = core.keyspace.volatile_len(index);
+            let mean_ms = core.keyspace.mean_ttl_ms(index);
+            text.line(
+                &format!("db{number}"),
+                format_args!("keys={keys},expires={expires},avg_ttl={mean_ms}"),
+            );
+        }
+    }
+}

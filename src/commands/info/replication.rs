@@ -1,0 +1,147 @@
+//! The sections about the cluster: replication, in Redis's terms, and raft.
+
+use holdfast_net::Port;
+
+use super::sections::Text;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+use crate::transfer::import::primary::LinkState;
+
+/// `# Replication`: the leader is a master, the others are its replicas.
+pub(crate) fn replication(core: &Core, session: &Session, text: &mut Text) {
+    let told = core.port_told(session);
+    let follows = core.is_shown_as_replica();
+    text.line("role", if follows { "slave" } else { "master" });
+    if follows {
+        leader(core, told, text);
+    }
+    replicas(core, told, text);
+    text.line("master_failover_state", core.failover_state());
+    text.line("master_replid", &core.run_id);
+    text.line("master_replid2", "0".repeat(40));
+    text.line("master_repl_offset", core.replication_offset());
+    text.line("second_repl_offset", -1);
+    text.line("repl_backlog_active", 0);
+    let backlog = core.config.settings.text("repl-backlog-size");
+    let backlog = String::from_utf8_lossy(backlog.unwrap_or_default());
+    text.line("repl_backlog_size", backlog);
+    text.line("repl_backlog_first_byte_offset", 0);
+    text.line("repl_backlog_histlen", 0);
+}
+
+fn leader(core: &Core, told: Port, text: &mut Text) {
+    let (address, link, silence) = core.followed(told);
+    let status = if link == LinkState::Up { "up" } else { "down" };
+    let offset = core.replication_offset();
+    text.line("master_host", address.host);
+    text.line("master_port", address.port);
+    text.line("master_link_status", status);
+    text.line("master_last_io_seconds_ago", silence.as_secs());
+    text.line(
+        "master_sync_in_progress",
+        u8::from(link == LinkState::Syncing),
+    );
+    text.line("slave_read_repl_offset", offset);
+    text.line("slave_repl_offset", offset);
+    if status == "down" {
+        text.line("master_link_down_since_seconds", silence.as_secs());
+    }
+    if let Some(error) = &core.primary.error {
+        text.line("master_link_error", error.replace(char::is_control, " "));
+    }
+    text.line("slave_priority", 100);
+    text.line("slave_read_only", 1);
+    text.line("replica_announced", 1);
+}
+
+fn replicas(core: &Core, told: Port, text: &mut Text) {
+    let replicas = core.shown_replicas(told);
+    text.line("connected_slaves", replicas.len());
+    if let Some(good) = core.good_replicas() {
+        text.line("min_slaves_good_slaves", good);
+    }
+    for (number, replica) in replicas.iter().enumerate() {
+        text.line(
+            &format!("slave{number}"),
+            format_args!(
+                "ip={},port={},state={},offset={},lag={}",
+                replica.address.host,
+                replica.address.port,
+                replica.state,
+                replica.offset,
+                replica.lag_seconds
+            ),
+        );
+    }
+}
+
+/// The word for what a node may do.
+pub(crate) const fn phase_name(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Loading => "loading",
+        Phase::Leading => "leading",
+        Phase::Frozen => "frozen",
+        Phase::Following => "following",
+    }
+}
+
+/// `# Raft`: this node in its cluster, and its log.
+pub(crate) fn raft(core: &Core, _: &Session, text: &mut Text) {
+    let raft = core.replication.raft();
+    let status = raft.status();
+    let index = |index: Option<u64>| index.map_or(-1, i128::from);
+    let ids = |ids: &[u64]| {
+        let ids: Vec<_> = ids.iter().map(u64::to_string).collect();
+        ids.join(",")
+    };
+    let lease_ms = raft
+        .lease()
+        .remaining()
+        .map_or(-1, |left| i128::try_from(left.as_millis()).unwrap_or(-1));
+    text.line("raft_node_id", status.id);
+    text.line("raft_state", format!("{:?}", status.state).to_lowercase());
+    text.line("raft_role", format!("{:?}", status.state).to_lowercase());
+    text.line("raft_phase", phase_name(core.replication.phase()));
+    text.line("raft_term", status.term);
+    text.line("raft_leader", index(status.leader));
+    text.line("raft_last_log_index", index(status.last_log_index));
+    text.line("raft_committed_index", index(status.committed_index));
+    text.line("raft_applied_index", index(status.applied_index));
+    text.line("raft_snapshot_index", index(status.snapshot_index));
+    text.line("raft_purged_index", index(status.purged_index));
+    // -1: for ever, as the only voter.
+    text.line("raft_lease_ms", lease_ms);
+    text.line("raft_voters", ids(&status.voters));
+    text.line("raft_learners", ids(&status.learners));
+    text.line("raft_batches_committed", core.replication.committed());
+    text.line(
+        "raft_uncommitted_bytes",
+        core.replication.uncommitted_bytes(),
+    );
+    for peer in &status.peers {
+        let silence_ms = peer.silence.map_or(-1, |silence| {
+            i128::try_from(silence.as_millis()).unwrap_or(-1)
+        });
+        text.line(
+            &format!("raft_peer{}", peer.id),
+            format_args!(
+                "matched={},lag_entries={},silence_ms={silence_ms}",
+                index(peer.matched_index),
+                peer.lag_entries
+            ),
+        );
+    }
+    let wal = &status.wal;
+    text.line("wal_method", wal.method);
+    text.line("wal_written_bytes", wal.written_bytes);
+    text.line("wal_syncs", wal.syncs_count);
+    text.line("wal_records", wal.records_count);
+    text.line("wal_sync_running_usec", wal.sync_running.as_micros());
+    text.line("wal_sync_last_usec", wal.sync_last.as_micros());
+    text.line("wal_sync_average_usec", wal.sync_average.as_micros());
+    text.line("wal_sync_max_usec", wal.sync_max.as_micros());
+    text.line("wal_segments", wal.segments_count);
+    text.line("wal_spares", wal.spares_count);
+    text.line("wal_disk_bytes", wal.disk_bytes);
+}

@@ -1,0 +1,53 @@
+//! Sessions that do nothing: `timeout` closes them, and the others give their buffers back. Called by `periodic`.
+//!
+//! A session is idle while nothing goes over its socket in either direction, and it does not wait for this server.
+
+use std::time::{Duration, Instant};
+
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
+
+/// How often idle sessions are looked for.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle session keeps its input buffer for so long.
+const KEEPS_INPUT: Duration = Duration::from_secs(2);
+/// Clients that speak TLS have agreed on a connection within this time, or lose it.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+impl Core {
+    /// Once a second: closes those whose time is over, and takes the input buffers of the others.
+    pub(crate) fn look_after_idle_sessions(&mut self) {
+        let now = Instant::now();
+        if now.duration_since(self.idle_checked) < IDLE_CHECK_INTERVAL {
+            return;
+        }
+        self.idle_checked = now;
+        let timeout = Duration::from_secs(self.config.timeout_seconds);
+        for session in self.sessions.iter_mut() {
+            let idle = now.duration_since(session.active);
+            if std::mem::take(&mut session.was_sent_to) || waits_for_server(session) {
+                session.attended = now;
+            }
+            let unattended = now.duration_since(session.attended);
+            let is_idle = !timeout.is_zero() && idle.min(unattended) > timeout;
+            let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
+            if is_idle || is_stranger {
+                session.closing = Closing::Now;
+                session.wake();
+            } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0
+            {
+                session.gives_input_back = true;
+                session.wake();
+            }
+        }
+    }
+}
+
+/// Whether it is this server's turn to say something. With replies that the client does not take, it is not.
+fn waits_for_server(session: &Session) -> bool {
+    let listens = !session.subscriptions.is_empty() || session.is_monitor || session.is_replica();
+    let is_owed = session.has_backlog
+        || session.out.is_holding()
+        || session.upstream.as_ref().is_some_and(|one| one.owes());
+    listens || session.blocked.is_some() || is_owed && session.out.sendable().is_empty()
+}

@@ -1,0 +1,413 @@
+//! Blocked clients. A session blocks when its command finds nothing to return. When one of its keys
+//! changes, the command runs again in the same event-loop iteration, first come first served, as in
+//! Redis. Its reply is held until commit like any other.
+//!
+//! Permissions are checked again before each attempt, because the user may have changed during the
+//! wait. The statistics record a blocked command once, when its wait ends.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use holdfast_engine::command::Group;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
+use holdfast_engine::value::ValueRef;
+use holdfast_engine::{Block, Caller, OnTimeout};
+use holdfast_resp::Reply;
+
+pub use crate::shard::blocked::BlockedKeys;
+use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
+
+use super::dispatch::{self, Refusal};
+use crate::client::forwarding::report::How;
+use crate::client::registry::{Found, Registered};
+use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
+use crate::node::core::Core;
+
+/// How often a timed-out command rechecks the leader lease.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Blocks a session on background work, such as a save. The code that finishes the work unblocks it.
+pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) {
+    let nothing = Block {
+        command: None,
+        keys: Vec::new(),
+        timeout_ms: None,
+        on_timeout: OnTimeout::Null,
+    };
+    block(core, session, nothing, arguments);
+    if let Some(blocked) = &mut session.blocked {
+        blocked.is_work = true;
+    }
+}
+
+/// Blocks a session on the keys of `block`.
+pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, arguments: &[&[u8]]) {
+    if session.blocked.is_some() {
+        return; // a retry found nothing, so the session keeps its place and deadline
+    }
+    for key in &block.keys {
+        core.keyspace.interest.register(session.database, key);
+    }
+    let wakes_on = match arguments.first() {
+        Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => WakesOn::ValueOrRemoval,
+        _ => WakesOn::Value,
+    };
+    core.blocked
+        .add(session.id, session.database, &block.keys, wakes_on);
+    let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
+    let (command, original) = match block.command {
+        Some(rewritten) => (rewritten, Some(sent)),
+        None => (sent, None),
+    };
+    session.blocked_call = BlockedCall { original, nanos: 0 };
+    session.blocked = Some(Blocked {
+        command,
+        database: session.database,
+        keys: block.keys,
+        deadline: block
+            .timeout_ms
+            .map(|ms| Instant::now() + Duration::from_millis(ms)),
+        on_timeout: block.on_timeout,
+        is_work: false,
+    });
+}
+
+impl Blocked {
+    /// Takes the command for a retry on another leader, with its timeout reduced to the remaining time.
+    pub(crate) fn take_rest(&mut self) -> OwnedCommand {
+        let mut command = std::mem::take(&mut self.command);
+        if let Some(deadline) = self.deadline
+            && let Some((at, unit)) = timeout_of(&command)
+            && let Some(word) = command.get_mut(at)
+        {
+            // A timeout of zero would mean no timeout.
+            let left = deadline.saturating_duration_since(Instant::now());
+            let ms = left.as_millis().max(1);
+            let text = match unit {
+                TimeoutUnit::Seconds => format!("{}.{:03}", ms / 1000, ms % 1000),
+                TimeoutUnit::Milliseconds => ms.to_string(),
+            };
+            *word = text.into_bytes().into();
+        }
+        command
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum TimeoutUnit {
+    Seconds,
+    Milliseconds,
+}
+
+/// The index and unit of a blocking command's timeout argument.
+fn timeout_of(command: &[Box<[u8]>]) -> Option<(usize, TimeoutUnit)> {
+    let name = command.first()?.to_ascii_lowercase();
+    match name.as_slice() {
+        b"blpop" | b"brpop" | b"brpoplpush" | b"blmove" | b"bzpopmin" | b"bzpopmax" => {
+            Some((command.len() - 1, TimeoutUnit::Seconds))
+        }
+        b"blmpop" | b"bzmpop" => Some((1, TimeoutUnit::Seconds)),
+        b"xread" | b"xreadgroup" => Some((block_of(command)?, TimeoutUnit::Milliseconds)),
+        _ => None,
+    }
+}
+
+/// The index of the BLOCK value of XREAD or XREADGROUP. Options come in any order, and a group or key may be named like
+/// an option.
+fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
+    let mut at = 1;
+    loop {
+        at += match command.get(at)?.to_ascii_lowercase().as_slice() {
+            b"block" => return Some(at + 1),
+            b"group" => 3,
+            b"count" => 2,
+            b"noack" => 1,
+            _ => return None,
+        };
+    }
+}
+
+impl Core {
+    /// Fails watches and serves blocked clients for all changed keys, including keys that serving them changes.
+    pub(crate) fn after_touch(&mut self) {
+        // Advance the clock: a key that expired during the command must not be served.
+        self.tick();
+        while self.keyspace.interest.any_touched() {
+            for (place, touch) in self.keyspace.interest.take_touched() {
+                if touch != Touch::Wake {
+                    self.touch_watched(&place, touch);
+                    self.migrations.touch(&place);
+                }
+                self.serve_waiting(&place);
+            }
+        }
+        self.flush_others();
+    }
+
+    /// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to its deletion are
+    /// retried.
+    fn serve_waiting(&mut self, place: &DatabaseKey) {
+        let (database, name) = place;
+        let key = self.keyspace.key(name);
+        let mut last = Ticket::default();
+        loop {
+            let state = match self.keyspace.stored(*database, key) {
+                Some(_) => KeyState::Exists,
+                None => KeyState::Missing,
+            };
+            let Some((ticket, id)) = self.blocked.next_after(last, place, state) else {
+                return;
+            };
+            last = ticket;
+            self.try_again(id, name);
+        }
+    }
+
+    /// Retries a blocked session's command because `key` has changed.
+    fn try_again(&mut self, id: SessionId, key: &[u8]) {
+        let Some(mut session) = self.sessions.take(id) else {
+            return;
+        };
+        // A closing session may remain to send its last replies. An element that it popped would be lost.
+        let is_ending = session.is_ending();
+        if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
+            self.try_again_with(&mut session, blocked, key);
+        }
+        self.sessions.put_back(session);
+    }
+
+    fn try_again_with(&mut self, session: &mut Session, blocked: Blocked, key: &[u8]) {
+        let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
+        let registry = Rc::clone(&self.registry);
+        let Found::Command(command) = registry.find(&arguments) else {
+            return;
+        };
+        if let Err(denied) = session.user.check(command, &arguments) {
+            if !self.is_key_ready(command, blocked.database, key) {
+                session.blocked = Some(blocked);
+                return;
+            }
+            self.log_denial(session, command, &arguments, denied);
+            dispatch::count_rejected(session, command);
+            self.refuse_blocked(session, &blocked, &Refusal::Denied(denied.text(command)));
+            return;
+        }
+        let woken_by = blocked.keys.iter().position(|known| **known == *key);
+        let caller = Caller {
+            may_block: true,
+            has_waited: true,
+            woken_by: woken_by.unwrap_or(0),
+            no_touch: session.no_touch,
+            in_script: false,
+            is_confined: false,
+        };
+        let selected = std::mem::replace(&mut session.database, blocked.database);
+        // Keep the session marked as blocked during the attempt, so that blocking again is a no-op.
+        session.blocked = Some(Blocked {
+            command: Vec::new(),
+            keys: Vec::new(),
+            ..blocked
+        });
+        let reply_before = session.out.reply.len();
+        self.replicas.unit_only_reads = false;
+        self.command_began = Instant::now();
+        let executed = dispatch::execute(self, session, command, &arguments, caller);
+        session.blocked_call.nanos += executed.nanos;
+        session.database = selected;
+        if session.out.reply.len() == reply_before {
+            session.blocked = Some(blocked);
+            self.settle_effects();
+            return;
+        }
+        session.blocked = None;
+        self.stop_waiting(session.id, &blocked);
+        let error = executed.error.map(|error| error.to_string());
+        self.record_blocked_call(session, &blocked, error.as_deref());
+        dispatch::silence(session, reply_before);
+        self.settle(session, executed.need);
+        session.wake();
+    }
+
+    /// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose group may be gone.
+    fn is_key_ready(&self, command: &Registered, database: DatabaseIndex, key: &[u8]) -> bool {
+        let stored = self.keyspace.stored(database, self.keyspace.key(key));
+        command.full_name == "xreadgroup"
+            || matches!(
+                (command.spec.group, stored.map(Entry::value)),
+                (Group::List, Some(ValueRef::List(_)))
+                    | (Group::SortedSet, Some(ValueRef::SortedSet(_)))
+                    | (Group::Stream, Some(ValueRef::Stream(_)))
+            )
+    }
+
+    /// Ends a wait with a refusal instead of running the command.
+    fn refuse_blocked(&mut self, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
+        self.stop_waiting(session.id, blocked);
+        session.blocked_call = BlockedCall::default();
+        let reply_before = session.out.reply.len();
+        dispatch::refuse(self, session, refusal);
+        dispatch::silence(session, reply_before);
+        // The reply reveals the write that ended the wait.
+        self.settle(session, self.keyspace.dirty.need_of_all());
+        session.wake();
+    }
+
+    /// Adds a command whose wait has ended to commandstats, the latency records and the slow log.
+    fn record_blocked_call(
+        &mut self,
+        session: &mut Session,
+        blocked: &Blocked,
+        error: Option<&str>,
+    ) {
+        let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
+        let sent = original.as_ref().unwrap_or(&blocked.command);
+        let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
+        let registry = Rc::clone(&self.registry);
+        let Found::Command(command) = registry.find(&arguments) else {
+            return;
+        };
+        if let Some(text) = error {
+            self.stats.count_error_for(session, text);
+        }
+        let failed = error.is_some();
+        if blocked.is_work {
+            // The call itself was recorded when the work started.
+            let failures = &command.calls.failed;
+            failures.set(failures.get() + u64::from(failed));
+            return;
+        }
+        let how = How {
+            failed,
+            ..How::default()
+        };
+        dispatch::note_run(self, session, command, &arguments, nanos, how);
+        if let Some(passed) = &session.passed {
+            passed.note_run(command, nanos, how, "");
+        }
+    }
+
+    fn stop_waiting(&mut self, id: SessionId, blocked: &Blocked) {
+        for key in &blocked.keys {
+            self.keyspace.interest.release(blocked.database, key);
+        }
+        self.blocked.remove(id, blocked.database, &blocked.keys);
+    }
+
+    /// Ends a session's wait with its command's timeout reply.
+    pub(crate) fn time_out(&mut self, session: &mut Session) {
+        let Some(mut blocked) = session.blocked.take() else {
+            return;
+        };
+        if self.replication.awaits_lease() {
+            // Another node may be the leader and have an element. Wait until the lease is renewed or lost.
+            blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
+            session.blocked = Some(blocked);
+            return;
+        }
+        self.stop_waiting(session.id, &blocked);
+        self.record_blocked_call(session, &blocked, None);
+        let reply_before = session.out.reply.len();
+        blocked.on_timeout.write(&mut session.out.reply);
+        // A timeout asserts that the keys stayed empty, so it depends on every executed write.
+        let need = self.keyspace.dirty.need_of_all();
+        let need = dispatch::refuse_if_stale(self, session, reply_before, need);
+        dispatch::silence(session, reply_before);
+        self.settle(session, need);
+    }
+
+    /// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).
+    pub(crate) fn unblock_with_error(&mut self, id: SessionId, text: &str) {
+        self.unblock(0, id, Some(text), |reply| reply.error(text));
+    }
+
+    /// Ends a session's wait with a reply that depends on no batch.
+    pub(crate) fn unblock_with(&mut self, id: SessionId, write: impl FnOnce(&mut Reply)) {
+        self.unblock_needing(0, id, write);
+    }
+
+    /// Ends a session's wait with a reply that depends on batch `need`.
+    pub(crate) fn unblock_needing(
+        &mut self,
+        need: u64,
+        id: SessionId,
+        write: impl FnOnce(&mut Reply),
+    ) {
+        self.unblock(need, id, None, write);
+    }
+
+    /// Ends a session's wait. `error` is the text of the reply if the command is to count as failed.
+    fn unblock(
+        &mut self,
+        need: u64,
+        id: SessionId,
+        error: Option<&str>,
+        write: impl FnOnce(&mut Reply),
+    ) {
+        let Some(mut session) = self.sessions.take(id) else {
+            return;
+        };
+        if let Some(blocked) = session.blocked.take() {
+            self.stop_waiting(id, &blocked);
+            self.record_blocked_call(&mut session, &blocked, error);
+            let reply_before = session.out.reply.len();
+            write(&mut session.out.reply);
+            dispatch::silence(&mut session, reply_before);
+            self.settle(&mut session, need);
+            session.wake();
+        }
+        self.sessions.put_back(session);
+    }
+
+    /// Ends a session's wait as if it had timed out (`CLIENT UNBLOCK … TIMEOUT`).
+    pub(crate) fn unblock_as_timed_out(&mut self, id: SessionId) {
+        let Some(mut session) = self.sessions.take(id) else {
+            return;
+        };
+        self.time_out(&mut session);
+        session.wake();
+        self.sessions.put_back(session);
+    }
+
+    /// Removes a session from the wait queues without a reply.
+    pub(crate) fn forget_blocked(&mut self, session: &mut Session) {
+        if let Some(blocked) = session.blocked.take() {
+            self.stop_waiting(session.id, &blocked);
+            session.blocked_call = BlockedCall::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retried_command_keeps_only_its_remaining_timeout() {
+        let rest_of = |text: &str| {
+            let mut blocked = Blocked {
+                command: text.split(' ').map(|word| word.as_bytes().into()).collect(),
+                database: DatabaseIndex(0),
+                keys: Vec::new(),
+                // Already expired, so the smallest nonzero timeout remains.
+                deadline: Some(Instant::now()),
+                on_timeout: OnTimeout::Null,
+                is_work: false,
+            };
+            let words = blocked.take_rest();
+            let words = words.iter().map(|word| String::from_utf8_lossy(word));
+            words.collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(rest_of("BLPOP a b 5"), "BLPOP a b 0.001");
+        assert_eq!(rest_of("blmpop 5 1 a LEFT"), "blmpop 0.001 1 a LEFT");
+        let read = rest_of("XREAD COUNT 1 BLOCK 500 STREAMS block 0");
+        assert_eq!(read, "XREAD COUNT 1 BLOCK 1 STREAMS block 0");
+        let group = rest_of("XREADGROUP GROUP block c BLOCK 9 STREAMS s >");
+        assert_eq!(group, "XREADGROUP GROUP block c BLOCK 1 STREAMS s >");
+        let later = rest_of("XREADGROUP NOACK BLOCK 9 GROUP block c STREAMS block >");
+        assert_eq!(
+            later,
+            "XREADGROUP NOACK BLOCK 1 GROUP block c STREAMS block >"
+        );
+        assert_eq!(rest_of("RAFT REMOVE 1"), "RAFT REMOVE 1");
+    }
+}

@@ -1,0 +1,188 @@
+//! The server's side of scripting: the two Lua VMs and the cache of compiled scripts. The sandbox
+//! is the `holdfast-lua` crate. The engine stores the source code of loaded scripts and libraries.
+//!
+//! `run` starts a script and executes its commands. `suspended` continues a long one in time
+//! slices.
+//!
+//! All effects of one script go into one batch. While a script is suspended, no other command
+//! reaches the keyspace and no batch is sealed.
+
+pub(crate) mod run;
+pub(crate) mod suspended;
+
+use std::collections::{HashMap, VecDeque};
+use std::task::Waker;
+use std::time::Duration;
+
+use holdfast_engine::scripts::{ScriptSha, ScriptStore};
+#[doc(hidden)]
+pub use holdfast_lua::Kind;
+use holdfast_lua::{FunctionRegistry, Job, Limits, Outcome, Vm};
+
+use run::ScriptFlags;
+use suspended::Suspended;
+
+use crate::client::session::SessionId;
+use crate::config::Config;
+
+/// How many scripts EVAL caches for EVALSHA. The oldest is evicted, as in Redis 7.4.
+const EVALUATED_MAX: usize = 500;
+
+/// The scripting state that is local to this node.
+#[derive(Debug, Default)]
+pub struct Scripts {
+    eval: Option<Box<Vm>>,
+    functions: Option<Box<Vm>>,
+    /// The flags of each compiled script.
+    compiled: HashMap<ScriptSha, ScriptFlags>,
+    /// The compiled scripts that came from EVAL and not from SCRIPT LOAD, oldest first, with their
+    /// sizes.
+    evaluated: VecDeque<(ScriptSha, usize)>,
+    scripts_version: u64,
+    /// Functions by name.
+    pub(crate) libraries: FunctionRegistry,
+    /// The script that has exceeded `busy-reply-threshold`, if any.
+    pub(crate) suspended: Option<Suspended>,
+    /// Wakes the task that resumes it.
+    pub(crate) waker: Option<Waker>,
+    /// Lets scripts call `noscript` commands. Set by DEBUG, for tests.
+    pub(crate) denies_nothing: bool,
+}
+
+impl Scripts {
+    /// Whether a script is suspended, so that most commands are answered with BUSY.
+    pub const fn is_busy(&self) -> bool {
+        self.suspended.is_some()
+    }
+
+    /// The kind of the suspended script, if any.
+    pub(crate) fn busy_kind(&self) -> Option<Kind> {
+        self.suspended.as_ref().map(Suspended::kind)
+    }
+
+    /// Whether a suspended script was called by this session.
+    pub(crate) fn runs_for(&self, id: SessionId) -> bool {
+        let caller = self
+            .suspended
+            .as_ref()
+            .map(|suspended| suspended.running.caller);
+        caller == Some(id)
+    }
+
+    /// Takes out the VM of this kind, or creates it.
+    pub(crate) fn take(&mut self, kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
+        let place = match kind {
+            Kind::Eval => &mut self.eval,
+            Kind::Function => &mut self.functions,
+        };
+        let vm = place.take().map_or_else(|| new_vm(kind, limits), Ok)?;
+        vm.set_limits(limits);
+        Ok(vm)
+    }
+
+    /// Returns a VM. One that failed to start is dropped, so that the next call tries again.
+    pub(crate) fn put_back(&mut self, kind: Kind, vm: Box<Vm>) {
+        if vm.has_exited() {
+            return vm.quit();
+        }
+        match kind {
+            Kind::Eval => self.eval = Some(vm),
+            Kind::Function => self.functions = Some(vm),
+        }
+    }
+
+    /// Closes the EVAL VM and drops all compiled scripts.
+    pub(crate) fn forget_compiled(&mut self) {
+        self.compiled.clear();
+        self.evaluated.clear();
+        if let Some(vm) = self.eval.take() {
+            vm.quit();
+        }
+    }
+
+    /// Closes the function VM and drops all loaded libraries.
+    pub(crate) fn forget_functions(&mut self) {
+        self.libraries.clear();
+        if let Some(vm) = self.functions.take() {
+            vm.quit();
+        }
+    }
+
+    /// Drops the compiled scripts after a replicated SCRIPT FLUSH or a snapshot install.
+    pub(crate) fn follow(&mut self, scripts_version: u64) {
+        if self.scripts_version != scripts_version {
+            self.scripts_version = scripts_version;
+            self.forget_compiled();
+        }
+    }
+
+    /// The flags of a script that is compiled.
+    pub(crate) fn flags(&self, sha: &ScriptSha) -> Option<ScriptFlags> {
+        self.compiled.get(sha).copied()
+    }
+
+    /// Compiles a script that is not compiled yet.
+    pub(crate) fn compile(
+        &mut self,
+        vm: &mut Vm,
+        sha: ScriptSha,
+        body: &[u8],
+    ) -> Result<ScriptFlags, Outcome> {
+        let flags = ScriptFlags::of_script(body);
+        let flags = flags.map_err(|error| Outcome::failed(format!("ERR {error}")))?;
+        match vm.perform(Job::Compile(sha, body.into())) {
+            Outcome::Done => {
+                self.compiled.insert(sha, flags);
+                Ok(flags)
+            }
+            failed => Err(failed),
+        }
+    }
+
+    /// Adds a script to EVAL's cache, and evicts the oldest if the cache is full.
+    pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, bytes: usize) {
+        self.evaluated.push_back((sha, bytes));
+        if self.evaluated.len() > EVALUATED_MAX
+            && let Some((oldest, _)) = self.evaluated.pop_front()
+        {
+            self.compiled.remove(&oldest);
+            vm.perform(Job::Forget(oldest));
+        }
+    }
+
+    /// Exempts a script from eviction, after SCRIPT LOAD.
+    pub(crate) fn note_loaded(&mut self, sha: &ScriptSha) {
+        self.evaluated.retain(|(evaluated, _)| evaluated != sha);
+    }
+
+    /// The number and total size of the cached scripts that are not in the store.
+    pub(crate) fn evaluated(&self, store: &ScriptStore) -> (usize, usize) {
+        let evaluated = self.evaluated.iter();
+        let unstored = evaluated.filter(|(sha, _)| store.script(sha).is_none());
+        unstored.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, sum + bytes))
+    }
+
+    /// The heap size of this kind's VM.
+    pub(crate) fn used_bytes(&self, kind: Kind) -> usize {
+        let vm = match kind {
+            Kind::Eval => &self.eval,
+            Kind::Function => &self.functions,
+        };
+        vm.as_ref().map_or(0, |vm| vm.used_bytes())
+    }
+}
+
+/// Creates a VM that [`Scripts`] does not own yet.
+pub(crate) fn new_vm(kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
+    let vm = Vm::new(kind, limits, crate::REDIS_VERSION).map(Box::new);
+    vm.map_err(|error| Outcome::failed(format!("ERR cannot start the Lua interpreter: {error}")))
+}
+
+/// The settings that the sandbox enforces.
+pub(crate) const fn sandbox_limits(config: &Config) -> Limits {
+    Limits {
+        memory_bytes_max: config.scripts.memory_bytes_max,
+        steps_max: config.scripts.steps_max,
+        load_time_max: Duration::from_millis(config.function_load_timeout_ms),
+    }
+}

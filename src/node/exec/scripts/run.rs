@@ -1,0 +1,408 @@
+//! Runs a script or function. Each command that it calls is checked, dispatched like any other, and
+//! added to the commit sequence that the script's reply waits for.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::scripts::{Header, HeaderError};
+use holdfast_engine::{Caller, CommandError, Engine};
+use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
+use holdfast_resp::Reply;
+use smallvec::SmallVec;
+
+use super::suspended::Suspended;
+use crate::client::acl::log::DenialContext;
+use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::{Session, SessionId};
+use crate::node::core::Core;
+use crate::node::exec::{blocking, dispatch};
+use crate::node::tasks::eviction;
+use crate::platform::allocator;
+use crate::shard::replication::Phase;
+use crate::transfer::import::primary::PRIMARY_DOWN;
+
+const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+const TOO_LARGE: &str =
+    "ERR the writes of this script are larger than holdfast-script-effects-max allows";
+const GROWN_TOO_MUCH: &str =
+    "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
+/// Arguments that fit on the stack.
+const ARGUMENTS_INLINE: usize = 16;
+
+/// The flags of a script or function.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ScriptFlags {
+    /// It has no shebang, so only the checks of each command apply.
+    pub is_plain: bool,
+    pub no_writes: bool,
+    pub allow_oom: bool,
+    pub allow_stale: bool,
+}
+
+impl ScriptFlags {
+    /// Parses the flags in a script's shebang.
+    ///
+    /// # Errors
+    /// The shebang is malformed or has an unknown flag.
+    pub(crate) fn of_script(body: &[u8]) -> Result<Self, HeaderError> {
+        let Some(header) = Header::read_script(body)? else {
+            return Ok(Self {
+                is_plain: true,
+                ..Self::default()
+            });
+        };
+        let words = header.flags.unwrap_or_default();
+        Self::read(&words).map_err(HeaderError::ScriptFlag)
+    }
+
+    /// Parses flag names. The error is the first unknown one.
+    pub(crate) fn read(words: &[Vec<u8>]) -> Result<Self, String> {
+        let mut flags = Self::default();
+        for word in words {
+            match word.as_slice() {
+                b"no-writes" => flags.no_writes = true,
+                b"allow-oom" => flags.allow_oom = true,
+                b"allow-stale" => flags.allow_stale = true,
+                // Without a cluster there is one slot for all.
+                b"no-cluster" | b"allow-cross-slot-keys" => {}
+                other => return Err(String::from_utf8_lossy(other).into_owned()),
+            }
+        }
+        Ok(flags)
+    }
+}
+
+/// A script or function call that is ready to start.
+pub(crate) struct Start<'a> {
+    pub kind: Kind,
+    pub vm: Box<Vm>,
+    pub job: Job,
+    /// Its name in error messages.
+    pub name: &'a str,
+    pub flags: ScriptFlags,
+    /// It was called by a `_RO` command.
+    pub is_read_only: bool,
+    /// Keys and arguments.
+    pub words: &'a [&'a [u8]],
+    /// The whole command.
+    pub command: &'a [&'a [u8]],
+    /// The batch that its text depends on.
+    pub need: u64,
+}
+
+/// The state of a running script.
+#[derive(Debug)]
+pub(crate) struct Running {
+    pub kind: Kind,
+    /// Its caller.
+    pub caller: SessionId,
+    /// The session for its commands, with its own database and protocol.
+    pub session: Session,
+    /// The batch that its reply depends on.
+    pub need: u64,
+    /// It has called a write command, so it can no longer be killed.
+    pub wrote: bool,
+    pub started: Instant,
+    is_read_only: bool,
+    allows_oom: bool,
+    is_out_of_memory: bool,
+    /// The size of the open batch when it started.
+    effects_bytes_before: usize,
+    /// Net bytes allocated by its commands: keys, effects and queued messages.
+    grown_bytes: isize,
+}
+
+/// Why [`advance`] returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Done,
+    Suspended,
+}
+
+/// Starts a script. Writes its reply, or blocks the session if the script is suspended.
+///
+/// # Errors
+/// The script failed or is not allowed to run.
+pub(crate) fn start(
+    core: &mut Core,
+    session: &mut Session,
+    start: Start<'_>,
+) -> Result<(), CommandError> {
+    session.need = session.need.max(start.need);
+    let is_out_of_memory = eviction::make_room(core) == eviction::Room::Lacking;
+    if let Err(text) = may_run(core, &start, is_out_of_memory) {
+        core.scripts.put_back(start.kind, start.vm);
+        return Err(error(Outcome::failed(text)));
+    }
+    if let Some(cacher) = &session.tracking {
+        core.declare_keys(cacher, start.command);
+    }
+    let mut running = Running {
+        kind: start.kind,
+        caller: session.id,
+        session: session.for_script(),
+        need: start.need,
+        wrote: false,
+        started: core.command_began,
+        is_read_only: start.is_read_only || start.flags.no_writes,
+        allows_oom: start.flags.allow_oom,
+        is_out_of_memory,
+        effects_bytes_before: core.replication.effects.bytes(),
+        grown_bytes: 0,
+    };
+    let mut vm = start.vm;
+    let invocation = Invocation {
+        name: start.name,
+        arguments: start.words,
+        protocol: session.out.reply.protocol(),
+        slice_ends: core.command_began + busy_threshold(core),
+    };
+    vm.start(start.job, invocation);
+    let step = advance(core, &mut vm, &mut running);
+    match step {
+        Step::Done => {
+            session.need = session.need.max(running.need);
+            let outcome = vm.outcome();
+            let result = finish(session, &vm, outcome);
+            core.scripts.put_back(running.kind, vm);
+            result
+        }
+        Step::Suspended => {
+            blocking::block_for_work(core, session, start.command);
+            let suspended = Suspended::new(vm, running, start.name, start.command);
+            core.suspend(suspended);
+            Ok(())
+        }
+    }
+}
+
+fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result<(), &'static str> {
+    let flags = start.flags;
+    if core.hides_stale_data() && !flags.allow_stale {
+        return Err(PRIMARY_DOWN);
+    }
+    if flags.is_plain {
+        return Ok(());
+    }
+    if start.is_read_only && !flags.no_writes {
+        return Err("ERR Can not execute a script with write flag using *_ro command.");
+    }
+    if !flags.no_writes {
+        core.check_writable()?;
+    }
+    if is_out_of_memory && !flags.allow_oom && !flags.no_writes {
+        return Err(OUT_OF_MEMORY);
+    }
+    Ok(())
+}
+
+/// How long a script runs before other clients get BUSY. The setting 0 means never.
+fn busy_threshold(core: &Core) -> Duration {
+    const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
+    match core.config.busy_reply_threshold_ms {
+        0 => NEVER,
+        ms => Duration::from_millis(ms).min(NEVER),
+    }
+}
+
+/// Writes the script's reply, or returns its error.
+pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result<(), CommandError> {
+    match outcome {
+        Outcome::Done | Outcome::Loaded(_) => {
+            vm.take_result(&mut session.out.reply);
+            Ok(())
+        }
+        failed @ Outcome::Failed { .. } => Err(error(failed)),
+    }
+}
+
+/// Converts a failed outcome to a command error.
+pub(crate) fn error(outcome: Outcome) -> CommandError {
+    match outcome {
+        Outcome::Failed { text, counted } => CommandError::Script {
+            text: text.into(),
+            counted,
+        },
+        Outcome::Done | Outcome::Loaded(_) => CommandError::Syntax,
+    }
+}
+
+/// Applies `rename-command`. A disabled command becomes an empty command line.
+fn as_meant<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
+    core.config.acl.renames.translate(named).unwrap_or_default()
+}
+
+/// Runs a script until it ends or its time slice does.
+pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> Step {
+    loop {
+        match vm.resume() {
+            Request::Call => running.execute(core, vm),
+            Request::Check => running.check(core, vm),
+            Request::Tick => return Step::Suspended,
+            Request::Done => return Step::Done,
+        }
+    }
+}
+
+impl Running {
+    /// Executes the command that the script has called.
+    fn execute(&mut self, core: &mut Core, vm: &Vm) {
+        let words = vm.command();
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
+        let arguments = as_meant(core, &mut named);
+        let mut reply = vm.command_reply();
+        let registry = Rc::clone(&core.registry);
+        match self.admit(core, &registry, arguments) {
+            Ok(command) => {
+                self.wrote |= command.has(Flags::WRITE);
+                let caller = Caller {
+                    no_touch: self.session.no_touch,
+                    in_script: true,
+                    ..Caller::default()
+                };
+                // Otherwise the previous command's end time is close enough, which saves a clock
+                // read.
+                if vm.take_has_computed() {
+                    core.command_began = Instant::now();
+                }
+                let bytes_before = allocated_besides(&reply);
+                std::mem::swap(&mut *reply, &mut self.session.out.reply);
+                let need = dispatch::call(core, &mut self.session, command, arguments, caller);
+                std::mem::swap(&mut *reply, &mut self.session.out.reply);
+                self.need = self.need.max(need);
+                self.grown_bytes += allocated_besides(&reply).wrapping_sub(bytes_before);
+            }
+            Err(text) => {
+                core.stats.count_error_for(&self.session, text);
+                reply.error(text);
+            }
+        }
+    }
+
+    /// Checks a script's command, in Redis's order.
+    fn admit<'r>(
+        &self,
+        core: &mut Core,
+        registry: &'r Registry,
+        arguments: &[&[u8]],
+    ) -> Result<&'r Registered, &'static str> {
+        let Found::Command(command) = registry.find(arguments) else {
+            return Err("ERR Unknown Redis command called from script");
+        };
+        let checked = self.check_command(core, command, arguments);
+        if checked.is_err() {
+            command.calls.reject();
+            if let Some(passed) = &self.session.passed {
+                passed.note_rejected(command);
+            }
+        }
+        checked.map(|()| command)
+    }
+
+    fn check_command(
+        &self,
+        core: &mut Core,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), &'static str> {
+        if !command.spec.arity.accepts(arguments.len()) {
+            return Err("ERR Wrong number of args calling Redis command from script");
+        }
+        if command.has(Flags::NO_SCRIPT) && !core.scripts.denies_nothing {
+            return Err("ERR This Redis command is not allowed from script");
+        }
+        if let Err(denied) = self.session.user.check(command, arguments) {
+            core.log_denial_in(
+                DenialContext::Script,
+                &self.session,
+                command,
+                arguments,
+                denied,
+            );
+            return Err(denied.text_in_script());
+        }
+        let writes = command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE);
+        if writes && self.is_read_only {
+            return Err("ERR Write commands are not allowed from read-only scripts.");
+        }
+        if writes && !self.wrote {
+            core.check_writable()?;
+        }
+        if core.hides_stale_data() && !command.has(Flags::STALE) {
+            return Err("ERR Can not execute the command on a stale replica");
+        }
+        let needs_memory = command.has(Flags::DENY_OOM) && !self.allows_oom;
+        if needs_memory && self.is_out_of_memory && !self.wrote {
+            return Err(OUT_OF_MEMORY);
+        }
+        self.check_size(core, command, arguments)?;
+        if core.replication.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
+            return Err("CLUSTERDOWN this node does not lead any more");
+        }
+        Ok(())
+    }
+
+    /// Checks the limits on effects and on memory growth. A command cannot be undone, so the last one
+    /// admitted may overshoot. Earlier writes stay, as after any other script error.
+    fn check_size(
+        &self,
+        core: &Core,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), &'static str> {
+        let (limits, effects) = (&core.config.scripts, &core.replication.effects);
+        let mut grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
+        if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
+            let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
+            let written_bytes = effects.bytes().saturating_sub(self.effects_bytes_before);
+            if written_bytes + bytes > limits.effects_bytes_max {
+                return Err(TOO_LARGE);
+            }
+            grown_bytes += effects
+                .growth_for(arguments)
+                .min(2 * (written_bytes + bytes));
+        }
+        if grown_bytes > core.config.script_growth_bytes_max {
+            return Err(GROWN_TOO_MUCH);
+        }
+        Ok(())
+    }
+
+    /// Answers `redis.acl_check_cmd`.
+    fn check(&self, core: &Core, vm: &Vm) {
+        let words = vm.command();
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
+        let arguments = as_meant(core, &mut named);
+        let permission = match core.registry.find(arguments) {
+            Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
+            Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
+        };
+        vm.set_permission(permission);
+    }
+}
+
+/// The bytes that this thread has allocated, without the reply, which has its own limit.
+fn allocated_besides(reply: &Reply) -> isize {
+    allocator::thread_bytes().wrapping_sub_unsigned(reply.capacity())
+}
+
+/// Applies and logs a change to the stored scripts, libraries or users. Returns its batch.
+///
+/// # Errors
+/// The effect failed.
+pub(crate) fn record(core: &mut Core, command: &[&[u8]]) -> Result<u64, CommandError> {
+    let Some((handler, skip)) = core.engine_table.find(command) else {
+        return Err(CommandError::Syntax);
+    };
+    let mut engine = Engine {
+        keyspace: &mut core.keyspace,
+        effects: &mut core.replication.effects,
+    };
+    let mut reply = Reply::default();
+    let database = DatabaseIndex::default();
+    let caller = Caller::default();
+    let outcome = engine.execute(handler, command, skip, database, caller, &mut reply);
+    outcome.error.map_or(Ok(outcome.need), Err)
+}

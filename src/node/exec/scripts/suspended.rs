@@ -1,0 +1,174 @@
+//! A script that has exceeded `busy-reply-threshold`. It continues in time slices. Between them the
+//! server answers BUSY and handles SCRIPT KILL, FUNCTION KILL and SHUTDOWN NOSAVE.
+//!
+//! The batch with the script's effects stays open until the script ends, and the leader's clock is
+//! frozen.
+
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use holdfast_lua::{Kind, Vm};
+use holdfast_net::Stream;
+
+use super::run::{self, Running, Step, advance};
+use crate::client::session::{OwnedCommand, Session};
+use crate::commands::transactions::{self, Rest};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::dispatch;
+
+/// How long a suspended script runs before the sockets are served again.
+const SLICE: Duration = Duration::from_millis(5);
+const KILLED: &str = "ERR Script killed by user with SCRIPT KILL.";
+
+/// A script between two slices.
+#[derive(Debug)]
+pub(crate) struct Suspended {
+    vm: Box<Vm>,
+    pub(crate) running: Running,
+    /// The script's or function's name.
+    pub(crate) name: String,
+    /// The command that called it.
+    pub(crate) command: OwnedCommand,
+    /// The transaction that it is part of.
+    rest: Option<Rest>,
+    stream: Rc<Stream>,
+}
+
+impl Suspended {
+    pub(super) fn new(vm: Box<Vm>, running: Running, name: &str, command: &[&[u8]]) -> Self {
+        Self {
+            vm,
+            stream: Rc::clone(&running.session.stream),
+            running,
+            name: name.to_owned(),
+            command: command.iter().map(|&word| word.into()).collect(),
+            rest: None,
+        }
+    }
+
+    /// Whether it is a script or a function.
+    pub(crate) const fn kind(&self) -> Kind {
+        self.running.kind
+    }
+
+    /// Sets the rest of the transaction, which continues when the script ends.
+    pub(crate) fn is_followed_by(&mut self, rest: Rest) {
+        self.rest = Some(rest);
+    }
+
+    /// Makes it fail at its next step.
+    pub(crate) fn kill(&self) {
+        self.vm.abort(KILLED);
+    }
+}
+
+impl Core {
+    /// Parks a script until its next time slice.
+    pub(super) fn suspend(&mut self, suspended: Suspended) {
+        self.replication.hold_open();
+        self.scripts.suspended = Some(suspended);
+        if let Some(waker) = self.scripts.waker.take() {
+            waker.wake();
+        }
+    }
+
+    /// Runs the suspended script for one slice. Returns whether a script is still suspended.
+    fn go_on(&mut self) -> bool {
+        let Some(mut suspended) = self.scripts.suspended.take() else {
+            return false;
+        };
+        suspended.vm.set_slice_end(Instant::now() + SLICE);
+        match advance(self, &mut suspended.vm, &mut suspended.running) {
+            Step::Suspended => self.scripts.suspended = Some(suspended),
+            Step::Done => self.end_suspended(suspended),
+        }
+        self.scripts.is_busy()
+    }
+
+    fn end_suspended(&mut self, suspended: Suspended) {
+        self.replication.let_close();
+        self.tick();
+        self.command_began = Instant::now();
+        let Suspended {
+            vm,
+            running,
+            rest,
+            stream,
+            ..
+        } = suspended;
+        let user = Rc::clone(&running.session.user);
+        let present = self.sessions.take(running.caller);
+        let is_present = present.is_some();
+        let mut session =
+            present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
+        self.forget_blocked(&mut session);
+        let reply_before = session.out.reply.len();
+        if let Some(rest) = &rest {
+            session.out.reply.raw(&rest.partial);
+        }
+        let outcome = vm.outcome();
+        if let Err(error) = run::finish(&mut session, &vm, outcome) {
+            session.out.reply.error(error.to_string());
+            self.stats.count_error_of(&error);
+        }
+        self.scripts.put_back(running.kind, vm);
+        session.need = 0;
+        let mut need = running.need;
+        if let Some(mut rest) = rest {
+            rest.need = rest.need.max(need);
+            transactions::go_on(self, &mut session, rest, reply_before);
+            need = std::mem::take(&mut session.need);
+        }
+        if is_present {
+            let need = dispatch::refuse_if_stale(self, &mut session, reply_before, need);
+            dispatch::finish(self, &mut session, reply_before, need);
+            session.wake();
+            self.sessions.put_back(session);
+        } else {
+            self.settle_effects();
+        }
+        if self.keyspace.interest.any_touched() && !self.scripts.is_busy() {
+            self.after_touch();
+        }
+        self.wake_closer();
+    }
+
+    /// Kills the suspended script, because the keyspace it ran on was replaced.
+    pub(crate) fn drop_suspended(&mut self) {
+        while let Some(suspended) = &self.scripts.suspended {
+            suspended.kill();
+            self.go_on();
+        }
+    }
+}
+
+/// The task that resumes suspended scripts.
+pub(crate) async fn go_on(shared: Shared) {
+    loop {
+        wait_for_one(&shared).await;
+        while goes_on(&shared) {
+            // Tokio's `yield_now` also polls the sockets before this task runs again.
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Runs the suspended script for one slice. Returns whether it needs another.
+fn goes_on(shared: &Shared) -> bool {
+    let mut core = shared.borrow_mut();
+    !core.is_draining && core.go_on()
+}
+
+/// Waits until a script is suspended.
+async fn wait_for_one(shared: &Shared) {
+    std::future::poll_fn(|context: &mut Context<'_>| {
+        let mut core = shared.borrow_mut();
+        if !core.is_draining && core.scripts.is_busy() {
+            return Poll::Ready(());
+        }
+        core.scripts.waker = Some(context.waker().clone());
+        Poll::Pending
+    })
+    .await;
+}

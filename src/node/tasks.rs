@@ -1,0 +1,4 @@
+//! DOC
+
+pub mod eviction;
+pub(crate) mod expiry;

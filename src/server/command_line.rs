@@ -1,0 +1,24 @@
+//! Parses the server's command line. `holdfast_config` does the work; this module tells it the version and the command names.
+
+use std::ffi::OsString;
+
+use holdfast_config::start::{self, Program, Start, StartError};
+
+use crate::REDIS_VERSION;
+use crate::client::registry::Registry;
+
+/// Parses the arguments (without the program name) and the configuration file that they name.
+///
+/// # Errors
+/// An argument or a line of the file is invalid.
+pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
+    let version = env!("CARGO_PKG_VERSION");
+    let program = Program {
+        version: format!("holdfast {version} (speaks Redis {REDIS_VERSION})\n"),
+        commands: Registry::new()
+            .iter()
+            .map(|command| command.spec.name)
+            .collect(),
+    };
+    start::start(arguments, &program)
+}

@@ -1,0 +1,238 @@
+//! The other nodes: what the options say of them, and how the data directory comes to belong to a cluster.
+
+use std::io;
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+use holdfast_config::Config;
+use holdfast_config::nodes::{PEER_PORT_OFFSET, parse_list, read_port};
+use holdfast_engine::commands::CommandTable;
+use holdfast_engine::replay::check_entry;
+use holdfast_net::bind::{BindError, listen_on_all};
+use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
+use holdfast_net::{Address, Port};
+use holdfast_raft::{
+    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, TcpAccept, TcpDial,
+};
+use tracing::warn;
+
+use crate::shard::clock::wall_ms;
+use crate::storage::identity::Identity;
+use crate::storage::snapshot;
+
+/// What is wrong with a password in a cluster that [`is_open_to_peers`].
+pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but whoever reaches the peer port would need none: set `cluster-secret`, the same on all nodes";
+
+/// Whether anybody who reaches the peer port is taken for a node, and may name any user.
+pub(crate) fn is_open_to_peers(config: &Config) -> bool {
+    !config.cluster.is_empty() && config.cluster_secret.is_empty() && !config.tls.is_between_nodes()
+}
+
+/// Whether the options ask clients for a password.
+fn has_password(config: &Config) -> bool {
+    !config.passwords.is_empty() || config.acl.file.is_some() || !config.acl.user_lines.is_empty()
+}
+
+/// The port for peers of the node that these options describe.
+fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
+    if config.peer_port > 0 {
+        return Some(config.peer_port);
+    }
+    listed_peer_port(own)
+}
+
+fn listed_peer_port(listed: &Listed) -> Option<u16> {
+    read_port(listed.peer_address.rsplit(':').next()?)
+}
+
+fn list_by(config: &Config, offset: i32) -> Result<Vec<Listed>, String> {
+    let text = config.settings.text("cluster").unwrap_or_default();
+    parse_list(&String::from_utf8_lossy(text), offset)
+}
+
+/// How far above the clients' port a peer port lies that is not named. Where the entry of this node, `id`, names none, its
+/// `peer-port` says that for all.
+pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
+    let own_port_by = |offset| {
+        listed_peer_port(
+            list_by(config, offset)
+                .ok()?
+                .iter()
+                .find(|listed| listed.id == id)?,
+        )
+    };
+    let is_named = own_port_by(0) == own_port_by(-1);
+    match own_port_by(0) {
+        Some(port) if config.peer_port > 0 && !is_named => {
+            i32::from(config.peer_port) - i32::from(port)
+        }
+        _ => PEER_PORT_OFFSET,
+    }
+}
+
+/// What `raft/` is told of the other nodes; `None` if the options name none.
+///
+/// # Errors
+/// The options contradict each other, or the address for peers is taken.
+pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerOptions>, String> {
+    if config.cluster.is_empty() {
+        return Ok(None);
+    }
+    let mut list = list_by(config, peer_port_offset(config, identity.node_id))?;
+    let own = list
+        .iter()
+        .find(|listed| listed.id == identity.node_id)
+        .ok_or_else(|| {
+            format!(
+                "`cluster` lists all nodes, but not this one, which is node {}",
+                identity.node_id
+            )
+        })?;
+    let port = peer_port(config, own).ok_or("this node's peer port is unknown; set `peer-port`")?;
+    if is_open_to_peers(config) && has_password(config) {
+        return Err(OPEN_TO_PEERS.to_owned());
+    }
+    let listeners = listen(config, port)?;
+    if config.cluster_secret.is_empty() && !listeners.iter().all(listener_is_local) {
+        warn!(
+            "`cluster-secret` is empty: whoever reaches the peer port {port} can become a part of this cluster; \
+             set the same secret on all nodes"
+        );
+    }
+    if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
+        own.client_address = announced(config, &own.client_address);
+        check_announced(config, &own.client_address);
+    }
+    let sockets = TcpAccept(listeners);
+    let (accept, dial): (Arc<dyn Accept>, Arc<dyn Dial>) = if config.tls.is_between_nodes() {
+        // Two threads: a new leader connects to its followers while all of their clients connect to it.
+        let start = || {
+            HandshakeThread::start()
+                .map_err(|error| format!("cannot start a thread for TLS: {error}"))
+        };
+        let accept = TlsAccept {
+            sockets: Arc::new(sockets),
+            credentials: config.tls.credentials.clone(),
+            handshakes: start()?,
+        };
+        let dial = TlsDial {
+            credentials: config.tls.credentials.clone(),
+            handshakes: start()?,
+        };
+        (Arc::new(accept), Arc::new(dial))
+    } else {
+        (Arc::new(sockets), Arc::new(TcpDial))
+    };
+    Ok(Some(PeerOptions {
+        list,
+        may_form: !config.once.rejoin,
+        secret: config.cluster_secret.clone().into_bytes(),
+        belonging: belonging(&config.dir, identity),
+        accept: Some(accept),
+        dial,
+        seed: identity.hash_seed,
+        dir: config.dir.clone(),
+        check_payload,
+        snapshots: snapshot::SENT_FILES,
+        transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
+        clocks: PeerClocks::new(wall_ms),
+    }))
+}
+
+/// Whether a leader may put this into this node's log: see [`check_entry`]. Runs on the raft thread.
+///
+/// # Errors
+/// It could not be replayed.
+pub fn check_payload(payload: &Bytes) -> io::Result<()> {
+    static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
+    check_entry(&TABLE, payload).map_err(io::Error::other)
+}
+
+/// Warns of an address that clients would follow in vain.
+fn check_announced(config: &Config, address: &str) {
+    let told = Address::parse(address, Port::Plain).port;
+    if config.announced.port == 0 && ![config.port, config.tls.port].contains(&told) {
+        warn!(
+            port = config.port,
+            "clients are told to find this node at {address}, where it does not listen; correct `cluster`, or set `announce-port` \
+             if connections are passed on from there"
+        );
+    }
+}
+
+/// Where clients are told to find this node: what is announced before what the list says.
+fn announced(config: &Config, listed: &str) -> String {
+    let (host, _) = listed.rsplit_once(':').unwrap_or((listed, ""));
+    let host = if config.announced.host.is_empty() {
+        host
+    } else {
+        &config.announced.host
+    };
+    let [plain, tls] = [Port::Plain, Port::Tls].map(|told| Address::parse(listed, told).port);
+    let told_plain = config.advertised_port(Port::Plain, plain);
+    // One port in the list is that of all clients.
+    let told_tls = config.advertised_port(Port::Tls, if tls == plain { told_plain } else { tls });
+    match told_plain == told_tls {
+        true => format!("{host}:{told_plain}"),
+        false => format!("{host}:{told_plain}/{told_tls}"),
+    }
+}
+
+fn listen(config: &Config, port: u16) -> Result<Vec<TcpListener>, String> {
+    let listeners = listen_on_all(&config.bind, port, config.tcp_backlog).map_err(
+        |BindError { address, source }| format!("cannot listen for peers on {address}: {source}"),
+    )?;
+    if listeners.is_empty() {
+        return Err(format!(
+            "cannot listen for peers at port {port} of any address of `bind`"
+        ));
+    }
+    Ok(listeners)
+}
+
+fn listener_is_local(listener: &TcpListener) -> bool {
+    listener
+        .local_addr()
+        .is_ok_and(|address| address.ip().is_loopback())
+}
+
+fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
+    let (dir, identity) = (dir.to_owned(), identity.clone());
+    let cluster = identity.cluster_id.map(|id| ClusterId {
+        id,
+        seed: identity.hash_seed,
+    });
+    let persist = move |cluster: &ClusterId| {
+        let joined = Identity {
+            cluster_id: Some(cluster.id),
+            hash_seed: cluster.seed,
+            ..identity.clone()
+        };
+        joined.store(&dir).map_err(io::Error::other)
+    };
+    Arc::new(Belonging::new(cluster, Box::new(persist)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_announced_comes_before_what_is_listed() {
+        let mut config = Config::default();
+        let told = |config: &Config, listed| announced(config, listed);
+        (config.port, config.tls.port) = (6379, 6380);
+        assert_eq!(told(&config, "[::1]:6379/6380"), "[::1]:6379/6380");
+        config.announced.port = 16_379;
+        assert_eq!(told(&config, "a:6379/6380"), "a:16379/6380");
+        assert_eq!(told(&config, "a:6379"), "a:16379");
+        config.announced.host = "b".to_owned();
+        config.announced.tls_port = 16_380;
+        assert_eq!(told(&config, "a:6379"), "b:16379/16380");
+        // Where all use TLS there is one port.
+        (config.port, config.announced.tls_port) = (0, 0);
+        assert_eq!(told(&config, "a:6380"), "b:16379");
+    }
+}

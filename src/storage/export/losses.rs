@@ -1,0 +1,148 @@
+//! What other servers lack of what is kept here (RULES.md 22). Snapshots count it for stock Redis, which
+//! they are written for; exports for the server that they are for.
+//!
+//! Always holds: each loss is counted, and the first few keys that it concerns are named.
+
+use std::collections::BTreeMap;
+
+use holdfast_config::ExportTarget;
+use holdfast_engine::saved::Beyond;
+use holdfast_formats::rdb::FileVersion;
+
+/// So many keys of one loss are named.
+const NAMED_KEYS_MAX: usize = 10;
+/// A longer name of a key is cut.
+const NAME_BYTES_MAX: usize = 100;
+
+/// The RDB version that the target loads.
+pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
+    match target {
+        ExportTarget::Redis7_0 => FileVersion::Redis(10),
+        ExportTarget::Redis7_4 | ExportTarget::Redis8 | ExportTarget::Stack => {
+            FileVersion::Redis(12)
+        }
+    }
+}
+
+/// Whether the target can store this kind of data.
+pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
+    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack};
+    match (target, beyond) {
+        (Redis7_0, _) | (Redis7_4, Beyond::Bloom | Beyond::TimeSeries) => false,
+        (Redis7_4, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
+    }
+}
+
+/// One kind of loss.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Loss {
+    /// What is lost.
+    pub name: &'static str,
+    /// How many keys, or other things, it concerns.
+    pub count: u64,
+    /// The first keys, readable.
+    pub keys: Vec<String>,
+}
+
+impl Loss {
+    /// The keys that are named, in one line.
+    #[must_use]
+    pub fn named(&self) -> String {
+        self.keys.join(" ")
+    }
+}
+
+/// All that is lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Losses(BTreeMap<&'static str, Loss>);
+
+impl Losses {
+    /// Counts a key.
+    pub(crate) fn add(&mut self, beyond: Beyond, key: &[u8]) {
+        let loss = self.entry(name_of(beyond));
+        loss.count += 1;
+        if loss.keys.len() < NAMED_KEYS_MAX {
+            let shown = key.get(..NAME_BYTES_MAX).unwrap_or(key);
+            loss.keys.push(shown.escape_ascii().to_string());
+        }
+    }
+
+    /// Counts what stands beside the keys.
+    pub(crate) fn add_beside(&mut self, name: &'static str, count: u64) {
+        if count > 0 {
+            self.entry(name).count += count;
+        }
+    }
+
+    fn entry(&mut self, name: &'static str) -> &mut Loss {
+        self.0.entry(name).or_insert(Loss {
+            name,
+            count: 0,
+            keys: Vec::new(),
+        })
+    }
+
+    /// Each kind.
+    pub fn iter(&self) -> impl Iterator<Item = &Loss> {
+        self.0.values()
+    }
+
+    /// How many keys, or other things, are concerned.
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.iter().map(|loss| loss.count).sum()
+    }
+
+    /// All of it in one line, for INFO.
+    #[must_use]
+    pub fn in_one_line(&self) -> String {
+        let parts = self.iter().map(|loss| {
+            let (name, count, keys) = (loss.name, loss.count, loss.named());
+            format!("{name}={count} {keys}").trim_end().to_owned()
+        });
+        parts.collect::<Vec<_>>().join("; ")
+    }
+}
+
+const fn name_of(beyond: Beyond) -> &'static str {
+    match beyond {
+        Beyond::FieldDeadlines => "deadlines of hash fields",
+        Beyond::Bloom => "Bloom filters",
+        Beyond::TimeSeries => "time series",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn losses_name_the_first_keys_and_count_all() {
+        let mut losses = Losses::default();
+        for number in 0..12 {
+            losses.add(Beyond::Bloom, format!("key {number}\n").as_bytes());
+        }
+        losses.add(Beyond::FieldDeadlines, b"hash");
+        losses.add_beside("ACL users", 0);
+        let named: Vec<String> = (0..10).map(|number| format!("key {number}\\n")).collect();
+        let expected = format!(
+            "Bloom filters=12 {}; deadlines of hash fields=1 hash",
+            named.join(" ")
+        );
+        assert_eq!(losses.in_one_line(), expected);
+        assert_eq!(losses.count(), 13);
+    }
+
+    #[test]
+    fn each_target_keeps_what_it_has() {
+        let kept = |name: &[u8]| {
+            let target = ExportTarget::of_name(name).expect("a target");
+            [Beyond::FieldDeadlines, Beyond::Bloom, Beyond::TimeSeries].map(|it| keeps(target, it))
+        };
+        assert_eq!(kept(b"7.0"), [false, false, false]);
+        assert_eq!(kept(b"7.4"), [true, false, false]);
+        assert_eq!(kept(b"8"), [true, true, true]);
+        assert_eq!(kept(b"STACK"), [true, true, true]);
+        assert_eq!(ExportTarget::of_name(b"6"), None);
+    }
+}

@@ -1,0 +1,432 @@
+//! Who a data directory belongs to: written once, checked at every start. A directory that holds
+//! a log but no identity, or a damaged one, is refused: it is never taken for a new one (P4).
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+use crate::storage::marker::Mark;
+
+const FILE: &str = "identity";
+const TEMPORARY: &str = "identity.new";
+const MAGIC: &str = "holdfast-identity";
+const VERSION: &str = "1";
+
+/// The prefix of the folders that `--rejoin` moves the node's files to.
+pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
+
+/// What a data directory is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// This node's id in its cluster.
+    pub node_id: u64,
+    /// Random per data directory; every segment of its log carries it.
+    pub log_id: [u8; 16],
+    /// The seed of the keyspace's hash: part of the replicated state.
+    pub hash_seed: u64,
+    /// The cluster that it belongs to, once it does.
+    pub cluster_id: Option<[u8; 16]>,
+    /// The cluster that it belonged to before a new one was forced.
+    pub former_cluster_id: Option<[u8; 16]>,
+}
+
+/// Whose log and snapshots these are: one node's, or a cluster's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Owner {
+    /// The data directory's own log.
+    pub log_id: [u8; 16],
+    /// The cluster that it belongs to.
+    pub cluster_id: Option<[u8; 16]>,
+    /// The cluster that it belonged to before: its snapshots are still this node's.
+    pub former_cluster_id: Option<[u8; 16]>,
+}
+
+impl Owner {
+    /// What a new snapshot is marked with: all members of a cluster take each other's.
+    pub fn name(&self) -> [u8; 16] {
+        self.cluster_id.unwrap_or(self.log_id)
+    }
+
+    /// Whether a snapshot with this mark stands for the log. One may be older than the cluster.
+    pub fn has_name(&self, name: [u8; 16]) -> bool {
+        name == self.log_id || [self.cluster_id, self.former_cluster_id].contains(&Some(name))
+    }
+}
+
+/// Why a data directory cannot be used.
+#[derive(Debug, Error)]
+pub enum IdentityError {
+    /// The operating system refused.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    Io {
+        /// What was being done.
+        doing: &'static str,
+        /// To which file.
+        path: PathBuf,
+        /// Why not.
+        source: io::Error,
+    },
+    /// The identity cannot be read.
+    #[error("{} is damaged: {expected} expected in line {line}, found {found:?}; restore the file or the whole directory from a copy", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// The line, from 1.
+        line: usize,
+        /// What should stand there.
+        expected: &'static str,
+        /// What stands there.
+        found: String,
+    },
+    /// The directory is another node's.
+    #[error("{} belongs to node {found}, not to node {expected} (node-id)", path.display())]
+    OtherNode {
+        /// The file.
+        path: PathBuf,
+        /// What the options say.
+        expected: u64,
+        /// What the file says.
+        found: u64,
+    },
+    /// A process serves it.
+    #[error("{} is in use by another process", .0.display())]
+    InUse(PathBuf),
+    /// A new directory is not empty: another server's data is in it.
+    #[error("{} holds data of another server ({found}): add `--import {}` to load it, or name another directory with `--dir`", .dir.display(), .dir.display())]
+    Foreign {
+        /// The directory.
+        dir: PathBuf,
+        /// What gave it away.
+        found: String,
+    },
+    /// There is data without an identity.
+    #[error("{} holds a log but no identity file: it is not taken for an empty directory; restore `{FILE}` from a copy", .0.display())]
+    Missing(PathBuf),
+}
+
+/// Whether a file in the data directory is the identity, judged by its name.
+pub(crate) fn is_own_name(name: &str) -> bool {
+    [FILE, TEMPORARY].contains(&name)
+}
+
+/// Refuses a new data directory that holds files that Redis or Valkey would load: the operator expects those data to be served.
+/// After `--rejoin` the directory is not new, although it has no identity.
+///
+/// # Errors
+/// `Foreign`, or the directory cannot be read.
+pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
+    if !dir.exists() || dir.join(FILE).exists() || Mark::REJOINED.is_set(dir) {
+        return Ok(());
+    }
+    let is_data = |path: &Path| {
+        let extension = path.extension().and_then(|extension| extension.to_str());
+        matches!(extension, Some("rdb" | "aof" | "manifest"))
+    };
+    let entries = |dir: &Path| -> io::Result<Vec<PathBuf>> {
+        let paths = fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
+        paths.collect()
+    };
+    for path in entries(dir).map_err(failed("read", dir))? {
+        let holds_data = if !path.is_dir() {
+            is_data(&path)
+        } else if is_set_aside(&path) || path.ends_with("lost+found") {
+            false
+        } else {
+            match entries(&path) {
+                Ok(inner) => inner.iter().any(|inner| is_data(inner)),
+                // Another user's folder is none of our business, unless it has the name of Redis's.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    path.ends_with("appendonlydir")
+                }
+                Err(error) => return Err(failed("read", &path)(error)),
+            }
+        };
+        if holds_data {
+            let found = path.file_name().unwrap_or_default();
+            return Err(IdentityError::Foreign {
+                dir: dir.to_owned(),
+                found: found.to_string_lossy().into_owned(),
+            });
+        }
+    }
+    Ok(())
+}
+
+impl Identity {
+    /// Whether a directory has one.
+    pub(crate) fn exists(dir: &Path) -> bool {
+        dir.join(FILE).exists()
+    }
+
+    /// Whose log it is.
+    pub fn owner(&self) -> Owner {
+        Owner {
+            log_id: self.log_id,
+            cluster_id: self.cluster_id,
+            former_cluster_id: self.former_cluster_id,
+        }
+    }
+
+    /// Reads the identity of a data directory; makes one for a new directory. `node_id` is what the options say, if anything.
+    ///
+    /// # Errors
+    /// See [`IdentityError`]; nothing was changed.
+    pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
+        match Self::load(dir, node_id)? {
+            Some(identity) => Ok(identity),
+            None => Self::create(dir, node_id.unwrap_or(1)),
+        }
+    }
+
+    /// The same, but `None` for a directory that has none.
+    pub(crate) fn load(dir: &Path, node_id: Option<u64>) -> Result<Option<Self>, IdentityError> {
+        let path = dir.join(FILE);
+        let identity = match fs::read_to_string(&path) {
+            Ok(text) => Self::parse(&text, &path)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(failed("read", &path)(error)),
+        };
+        match node_id {
+            Some(expected) if expected != identity.node_id => Err(IdentityError::OtherNode {
+                path,
+                expected,
+                found: identity.node_id,
+            }),
+            _ => Ok(Some(identity)),
+        }
+    }
+
+    fn create(dir: &Path, node_id: u64) -> Result<Self, IdentityError> {
+        if dir.join("wal").exists() {
+            return Err(IdentityError::Missing(dir.to_owned()));
+        }
+        let mut log_id = [0; 16];
+        let (high, low) = log_id.split_at_mut(8);
+        high.copy_from_slice(&random_u64().to_le_bytes());
+        low.copy_from_slice(&random_u64().to_le_bytes());
+        let identity = Self {
+            node_id,
+            log_id,
+            hash_seed: random_u64(),
+            cluster_id: None,
+            former_cluster_id: None,
+        };
+        identity.store(dir)?;
+        Ok(identity)
+    }
+
+    /// Leaves the cluster: once this is stored, the next one will be a new one.
+    pub(crate) fn leave_cluster(&mut self) {
+        self.former_cluster_id = self.cluster_id.take().or(self.former_cluster_id);
+    }
+
+    /// Makes this the directory's identity, durably.
+    ///
+    /// # Errors
+    /// The operating system refused; then the directory has the identity that it had.
+    pub(crate) fn store(&self, dir: &Path) -> Result<(), IdentityError> {
+        let temporary = dir.join(TEMPORARY);
+        let mut file = File::create(&temporary).map_err(failed("create", &temporary))?;
+        file.write_all(self.text().as_bytes())
+            .map_err(failed("write", &temporary))?;
+        file.sync_all().map_err(failed("sync", &temporary))?;
+        fs::rename(&temporary, dir.join(FILE)).map_err(failed("rename", &temporary))?;
+        sync_directory(dir).map_err(failed("sync", dir))
+    }
+
+    fn text(&self) -> String {
+        let log_id = hex(&self.log_id);
+        let mut body = format!(
+            "{MAGIC} {VERSION}\nnode-id {}\nlog-id {log_id}\nhash-seed {:016x}\n",
+            self.node_id, self.hash_seed
+        );
+        if let Some(cluster_id) = &self.cluster_id {
+            body.push_str(&format!("cluster-id {}\n", hex(cluster_id)));
+        }
+        if let Some(former) = &self.former_cluster_id {
+            body.push_str(&format!("former-cluster-id {}\n", hex(former)));
+        }
+        let checksum = crc32fast::hash(body.as_bytes());
+        format!("{body}crc32 {checksum:08x}\n")
+    }
+
+    fn parse(text: &str, path: &Path) -> Result<Self, IdentityError> {
+        let damaged = |line: usize, expected| IdentityError::Damaged {
+            path: path.to_owned(),
+            line,
+            expected,
+            found: text.lines().nth(line - 1).unwrap_or_default().to_owned(),
+        };
+        let value = |line: usize, name: &str| {
+            text.lines()
+                .nth(line - 1)?
+                .strip_prefix(name)?
+                .strip_prefix(' ')
+        };
+        let version = value(1, MAGIC).filter(|version| *version == VERSION);
+        version.ok_or_else(|| damaged(1, "this file's name and version 1"))?;
+        let node_id = value(2, "node-id").and_then(|text| text.parse().ok());
+        let log_id = value(3, "log-id").and_then(parse_hex);
+        let hash_seed = value(4, "hash-seed").and_then(|text| u64::from_str_radix(text, 16).ok());
+        let identity = Self {
+            node_id: node_id.ok_or_else(|| damaged(2, "the node's id"))?,
+            log_id: log_id.ok_or_else(|| damaged(3, "the log's id"))?,
+            hash_seed: hash_seed.ok_or_else(|| damaged(4, "the seed of the hash"))?,
+            cluster_id: value(5, "cluster-id").and_then(parse_hex),
+            former_cluster_id: [5, 6]
+                .iter()
+                .find_map(|line| value(*line, "former-cluster-id"))
+                .and_then(parse_hex),
+        };
+        if identity.text() == text {
+            Ok(identity)
+        } else {
+            Err(damaged(5, "the checksum of the lines above"))
+        }
+    }
+}
+
+fn hex(bytes: &[u8; 16]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Whether a file of the data directory is what an earlier `--rejoin` has put aside.
+fn is_set_aside(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes()
+        .starts_with(SET_ASIDE_PREFIX.as_bytes())
+}
+
+pub(crate) fn parse_hex(text: &str) -> Option<[u8; 16]> {
+    let number = (text.len() == 32).then(|| u128::from_str_radix(text, 16).ok())?;
+    number.map(u128::to_be_bytes)
+}
+
+pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IdentityError {
+    let path = path.to_owned();
+    move |source| IdentityError::Io {
+        doing,
+        path: path.clone(),
+        source,
+    }
+}
+
+fn sync_directory(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+/// A random number from the operating system.
+pub fn random_u64() -> u64 {
+    use std::hash::{BuildHasher, Hasher};
+    // The standard library seeds each of these from the operating system's source.
+    std::hash::RandomState::new().build_hasher().finish()
+}
+
+/// Forty random hexadecimal digits: Redis's form of ids.
+pub fn random_hex() -> String {
+    let digits: String = (0..3).map(|_| format!("{:016x}", random_u64())).collect();
+    digits.chars().take(40).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_keeps_its_identity() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let first = Identity::load_or_create(dir.path(), None).expect("made");
+        assert_eq!(
+            Identity::load_or_create(dir.path(), None).expect("read"),
+            first
+        );
+    }
+
+    #[test]
+    fn a_new_directory_with_another_servers_data_is_refused() {
+        for (name, is_data) in [
+            ("dump.rdb", true),
+            ("appendonly.aof", true),
+            ("appendonlydir/appendonly.aof.manifest", true),
+            ("redis.conf", false),
+            ("lost+found/dump.rdb", false),
+            ("set-aside-1/dump.rdb", false),
+            ("notes/readme.txt", false),
+        ] {
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().expect("a parent")).expect("made");
+            fs::write(&path, b"x").expect("written");
+            let is_refused = matches!(
+                refuse_foreign_data(dir.path()),
+                Err(IdentityError::Foreign { .. })
+            );
+            assert_eq!(is_refused, is_data, "{name}");
+            Identity::load_or_create(dir.path(), None).expect("made");
+            refuse_foreign_data(dir.path()).expect("a directory of ours");
+        }
+    }
+
+    #[test]
+    fn a_changed_byte_is_refused_wherever_it_is() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        Identity::load_or_create(dir.path(), None).expect("made");
+        let path = dir.path().join(FILE);
+        let whole = fs::read(&path).expect("read");
+        for at in 0..whole.len() {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1;
+            fs::write(&path, &damaged).expect("written");
+            assert!(
+                Identity::load_or_create(dir.path(), None).is_err(),
+                "byte {at}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_log_without_an_identity_is_not_an_empty_directory() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        fs::create_dir(dir.path().join("wal")).expect("made");
+        assert!(matches!(
+            Identity::load_or_create(dir.path(), None),
+            Err(IdentityError::Missing(_))
+        ));
+    }
+
+    #[test]
+    fn another_nodes_directory_is_refused() {
+        let dir = tempfile::tempdir().expect("a directory");
+        Identity::load_or_create(dir.path(), Some(3)).expect("made");
+        assert!(matches!(
+            Identity::load_or_create(dir.path(), Some(4)),
+            Err(IdentityError::OtherNode { found: 3, .. })
+        ));
+    }
+
+    #[test]
+    fn a_forced_cluster_keeps_the_snapshots_of_the_one_before() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut identity = Identity::load_or_create(dir.path(), None).expect("made");
+        identity.cluster_id = Some([1; 16]);
+        identity.store(dir.path()).expect("written");
+        identity.leave_cluster();
+        identity.store(dir.path()).expect("written");
+        let read = Identity::load_or_create(dir.path(), None).expect("read");
+        assert_eq!(read, identity);
+        let joined = Identity {
+            cluster_id: Some([2; 16]),
+            ..read
+        };
+        joined.store(dir.path()).expect("written");
+        let owner = Identity::load_or_create(dir.path(), None)
+            .expect("read")
+            .owner();
+        assert_eq!(owner.name(), [2; 16]);
+        assert!(
+            owner.has_name([1; 16]) && owner.has_name(joined.log_id) && !owner.has_name([3; 16])
+        );
+    }
+}

@@ -1,0 +1,105 @@
+//! What a snapshot holds beside keys: scripts, function libraries and ACL users. Redis reads the first
+//! two; users stand in fields that it passes over (RULES.md 22).
+
+use std::io::{self, Write};
+
+use holdfast_engine::Keyspace;
+use holdfast_engine::keyspace::Replacement;
+use holdfast_engine::scripts::ScriptStore;
+use holdfast_engine::users::UserStore;
+use holdfast_formats::rdb::{RdbWriter, Record};
+
+use super::InstallError;
+
+/// The field that holds a loaded script, as Redis names it.
+pub(crate) const SCRIPT_FIELD: &[u8] = b"lua";
+/// The field that holds a user: its name, a blank, its rules.
+pub(crate) const USER_FIELD: &[u8] = b"hf-acl-user";
+/// The field that holds the digest of a definition of users that was taken over.
+const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
+
+/// What stands beside the keys. A copy shares the texts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Beside {
+    pub(crate) scripts: ScriptStore,
+    pub(crate) users: UserStore,
+}
+
+impl Beside {
+    /// What stands beside the keys of this keyspace.
+    pub(crate) fn of(keyspace: &Keyspace) -> Self {
+        Self {
+            scripts: keyspace.scripts.clone(),
+            users: keyspace.users.clone(),
+        }
+    }
+
+    /// Writes all of it.
+    ///
+    /// # Errors
+    /// What the stream says.
+    pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
+        for (_, body) in self.scripts.scripts() {
+            writer.aux(SCRIPT_FIELD, body)?;
+        }
+        for library in self.scripts.libraries() {
+            writer.function(&library.code)?;
+        }
+        for (name, rules) in self.users.iter() {
+            writer.aux(USER_FIELD, &[name, rules].join(&b' '))?;
+        }
+        for digest in self.users.seeded() {
+            writer.aux(SEEDED_FIELD, digest)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a record, if it is about what stands beside keys; gives it back otherwise.
+    ///
+    /// # Errors
+    /// It is about that, and wrong.
+    pub(crate) fn take(&mut self, record: Record) -> Result<Option<Record>, InstallError> {
+        match record {
+            Record::Aux { name, value } if name == SCRIPT_FIELD => {
+                self.scripts.put_script(&value);
+            }
+            Record::Function(code) => {
+                self.scripts
+                    .put_library(&code)
+                    .ok_or(InstallError::Library)?;
+            }
+            Record::Aux { name, value } if name == USER_FIELD => {
+                let (name, rules) = split_user(&value).ok_or(InstallError::Field("hf-acl-user"))?;
+                self.users.set(name, rules);
+            }
+            Record::Aux { name, value } if name == SEEDED_FIELD => {
+                self.users.note_seeded(&value);
+            }
+            other => return Ok(Some(other)),
+        }
+        Ok(None)
+    }
+
+    /// Whether another one holds the same.
+    pub(crate) fn check_same(&self, other: &Self) -> Result<(), InstallError> {
+        if !self.scripts.holds_the_same(&other.scripts) {
+            return Err(InstallError::Field("lua"));
+        }
+        if !self.users.holds_the_same(&other.users) {
+            return Err(InstallError::Field("hf-acl-user"));
+        }
+        Ok(())
+    }
+
+    /// Puts all of it into what will take the keyspace's place.
+    pub(crate) fn put(self, into: &mut Replacement) {
+        into.put_scripts(self.scripts);
+        into.put_users(self.users);
+    }
+}
+
+/// The name and the rules in a field that holds a user.
+pub(crate) fn split_user(value: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut parts = value.splitn(2, |&byte| byte == b' ');
+    Some((parts.next()?, parts.next()?))
+}

@@ -1,0 +1,6 @@
+//! DOC
+
+pub mod export;
+pub mod import;
+pub mod jobs;
+pub mod migration;
