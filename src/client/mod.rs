@@ -1,15 +1,288 @@
-//! DOC
+//! Clients: their sessions and reply queues, the commands that they can send, and what they are
+//! allowed to do. Nothing here executes a command or touches the log.
+//!
+//! [`Clients`] owns the state of all of them.
+//!
+//! | module | job |
+//! |---|---|
+//! | `session`, `sessions`, `describe` | one connection's state; all of them; their CLIENT LIST line |
+//! | `pipeline` | parses several commands at once and prefetches their keys |
+//! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
+//! | `registry`, `keys`, `refusal` | the command table; a command's keys; why one is refused |
+//! | `acl`, `redaction` | users and permissions; secrets that logs must not show |
+//! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
+//! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters and the slow log |
+//! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
 
 pub mod acl;
-pub mod forwarding;
+pub(crate) mod describe;
+pub(crate) mod forwarding;
 pub(crate) mod keys;
 pub mod output_limits;
+pub mod pause;
+pub(crate) mod pending_pushes;
 pub(crate) mod pipeline;
 pub mod pubsub;
 pub mod redaction;
+pub mod refusal;
 pub mod registry;
+pub(crate) mod replicas;
 pub mod reply_queue;
 pub mod session;
 pub mod sessions;
 pub mod stats;
-pub mod tracking;
+pub(crate) mod tracking;
+
+use std::collections::VecDeque;
+
+use crate::platform::rates::Traffic;
+use acl::users::Users;
+use pause::Pause;
+use pending_pushes::PendingPushes;
+use pubsub::PubSub;
+use replicas::ReplicaLinks;
+use session::{Session, SessionId};
+use sessions::Sessions;
+use tracking::table::Tracking;
+
+/// All sessions, and the queues in which they wait.
+#[derive(Debug)]
+pub(crate) struct Clients {
+    sessions: Sessions,
+    users: Users,
+    pubsub: PubSub,
+    tracking: Tracking,
+    replicas: ReplicaLinks,
+    /// The sessions in MONITOR mode.
+    monitors: Vec<SessionId>,
+    pause: Pause,
+    pending_pushes: PendingPushes,
+    /// Uncommitted batches, oldest first, each with the sessions that hold replies for it.
+    commit_waiters: VecDeque<(u64, Vec<SessionId>)>,
+    /// Sessions whose next command cannot run yet, and is dispatched again when they are woken.
+    parked: Vec<SessionId>,
+    /// Sessions that were given output while another session was running.
+    to_wake: Vec<SessionId>,
+}
+
+impl Clients {
+    pub(crate) fn new(users: Users) -> Self {
+        Self {
+            sessions: Sessions::default(),
+            users,
+            pubsub: PubSub::default(),
+            tracking: Tracking::default(),
+            replicas: ReplicaLinks::default(),
+            monitors: Vec::new(),
+            pause: Pause::default(),
+            pending_pushes: PendingPushes::default(),
+            commit_waiters: VecDeque::new(),
+            parked: Vec::new(),
+            to_wake: Vec::new(),
+        }
+    }
+
+    /// Removes a closed session from subscriptions, feeds and queues.
+    pub(crate) fn forget(&mut self, session: &Session) {
+        let id = session.id;
+        self.pubsub.forget(id, &session.subscriptions);
+        self.remove_monitor(id);
+        self.replicas.forget(id);
+        self.pause.forget(id);
+        self.pending_pushes.take(id);
+    }
+
+    /// Registers a session that holds a reply until batch `seq` commits.
+    pub(crate) fn await_commit(&mut self, seq: u64, id: SessionId) {
+        let waiters = &mut self.commit_waiters;
+        match waiters.iter_mut().rev().find(|(batch, _)| *batch <= seq) {
+            Some((batch, ids)) if *batch == seq => ids.push(id),
+            _ => {
+                let at = waiters.partition_point(|(batch, _)| *batch < seq);
+                waiters.insert(at, (seq, vec![id]));
+            }
+        }
+    }
+
+    /// Takes the sessions that wait for batch `seq`, if no session waits for a later one.
+    pub(crate) fn take_newest_waiters(&mut self, seq: u64) -> Vec<SessionId> {
+        let newest = self.commit_waiters.pop_back_if(|(batch, _)| *batch == seq);
+        newest.map(|(_, ids)| ids).unwrap_or_default()
+    }
+
+    /// How many sessions wait for a commit.
+    pub(crate) fn commit_waiters_count(&self) -> usize {
+        self.commit_waiters.iter().map(|(_, ids)| ids.len()).sum()
+    }
+
+    /// Sends the replies that depend on no batch after `committed`.
+    pub(crate) fn release_replies(
+        &mut self,
+        committed: u64,
+        held_bytes_max: usize,
+        traffic: &mut Traffic,
+    ) {
+        while let Some((_, ids)) = self
+            .commit_waiters
+            .pop_front_if(|(seq, _)| *seq <= committed)
+        {
+            for id in ids {
+                let Some(session) = self.sessions.get_mut(id) else {
+                    continue;
+                };
+                // With this much held, the connection has stopped reading and has no waker set.
+                let was_full = session.out.len() >= held_bytes_max;
+                session.out.release(committed);
+                let is_sent = matches!(session.send(traffic), Ok(true));
+                // The connection's own task handles a full or broken socket and a pending close.
+                if !is_sent || was_full || session.is_ending() || session.blocked.is_some() {
+                    session.wake();
+                }
+            }
+        }
+    }
+
+    /// Empties the queues of commit waiters and parked sessions. The caller wakes all sessions.
+    pub(crate) fn forget_waiters(&mut self) {
+        self.commit_waiters.clear();
+        self.parked.clear();
+    }
+
+    /// Registers a session whose next command cannot run yet.
+    pub(crate) fn park(&mut self, id: SessionId) {
+        self.parked.push(id);
+    }
+
+    /// Lets the parked sessions dispatch their commands again, in the order of their arrival.
+    pub(crate) fn wake_parked(&mut self) {
+        for id in std::mem::take(&mut self.parked) {
+            self.wake(id);
+        }
+    }
+
+    /// Like [`Self::wake_parked`], but as part of the next [`Self::wake_pending`].
+    pub(crate) fn wake_parked_later(&mut self) {
+        self.to_wake.append(&mut self.parked);
+    }
+
+    /// Wakes every session that may be affected by a change of leader.
+    pub(crate) fn wake_parked_and_forwarding(&mut self) {
+        self.wake_parked_later();
+        for session in self.sessions.iter() {
+            if session.upstream.is_some() {
+                session.wake();
+            }
+        }
+        self.wake_pending();
+    }
+
+    /// Lets the sessions that CLIENT PAUSE holds dispatch their commands again.
+    pub(crate) fn wake_paused(&mut self) {
+        for id in self.pause.take_waiting() {
+            self.wake(id);
+        }
+    }
+
+    /// Schedules a session's task, unless the session is running or closed.
+    pub(crate) fn wake(&self, id: SessionId) {
+        if let Some(session) = self.sessions.get(id) {
+            session.wake();
+        }
+    }
+
+    /// Wakes a session once the running command has ended.
+    pub(crate) fn wake_later(&mut self, id: SessionId) {
+        self.to_wake.push(id);
+    }
+
+    /// Wakes the sessions that [`Self::wake_later`] has collected.
+    pub(crate) fn wake_pending(&mut self) {
+        while let Some(id) = self.to_wake.pop() {
+            self.wake(id);
+        }
+    }
+
+    pub(crate) fn monitors(&self) -> &[SessionId] {
+        &self.monitors
+    }
+
+    /// Puts a session into MONITOR mode.
+    pub(crate) fn add_monitor(&mut self, session: &mut Session) {
+        if !session.is_monitor {
+            session.is_monitor = true;
+            self.monitors.push(session.id);
+        }
+    }
+
+    pub(crate) fn remove_monitor(&mut self, id: SessionId) {
+        self.monitors.retain(|&monitor| monitor != id);
+    }
+
+    /// Records that a tracking client has read a key.
+    pub(crate) fn track_key(&mut self, id: SessionId, key: &[u8]) {
+        let sessions = &self.sessions;
+        self.tracking.remember(key, id, |id| sessions.contains(id));
+    }
+
+    /// Disconnects all Redis replicas. The next leader's writes would not reach them, so they
+    /// must synchronize again.
+    pub(crate) fn close_replicas(&mut self) {
+        for &id in self.replicas.sessions() {
+            if let Some(session) = self.sessions.get_mut(id) {
+                session.close_now();
+            }
+        }
+    }
+
+    pub(crate) const fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    pub(crate) const fn sessions_mut(&mut self) -> &mut Sessions {
+        &mut self.sessions
+    }
+
+    pub(crate) const fn users(&self) -> &Users {
+        &self.users
+    }
+
+    pub(crate) const fn users_mut(&mut self) -> &mut Users {
+        &mut self.users
+    }
+
+    pub(crate) const fn pubsub(&self) -> &PubSub {
+        &self.pubsub
+    }
+
+    pub(crate) const fn pubsub_mut(&mut self) -> &mut PubSub {
+        &mut self.pubsub
+    }
+
+    pub(crate) const fn tracking(&self) -> &Tracking {
+        &self.tracking
+    }
+
+    pub(crate) const fn tracking_mut(&mut self) -> &mut Tracking {
+        &mut self.tracking
+    }
+
+    pub(crate) const fn replicas(&self) -> &ReplicaLinks {
+        &self.replicas
+    }
+
+    pub(crate) const fn replicas_mut(&mut self) -> &mut ReplicaLinks {
+        &mut self.replicas
+    }
+
+    pub(crate) const fn pause(&self) -> &Pause {
+        &self.pause
+    }
+
+    pub(crate) const fn pause_mut(&mut self) -> &mut Pause {
+        &mut self.pause
+    }
+
+    pub(crate) const fn pending_pushes_mut(&mut self) -> &mut PendingPushes {
+        &mut self.pending_pushes
+    }
+}

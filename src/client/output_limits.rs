@@ -6,8 +6,7 @@ use tracing::warn;
 
 use crate::client::session::{Closing, Session};
 
-#[doc(hidden)]
-pub use holdfast_config::{OutputLimit, OutputLimits};
+use holdfast_config::{OutputLimit, OutputLimits};
 
 /// What a client that nobody knows may leave unread, beside what its socket holds.
 const UNAUTHENTICATED_OUTPUT_BYTES_MAX: usize = 1024;

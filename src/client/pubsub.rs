@@ -1,15 +1,15 @@
 //! Channels, patterns and their subscribers, and the messages that are pushed to them. Messages
 //! stand in the receiver's one queue with its replies, and wait for the same commits (RULES.md 5).
 
+use std::collections::HashMap;
+
 use bytes::Bytes;
 use holdfast_engine::notify::{Notice, NotifyClasses};
 use holdfast_engine::pattern;
 use holdfast_resp::{Protocol, Reply};
 use indexmap::IndexMap;
-use std::collections::HashMap;
 
 use crate::client::session::{Session, SessionId, Subscriptions};
-use crate::node::clients::tracking;
 
 /// Which sessions are subscribed to what.
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ fn write_invalidation(reply: &mut Reply, keys: Option<&[Bytes]>) {
         Protocol::Resp2 => {
             reply.array(3);
             reply.bulk(b"message");
-            reply.bulk(tracking::CHANNEL);
+            reply.bulk(INVALIDATION_CHANNEL);
         }
     }
     match keys {
@@ -261,3 +261,6 @@ pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Ve
     }
     messages
 }
+
+/// The channel on which sessions in RESP2 hear of what others have cached.
+pub(crate) const INVALIDATION_CHANNEL: &[u8] = b"__redis__:invalidate";

@@ -2,13 +2,12 @@
 //! `COMMAND`, ACL and statistics read the same entries.
 
 use std::cell::Cell;
-
-use holdfast_engine::Handler;
-use holdfast_engine::command::{Categories, Command, Flags, Group, Spec};
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use crate::commands::{self, ServerHandler};
+use holdfast_engine::Handler;
+use holdfast_engine::command::{Categories, Command, Flags, Group, Spec};
+
 use crate::platform::latency::histogram::Histogram;
 
 /// Longest command name, in bytes.
@@ -20,7 +19,18 @@ pub enum Run {
     /// The engine, on the keyspace.
     Engine(Handler),
     /// The server.
-    Server(ServerHandler),
+    Server(HandlerIndex),
+}
+
+/// The position of a server command's handler in the table that is built with the registry. The
+/// indirection keeps sessions and ACL rules independent of the state that handlers work on.
+#[derive(Clone, Copy, Debug)]
+pub struct HandlerIndex(usize);
+
+impl HandlerIndex {
+    pub(crate) const fn get(self) -> usize {
+        self.0
+    }
 }
 
 /// One command, or one subcommand.
@@ -96,7 +106,7 @@ impl Registered {
     fn of<R: Copy>(
         command: &'static Command<R>,
         container: Option<&'static str>,
-        run: &impl Fn(R) -> Run,
+        run: &mut impl FnMut(R) -> Run,
         ids: &mut std::ops::RangeFrom<usize>,
     ) -> Self {
         let name = command.spec.name;
@@ -175,35 +185,38 @@ impl Hasher for NameHasher {
     }
 }
 
-impl Default for Registry {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl Registry {
-    /// Every family of the engine and of the server.
-    pub fn new() -> Self {
+    /// Registers the engine's commands and these families of server commands. Returns the
+    /// server's handlers too, in the order of their [`HandlerIndex`].
+    pub(crate) fn with_server_commands<H: Copy>(
+        families: &[&'static [Command<H>]],
+    ) -> (Self, Vec<H>) {
+        let mut handlers = Vec::new();
+        let mut add_handler = |handler| {
+            handlers.push(handler);
+            Run::Server(HandlerIndex(handlers.len() - 1))
+        };
         let engine = holdfast_engine::commands::FAMILIES
             .iter()
             .flat_map(|family| family.iter());
-        let server = commands::FAMILIES.iter().flat_map(|family| family.iter());
+        let server = families.iter().flat_map(|family| family.iter());
         let mut ids = 0..;
         let mut all: Vec<_> = engine
-            .map(|command| Registered::of(command, None, &Run::Engine, &mut ids))
+            .map(|command| Registered::of(command, None, &mut Run::Engine, &mut ids))
             .collect();
-        all.extend(server.map(|command| Registered::of(command, None, &Run::Server, &mut ids)));
+        all.extend(server.map(|command| Registered::of(command, None, &mut add_handler, &mut ids)));
         let by_name = all
             .iter()
             .enumerate()
             .map(|(at, command)| (command.spec.name.as_bytes(), at))
             .collect();
-        Self {
+        let registry = Self {
             all,
             by_name,
             ids_count: ids.start,
             latest: Cell::new(0),
-        }
+        };
+        (registry, handlers)
     }
 
     /// Every command, in the order of the families.

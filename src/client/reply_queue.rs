@@ -7,8 +7,7 @@ use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
 use crate::client::forwarding::frame::{self, Piece};
-use crate::node::core::UNKNOWN_OUTCOME;
-use crate::node::exec::dispatch::Refusal;
+use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::platform::allocator::Exemption;
 
 /// Buffers larger than this are given back once they are empty.

@@ -16,11 +16,10 @@ use crate::client::acl::User;
 use crate::client::forwarding::forwarded::Passed;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::registry::Registered;
+use crate::client::replicas::Replica;
 use crate::client::reply_queue::Outgoing;
-use crate::node::clients::replicas::Replica;
-use crate::node::clients::tracking::Cacher;
+use crate::client::tracking::options::Cacher;
 use crate::platform::rates::Traffic;
-use crate::shard::group_commit::Counted;
 
 /// Names a session for ever: ids are not used twice while the process lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -244,7 +243,7 @@ pub struct Session {
     /// Hashes whose due fields its next command waits for.
     pub(crate) expiring: BTreeSet<Box<[u8]>>,
     /// Among the clients that pipeline writes.
-    pub(crate) counted: Counted,
+    pub(crate) writer_mark: WriterMark,
     /// The last command's name.
     pub last_command: &'static str,
     /// How many commands it ran.
@@ -318,7 +317,7 @@ impl Session {
             has_backlog: false,
             refuses_input: false,
             expiring: BTreeSet::new(),
-            counted: Counted::default(),
+            writer_mark: WriterMark::default(),
             last_command: NO_COMMAND,
             commands_count: 0,
             input_bytes: 0,
@@ -440,4 +439,58 @@ impl Session {
             }
         }
     }
+
+    /// Whether a follower forwards this session's commands on behalf of one of its clients.
+    pub(crate) const fn is_forwarded(&self) -> bool {
+        self.passed.is_some()
+    }
+
+    /// Closes the connection without sending what is queued.
+    pub(crate) fn close_now(&mut self) {
+        self.closing = Closing::Now;
+        self.wake();
+    }
+
+    /// Drops the reply that starts at `reply_start` if CLIENT REPLY has turned it off.
+    pub(crate) fn apply_reply_mode(&mut self, reply_start: usize) {
+        match self.reply_mode {
+            ReplyMode::On => {}
+            ReplyMode::Off => self.out.reply.truncate(reply_start),
+            ReplyMode::SkipNext => self.reply_mode = ReplyMode::Skip,
+            ReplyMode::Skip => {
+                self.out.reply.truncate(reply_start);
+                self.reply_mode = ReplyMode::On;
+            }
+        }
+    }
+
+    /// Ends CLIENT CACHING, which applies to the next command or to a whole transaction. The
+    /// leader is told if it tracks for this session and did not see the command.
+    pub(crate) fn end_caching_choice(&mut self, command: &Registered) {
+        if self.transaction.is_some() || command.has(Flags::KEEPS_CACHING_CHOICE) {
+            return;
+        }
+        if let Some(options) = &self.tracking {
+            options.has_chosen.set(false);
+        }
+        if let Some(mut upstream) = self.upstream.take() {
+            upstream.end_caching_choice(self);
+            self.upstream = Some(upstream);
+        }
+    }
+
+    /// Counts a command in `rejected_calls`, here and on the follower that forwarded it.
+    pub(crate) fn count_rejected(&self, command: &Registered) {
+        command.calls.reject();
+        if let Some(passed) = &self.passed {
+            passed.note_rejected(command);
+        }
+    }
+}
+
+/// In which period and batch a client was counted last.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WriterMark {
+    pub(crate) period: Option<Instant>,
+    pub(crate) batch: u64,
 }

@@ -124,4 +124,11 @@ impl Sessions {
             .values_mut()
             .filter_map(|place| place.as_deref_mut())
     }
+
+    /// Whether a session is blocked in the command of this name.
+    pub(crate) fn is_blocked_in(&self, id: SessionId, name: &str) -> bool {
+        let blocked = self.get(id).and_then(|session| session.blocked.as_ref());
+        let first = blocked.and_then(|blocked| blocked.command.first());
+        first.is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
+    }
 }

@@ -1,12 +1,11 @@
 //! Server statistics: the counters of INFO, and the slow log.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
-use std::collections::HashMap;
 
 use crate::client::redaction;
 use crate::client::registry::Registered;
@@ -183,7 +182,7 @@ impl Slowlog {
     fn add(&mut self, micros: u64, arguments: &[&[u8]], session: &Session) {
         let entry = SlowlogEntry {
             id: self.next_id,
-            at_seconds: crate::shard::clock::wall_ms() / 1000,
+            at_seconds: crate::platform::clock::wall_ms() / 1000,
             micros,
             command: slowlog_arguments(arguments),
             address: session.address(),

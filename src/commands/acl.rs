@@ -17,8 +17,9 @@ use tracing::warn;
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::acl::permissions::{Permissions, merge_selectors};
 use crate::client::acl::rule::is_one_word;
-use crate::client::acl::{self, DEFAULT_USER, configured};
+use crate::client::acl::{DEFAULT_USER, configured};
 use crate::client::session::Session;
+use crate::node::clients::acl;
 use crate::node::core::Core;
 
 /// The commands of this module.
@@ -125,9 +126,9 @@ fn set_user(
         let word = words.get(at).copied().unwrap_or_default();
         CommandError::SelectorUnmatched(shown(word))
     })?;
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let channels = core.config.acl.channel_default;
-    let mut permissions = match core.users.named(name) {
+    let mut permissions = match core.clients.users().named(name) {
         Some(user) => Permissions::clone(&user.permissions()),
         None => Permissions::none(&registry, channels),
     };
@@ -140,7 +141,7 @@ fn set_user(
             })?;
     }
     acl::record_user(core, name, &permissions.text())?;
-    core.refresh_users(Some(session));
+    acl::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
 }
@@ -156,12 +157,12 @@ fn delete_users(
     }
     let mut count = 0;
     for name in names {
-        if core.keyspace.users.rules(name).is_some() {
+        if core.shard.keyspace().users.rules(name).is_some() {
             acl::record_removal(core, name)?;
             count += 1;
         }
     }
-    core.refresh_users(Some(session));
+    acl::refresh_users(core, Some(session));
     session.out.reply.integer(count);
     Ok(())
 }
@@ -173,11 +174,14 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let (text, definitions) =
-        configured::read_file(&path, &core.registry, core.config.acl.channel_default)
-            .map_err(|problems| CommandError::AclFile(problems.into()))?;
-    configured::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
-    core.refresh_users(Some(session));
+    let (text, definitions) = configured::read_file(
+        &path,
+        core.execution.registry(),
+        core.config.acl.channel_default,
+    )
+    .map_err(|problems| CommandError::AclFile(problems.into()))?;
+    acl::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
+    acl::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
 }
@@ -189,7 +193,7 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let text = configured::write_file(core, &path).map_err(|error| {
+    let text = configured::write_file(core.clients.users(), &path).map_err(|error| {
         warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         CommandError::AclNotSaved
     })?;

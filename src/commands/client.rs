@@ -7,17 +7,19 @@ mod list;
 mod pause;
 mod tracking;
 
+// The path in release 0.1.0.
+#[doc(hidden)]
+pub use crate::client::pause::Pause;
+
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
-
-pub(crate) use list::{describe, total_bytes};
-pub use pause::Pause;
 
 use super::connection::checked_name;
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::{ReplyMode, Session, SessionId};
 use crate::node::core::Core;
+use crate::node::exec::blocking;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];
@@ -54,7 +56,9 @@ const CLIENT: Command<ServerHandler> =
         );
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
-    Command::new(name, Group::Connection, run).flags(ANYTIME)
+    Command::new(name, Group::Connection, run)
+        .flags(ANYTIME)
+        .flags(Flags::KEEPS_CACHING_CHOICE)
 }
 
 const ID: Command<ServerHandler> = command("id", id).arity(Exactly(2)).doc(
@@ -140,12 +144,15 @@ const NO_EVICT: Command<ServerHandler> = command("no-evict", no_evict)
         ON_OFF,
     );
 
-const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch).arity(Exactly(3)).doc(
-    "7.2.0",
-    "O(1)",
-    "Lets the commands of this connection leave the keys' LRU and LFU clocks alone.",
-    ON_OFF,
-);
+const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch)
+    .arity(Exactly(3))
+    .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
+    .doc(
+        "7.2.0",
+        "O(1)",
+        "Lets the commands of this connection leave the keys' LRU and LFU clocks alone.",
+        ON_OFF,
+    );
 
 const HELP: Command<ServerHandler> = Command::<ServerHandler>::new("help", Group::Connection, help)
     .arity(Exactly(2))
@@ -232,14 +239,15 @@ fn unblock(
         Some(_) => return Err(CommandError::UnblockReason),
     };
     let is_blocked = core
-        .sessions
+        .clients
+        .sessions()
         .get(id)
         .is_some_and(|other| other.blocked.is_some())
-        && !core.migrations.runs_for(id);
+        && !core.transfers.migrations().runs_for(id);
     if is_blocked && with_error {
-        core.unblock_with_error(id, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        blocking::unblock_with_error(core, id, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
     } else if is_blocked {
-        core.unblock_as_timed_out(id);
+        blocking::unblock_as_timed_out(core, id);
     }
     session.out.reply.integer(i64::from(is_blocked));
     Ok(())

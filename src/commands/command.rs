@@ -5,7 +5,6 @@
 mod describe;
 mod docs;
 
-use crate::client::keys;
 use std::rc::Rc;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -15,6 +14,7 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, write_help};
 use crate::client::acl::category;
+use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -110,7 +110,7 @@ const HELP: Command<ServerHandler> =
         .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn all(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let reply = &mut session.out.reply;
     reply.array(registry.iter().count());
     for command in registry.iter() {
@@ -120,7 +120,7 @@ fn all(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
 }
 
 fn count(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let count = core.registry.iter().count();
+    let count = core.execution.registry().iter().count();
     session
         .out
         .reply
@@ -136,7 +136,7 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let reply = &mut session.out.reply;
     reply.array(names.len());
     for name in names {
-        match core.registry.named(name) {
+        match core.execution.registry().named(name) {
             Some(command) => describe::write(reply, command),
             None => reply.null(),
         }
@@ -146,7 +146,7 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 
 fn docs(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let names = args.take_rest();
-    let registry = &core.registry;
+    let registry = core.execution.registry();
     let wanted: Vec<&Registered> = if names.is_empty() {
         registry.iter().collect()
     } else {
@@ -211,7 +211,7 @@ impl<'a> Filter<'a> {
 fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let filter = Filter::read(args)?;
     let mut names = Vec::new();
-    for command in core.registry.iter() {
+    for command in core.execution.registry().iter() {
         names.extend(filter.fits(command).then_some(command.full_name));
         let subcommands = command.subcommands.iter();
         names.extend(
@@ -233,7 +233,7 @@ fn get_keys(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let found = keys::find(&core.registry, args.take_rest())?;
+    let found = keys::find(core.execution.registry(), args.take_rest())?;
     let reply = &mut session.out.reply;
     reply.array(found.len());
     for (key, _) in found {
@@ -247,7 +247,7 @@ fn get_keys_and_flags(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let found = keys::find(&core.registry, args.take_rest())?;
+    let found = keys::find(core.execution.registry(), args.take_rest())?;
     let reply = &mut session.out.reply;
     reply.array(found.len());
     for (key, flags) in found {

@@ -4,20 +4,23 @@ use std::collections::HashSet;
 
 use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes, Definition};
-use holdfast_config::rewrite::Added;
-use holdfast_config::{Config, SetError, descriptors, rewrite};
+use holdfast_config::rewrite::{self, Added};
+use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
+use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
+use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::permissions::Permissions;
-use crate::client::acl::{self, DEFAULT_USER};
 use crate::client::session::Session;
+use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
+use crate::node::reconfigure;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
@@ -142,12 +145,12 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     if has_new_password {
         set_default_password(core)?;
     }
-    core.take_effect();
-    core.refresh_users(Some(session));
+    reconfigure::apply(core);
+    acl::refresh_users(core, Some(session));
     if has_new_limit {
         crate::node::tasks::eviction::follow_new_limit(core);
     }
-    core.limit_tracking();
+    tracking::limit_tracking(core);
     session.out.reply.ok();
     Ok(())
 }
@@ -155,10 +158,10 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
 /// `requirepass` is the password of the default user: where ACL rules say what that user is, which the
 /// log holds, the new password goes there as well.
 fn set_default_password(core: &mut Core) -> Result<(), CommandError> {
-    if core.keyspace.users.rules(DEFAULT_USER).is_none() {
+    if core.shard.keyspace().users.rules(DEFAULT_USER).is_none() {
         return Ok(());
     }
-    let mut permissions = Permissions::clone(&core.users.default_user().permissions());
+    let mut permissions = Permissions::clone(&core.clients.users().default_user().permissions());
     permissions.set_only_password(core.config.passwords.first().map(AsRef::as_ref));
     acl::record_user(core, DEFAULT_USER, &permissions.text())
 }
@@ -182,12 +185,12 @@ fn read_certificates(
 
 /// Lets clients connect elsewhere, if that is what changes.
 fn move_ports(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
-    let Some(listening) = &mut core.listening else {
+    let Some(listening) = core.process.listening_mut() else {
         return Ok(());
     };
     let moved = listening.move_to(changed, &core.config);
-    moved.map_err(|(option, error)| {
-        warn!(%error, "clients connect where they did before");
+    moved.map_err(|(option, BindError { address, source })| {
+        warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
         let reason = match option {
             "bind" => "Failed to bind to specified addresses.",
             _ => "Unable to listen on this port. Check server logs.",
@@ -282,13 +285,13 @@ fn reset_statistics(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    core.stats.reset();
-    core.users.log.counts = Default::default();
-    core.snapshots.facts.longest_step = std::time::Duration::ZERO;
-    core.reaper.reset();
-    core.keyspace.stats = Default::default();
-    core.keyspace.observed.reset_lookups();
-    for command in core.registry.iter() {
+    core.process.stats_mut().reset();
+    core.clients.users_mut().log.counts = Default::default();
+    core.shard.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
+    core.process.lazy_free_mut().reset();
+    core.shard.keyspace_mut().stats = Default::default();
+    core.shard.keyspace().observed.reset_lookups();
+    for command in core.execution.registry().iter() {
         command.calls.reset();
         for subcommand in &command.subcommands {
             subcommand.calls.reset();

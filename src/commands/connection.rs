@@ -12,7 +12,9 @@ use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
 use crate::client::forwarding::upstream;
 use crate::client::session::{Closing, Reads, ReplyMode, Session};
+use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
+use crate::shard::watch;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];
@@ -35,6 +37,11 @@ const PING: Command<ServerHandler> = command("ping", ping)
     .arity(AtLeast(1))
     // Refused while loading: tools take its answer for the sign that data is served.
     .flags(Flags::FAST.with(Flags::LOCAL))
+    .flags(
+        Flags::ALLOW_SUBSCRIBED
+            .with(Flags::ALLOW_REPLICA)
+            .with(Flags::REPORTS_STATUS),
+    )
     .doc(
         "1.0.0",
         "O(1)",
@@ -52,6 +59,7 @@ const ECHO: Command<ServerHandler> = command("echo", echo).arity(Exactly(2)).fla
 const SELECT: Command<ServerHandler> = command("select", select)
     .arity(Exactly(2))
     .flags(FLAGS)
+    .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
     .doc(
         "1.0.0",
         "O(1)",
@@ -62,6 +70,11 @@ const SELECT: Command<ServerHandler> = command("select", select)
 const QUIT: Command<ServerHandler> = command("quit", quit)
     .arity(AtLeast(1))
     .flags(BEFORE_AUTH)
+    .flags(
+        Flags::NEVER_QUEUED
+            .with(Flags::ALLOW_SUBSCRIBED)
+            .with(Flags::ALLOW_REPLICA),
+    )
     .doc(
         "1.0.0",
         "O(1)",
@@ -72,6 +85,7 @@ const QUIT: Command<ServerHandler> = command("quit", quit)
 const RESET: Command<ServerHandler> = command("reset", reset)
     .arity(Exactly(1))
     .flags(BEFORE_AUTH)
+    .flags(Flags::NEVER_QUEUED.with(Flags::ALLOW_SUBSCRIBED))
     .doc(
         "6.2.0",
         "O(1)",
@@ -95,6 +109,7 @@ const AUTH: Command<ServerHandler> = command("auth", auth)
 const HELLO: Command<ServerHandler> = command("hello", hello)
     .arity(AtLeast(1))
     .flags(BEFORE_AUTH)
+    .flags(Flags::SENT_BY_FOLLOWER)
     .doc(
         "6.0.0",
         "O(1)",
@@ -140,7 +155,7 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 }
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    session.database = core.keyspace.database_named(args.next()?)?;
+    session.database = core.shard.keyspace().database_named(args.next()?)?;
     session.out.reply.ok();
     Ok(())
 }
@@ -154,13 +169,15 @@ fn quit(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     session.transaction = None;
     session.reads = Reads::Leader;
-    core.pubsub.forget(session.id, &session.subscriptions);
+    core.clients
+        .pubsub_mut()
+        .forget(session.id, &session.subscriptions);
     session.subscriptions = Default::default();
     // Nothing of what it was at the leader is to go on: the end of the connection ends it there.
     session.upstream = None;
-    core.unwatch(session);
-    core.monitors.retain(|&id| id != session.id);
-    core.end_tracking(session);
+    watch::clear(&mut core.shard, session);
+    core.clients.remove_monitor(session.id);
+    tracking::end_tracking(core, session);
     session.is_monitor = false;
     session.database = DatabaseIndex::default();
     session.name = Box::default();
@@ -170,7 +187,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     if session.is_known() {
         session.out.note_reset();
     }
-    session.user = Rc::clone(core.users.default_user());
+    session.user = Rc::clone(core.clients.users().default_user());
     session.is_authenticated = session.user.is_passwordless();
     session.out.reply.set_protocol(Protocol::Resp2);
     session.out.reply.simple("RESET");
@@ -180,8 +197,13 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let command = args.name();
     let (user, password) = match args.take_rest() {
-        [_] if !core.users.is_loading
-            && core.users.default_user().permissions().needs_no_password() =>
+        [_] if !core.clients.users().is_loading
+            && core
+                .clients
+                .users()
+                .default_user()
+                .permissions()
+                .needs_no_password() =>
         {
             return Err(CommandError::AuthWithoutPassword);
         }
@@ -208,12 +230,12 @@ fn authenticate(
     credentials: Credentials<'_>,
     command: &[u8],
 ) -> Result<(), CommandError> {
-    if core.users.is_loading {
+    if core.clients.users().is_loading {
         return Err(CommandError::Loading);
     }
     let Credentials { user, password } = credentials;
-    let Some(found) = core.users.authenticate(user, password) else {
-        core.log_auth_failure(session, user, command);
+    let Some(found) = core.clients.users().authenticate(user, password) else {
+        acl::log_auth_failure(core, session, user, command);
         return Err(CommandError::WrongPassword);
     };
     let user = Rc::clone(found);

@@ -8,6 +8,10 @@ mod data;
 mod inspect;
 mod protocol;
 
+// The path in release 0.1.0.
+#[doc(hidden)]
+pub use crate::node::process::DebugSwitches;
+
 use std::time::Duration;
 
 use holdfast_config::rewrite::Added;
@@ -40,13 +44,6 @@ const PACKED_THRESHOLD_DEFAULT: usize = 1 << 30;
 /// The longest time for which DEBUG SLEEP stops the node.
 const SLEEP_SECONDS_MAX: f64 = 3600.0;
 
-/// What DEBUG has switched.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DebugSwitches {
-    /// The core's periodic work rests.
-    pub cron_is_paused: bool,
-}
-
 /// Redis answers for all of DEBUG through one command, so that COMMAND INFO knows no subcommands.
 fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let subcommand = args.next()?;
@@ -55,15 +52,15 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     match (name.as_slice(), args.take_rest()) {
         (b"help", []) => write_help(session, "DEBUG", HELP),
         (b"set-active-expire", [on]) => {
-            core.active_expiry = is_on(on);
+            core.process.expiry_mut().is_disabled = !is_on(on);
             reply.ok();
         }
         (b"pause-cron", [on]) => {
-            core.debug.cron_is_paused = is_on(on);
+            core.process.debug_mut().cron_is_paused = is_on(on);
             reply.ok();
         }
         (b"quicklist-packed-threshold", [size]) => {
-            core.keyspace.encodings.list_packed_threshold = packed_threshold(size)?;
+            core.shard.keyspace_mut().encodings.list_packed_threshold = packed_threshold(size)?;
             reply.ok();
         }
         (b"sleep", [seconds]) => {
@@ -80,7 +77,9 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"panic", []) => panic!("DEBUG PANIC was asked for"),
         (b"error", [text]) => {
-            core.stats.count_error(&String::from_utf8_lossy(text));
+            core.process
+                .stats_mut()
+                .count_error(&String::from_utf8_lossy(text));
             reply.error(text);
         }
         (b"protocol", [kind]) => protocol::write(reply, kind)?,
@@ -103,7 +102,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         (b"replybuffer", [what, value]) => reply_buffer(session, what, value)?,
         (b"set-skip-checksum-validation", [_]) => reply.ok(),
         (b"set-disable-deny-scripts", [on]) => {
-            core.scripts.denies_nothing = is_on(on);
+            core.execution.scripts_mut().denies_nothing = is_on(on);
             reply.ok();
         }
         (b"change-repl-id", []) => reply.ok(),

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Arity, Command, Flags, Group};
+use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::pattern::matches;
 use holdfast_engine::scripts::Header;
 use holdfast_engine::{Args, CommandError, number};
@@ -19,7 +19,7 @@ use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
-use crate::node::exec::scripts::{new_vm, sandbox_limits};
+use crate::node::exec::scripts::{new_vm, sandbox_limits, sync_libraries, take, with_vm};
 
 /// The function commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
@@ -31,6 +31,7 @@ const FCALL: Command<ServerHandler> =
         .arity(AtLeast(3))
         .flags(CALLING)
         .keys(UPDATED_KEYS)
+        .flags(Flags::CALLS_FUNCTION)
         .doc("7.0.0", COST, "Calls a function.", arguments!("function"));
 
 const FCALL_RO: Command<ServerHandler> =
@@ -196,10 +197,10 @@ fn call(
     access: Access,
 ) -> Result<(), CommandError> {
     let wanted = args.next()?;
-    let need = core.keyspace.dirty.need_of_libraries();
+    let need = core.shard.keyspace().dirty.need_of_libraries();
     session.need = need;
-    follow(core)?;
-    let Some((key, info)) = core.scripts.libraries.function(wanted) else {
+    sync_libraries(core)?;
+    let Some((key, info)) = core.execution.scripts().libraries.function(wanted) else {
         return Err(CommandError::NoFunction);
     };
     let flags = ScriptFlags::read(&info.flags).unwrap_or_default();
@@ -224,42 +225,15 @@ fn call(
     )
 }
 
-fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
-    let limits = sandbox_limits(&core.config);
-    core.scripts
-        .take(Kind::Function, limits)
-        .map_err(run::error)
-}
-
 /// Brings both VMs up to date with the log, so that INFO is right before any script has run.
 pub(super) fn sync_caches(core: &mut Core) {
-    if !core.scripts.is_busy() {
-        core.scripts.follow(core.keyspace.scripts.scripts_version());
+    if !core.execution.scripts().is_busy() {
+        core.execution
+            .scripts_mut()
+            .follow(core.shard.keyspace().scripts.scripts_version());
         // If the VM cannot start, INFO reports no functions and FCALL reports the error.
-        drop(follow(core));
+        drop(sync_libraries(core));
     }
-}
-
-/// Loads the libraries that log replay, a rollback or a snapshot has changed.
-pub(crate) fn follow(core: &mut Core) -> Result<(), CommandError> {
-    if core.scripts.libraries.is_synced(&core.keyspace.scripts) {
-        return Ok(());
-    }
-    with_vm(core, |core, vm| {
-        let store = &core.keyspace.scripts;
-        core.scripts.libraries.sync(store, vm);
-        Ok(())
-    })
-}
-
-fn with_vm<R>(
-    core: &mut Core,
-    body: impl FnOnce(&mut Core, &mut Vm) -> Result<R, CommandError>,
-) -> Result<R, CommandError> {
-    let mut vm = take(core)?;
-    let result = body(core, &mut vm);
-    core.scripts.put_back(Kind::Function, vm);
-    result
 }
 
 // ---- libraries ---------------------------------------------------------------------------------
@@ -279,36 +253,42 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let code: Arc<[u8]> = args.next()?.into();
     let header = Header::read_library(&code).map_err(CommandError::Header)?;
     let name = header.name.unwrap_or_default();
-    follow(core)?;
-    let is_there = core.keyspace.scripts.library(&name).is_some();
+    sync_libraries(core)?;
+    let is_there = core.shard.keyspace().scripts.library(&name).is_some();
     if is_there && !replaces {
         return Err(CommandError::LibraryExists(text(&name)));
     }
     with_vm(core, |core, vm| {
-        let libraries = &mut core.scripts.libraries;
+        let libraries = &mut core.execution.scripts_mut().libraries;
         libraries.load(&name, &code, vm).map_err(run::error)
     })?;
     run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
-    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
-    session.need = core.keyspace.dirty.need_of_libraries();
+    core.execution
+        .scripts_mut()
+        .libraries
+        .mark_synced(&core.shard.keyspace().scripts);
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     session.out.reply.bulk(&name);
     Ok(())
 }
 
 fn delete(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let name = args.next()?;
-    session.need = core.keyspace.dirty.need_of_libraries();
-    follow(core)?;
-    if core.keyspace.scripts.library(name).is_none() {
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    sync_libraries(core)?;
+    if core.shard.keyspace().scripts.library(name).is_none() {
         return Err(CommandError::NoLibrary);
     }
     with_vm(core, |core, vm| {
-        core.scripts.libraries.remove(name, vm);
+        core.execution.scripts_mut().libraries.remove(name, vm);
         Ok(())
     })?;
     run::record(core, &[b"FUNCTION", b"DELETE", name])?;
-    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
-    session.need = core.keyspace.dirty.need_of_libraries();
+    core.execution
+        .scripts_mut()
+        .libraries
+        .mark_synced(&core.shard.keyspace().scripts);
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
@@ -321,16 +301,19 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         return Err(CommandError::FunctionFlushMode);
     }
     run::record(core, &[b"FUNCTION", b"FLUSH"])?;
-    core.scripts.forget_functions();
-    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
-    session.need = core.keyspace.dirty.need_of_libraries();
+    core.execution.scripts_mut().forget_functions();
+    core.execution
+        .scripts_mut()
+        .libraries
+        .mark_synced(&core.shard.keyspace().scripts);
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
 
 fn dump(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    session.need = core.keyspace.dirty.need_of_libraries();
-    let libraries = core.keyspace.scripts.libraries();
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    let libraries = core.shard.keyspace().scripts.libraries();
     let payload = dump_functions(libraries.map(|library| &*library.code), Compression::Lzf);
     session.out.reply.bulk(&payload);
     Ok(())
@@ -374,24 +357,27 @@ fn restore(
         RestoreError::VersionOrChecksum => CommandError::DumpTrailer,
         RestoreError::BadData(_) => CommandError::FunctionPayload,
     })?;
-    session.need = core.keyspace.dirty.need_of_libraries();
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     let mut vm = new_vm(Kind::Function, sandbox_limits(&core.config)).map_err(run::error)?;
     let mut libraries = FunctionRegistry::default();
     if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut vm) {
         vm.quit();
         return Err(error);
     }
-    core.scripts.forget_functions();
-    core.scripts.put_back(Kind::Function, vm);
-    core.scripts.libraries = libraries;
+    core.execution.scripts_mut().forget_functions();
+    core.execution.scripts_mut().put_back(Kind::Function, vm);
+    core.execution.scripts_mut().libraries = libraries;
     if policy == Policy::Flush {
         run::record(core, &[b"FUNCTION", b"FLUSH"])?;
     }
     for code in &arriving {
         run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
     }
-    core.scripts.libraries.mark_synced(&core.keyspace.scripts);
-    session.need = core.keyspace.dirty.need_of_libraries();
+    core.execution
+        .scripts_mut()
+        .libraries
+        .mark_synced(&core.shard.keyspace().scripts);
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
@@ -414,7 +400,7 @@ fn load_together(
             return Err(CommandError::LibraryExists(text(name)));
         }
     }
-    for kept in core.keyspace.scripts.libraries() {
+    for kept in core.shard.keyspace().scripts.libraries() {
         let arrives = names.contains(&kept.name.to_ascii_lowercase());
         if arrives && policy == Policy::Append {
             return Err(CommandError::RestoredLibraryExists(text(&kept.name)));
@@ -444,15 +430,15 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
             return Err(CommandError::FunctionListArgument(text(args.next()?)));
         }
     }
-    session.need = core.keyspace.dirty.need_of_libraries();
-    follow(core)?;
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    sync_libraries(core)?;
     let fits = |name: &[u8]| {
         let name = name.to_ascii_lowercase();
         pattern
             .as_ref()
             .is_none_or(|pattern| matches(pattern, &name))
     };
-    let libraries = core.scripts.libraries.iter();
+    let libraries = core.execution.scripts().libraries.iter();
     let shown: Vec<_> = libraries.filter(|library| fits(&library.name)).collect();
     let reply = &mut session.out.reply;
     reply.array(shown.len());
@@ -487,14 +473,14 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 // ---- what runs ---------------------------------------------------------------------------------
 
 fn stats(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    if !core.scripts.is_busy() {
-        session.need = core.keyspace.dirty.need_of_libraries();
-        follow(core)?;
+    if !core.execution.scripts().is_busy() {
+        session.need = core.shard.keyspace().dirty.need_of_libraries();
+        sync_libraries(core)?;
     }
     let reply = &mut session.out.reply;
     reply.map(2);
     reply.bulk(b"running_script");
-    match &core.scripts.suspended {
+    match &core.execution.scripts().suspended {
         Some(suspended) => {
             reply.map(3);
             reply.bulk(b"name");
@@ -514,7 +500,7 @@ fn stats(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(),
     reply.map(1);
     reply.bulk(b"LUA");
     reply.map(2);
-    let libraries = &core.scripts.libraries;
+    let libraries = &core.execution.scripts().libraries;
     for (name, count) in [
         ("libraries_count", libraries.iter().len()),
         ("functions_count", libraries.functions_count()),

@@ -11,9 +11,8 @@ use holdfast_engine::{Args, CommandError};
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::transfers::jobs::{ImportOptions, Job, Present};
 use crate::shard::replication::Phase;
-use crate::transfer::import::{self, Present};
-use crate::transfer::jobs::Errand;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
@@ -108,7 +107,8 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     args.finish()?;
     if !core
         .transfers
-        .begin(Errand::Export(ExportOptions { path, target }))
+        .jobs_mut()
+        .begin(Job::Export(ExportOptions { path, target }))
     {
         return Err(CommandError::TransferUnderway);
     }
@@ -126,14 +126,14 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Present::Absent
     };
     args.finish()?;
-    if core.replication.phase() != Phase::Leading || core.has_primary() {
+    if core.shard.phase() != Phase::Leading || core.has_primary() {
         return Err(CommandError::ImportFollows);
     }
-    if present == Present::Absent && !core.keyspace.is_empty() {
+    if present == Present::Absent && !core.shard.keyspace().is_empty() {
         return Err(CommandError::ImportNotEmpty);
     }
-    let wish = import::Wish { path, present };
-    if !core.transfers.begin(Errand::Import(wish)) {
+    let wish = ImportOptions { path, present };
+    if !core.transfers.jobs_mut().begin(Job::Import(wish)) {
         return Err(CommandError::TransferUnderway);
     }
     session.out.reply.simple("Background import started");

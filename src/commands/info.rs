@@ -12,7 +12,6 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
-use super::info::sections;
 use crate::client::session::Session;
 use crate::node::core::Core;
 
@@ -28,6 +27,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
     .arity(AtLeast(1))
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
     .categories(Categories::DANGEROUS)
+    .flags(Flags::REPORTS_STATUS)
     .doc(
         "1.0.0",
         "O(1)",
@@ -38,7 +38,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
 fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let names = args.take_rest();
     if sections::shows_keyspace(names) {
-        core.keyspace.observe_all();
+        core.shard.keyspace().observe_all();
     }
     super::functions::sync_caches(core);
     let text = sections::text(core, session, names);

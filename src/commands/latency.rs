@@ -125,8 +125,8 @@ fn latest(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    reply.array(core.latency.iter().len());
-    for (event, history) in core.latency.iter() {
+    reply.array(core.process.latency().iter().len());
+    for (event, history) in core.process.latency().iter() {
         let last = history.samples.back();
         reply.array(4);
         reply.bulk(event.name().as_bytes());
@@ -144,7 +144,7 @@ fn history(
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
     let event = Event::from_name(args.next()?);
-    let Some(history) = event.and_then(|event| core.latency.history(event)) else {
+    let Some(history) = event.and_then(|event| core.process.latency().history(event)) else {
         reply.array(0);
         return Ok(());
     };
@@ -160,10 +160,15 @@ fn history(
 fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let name = args.next()?;
     let known = Event::from_name(name);
-    let found = known.and_then(|event| core.latency.history(event).map(|history| (event, history)));
+    let found = known.and_then(|event| {
+        core.process
+            .latency()
+            .history(event)
+            .map(|history| (event, history))
+    });
     let (event, history) = found
         .ok_or_else(|| CommandError::NoLatencySamples(String::from_utf8_lossy(name).into()))?;
-    let drawn = draw(event, history, crate::shard::clock::wall_ms() / 1000);
+    let drawn = draw(event, history, crate::platform::clock::wall_ms() / 1000);
     session.out.reply.verbatim(*b"txt", drawn.as_bytes());
     Ok(())
 }
@@ -217,7 +222,7 @@ fn doctor(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let report = report(&core.latency, core.config.latency_threshold_ms);
+    let report = report(core.process.latency(), core.config.latency_threshold_ms);
     session.out.reply.verbatim(*b"txt", report.as_bytes());
     Ok(())
 }
@@ -270,10 +275,12 @@ const fn advice(event: Event) -> &'static str {
 
 fn reset(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let count = match args.take_rest() {
-        [] => core.latency.reset_all(),
+        [] => core.process.latency_mut().reset_all(),
         names => names
             .iter()
-            .filter(|name| Event::from_name(name).is_some_and(|event| core.latency.reset(event)))
+            .filter(|name| {
+                Event::from_name(name).is_some_and(|event| core.process.latency_mut().reset(event))
+            })
             .count(),
     };
     session.out.reply.integer(signed(count as u64));
@@ -285,7 +292,7 @@ fn histogram(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let registry = std::rc::Rc::clone(&core.registry);
+    let registry = std::rc::Rc::clone(core.execution.registry());
     let wanted = args.take_rest();
     let mut chosen: Vec<&Registered> = Vec::new();
     if wanted.is_empty() {

@@ -109,9 +109,9 @@ fn usage(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             return Err(CommandError::Syntax);
         }
     }
-    let key = core.keyspace.key(key);
+    let key = core.shard.keyspace().key(key);
     let reply = &mut session.out.reply;
-    match core.keyspace.peek(session.database, key) {
+    match core.shard.keyspace().peek(session.database, key) {
         Some(entry) => reply.integer(signed(entry.allocated_bytes())),
         None => reply.null(),
     }
@@ -130,16 +130,21 @@ struct Picture {
 
 impl Picture {
     fn of(core: &Core) -> Self {
-        let databases = 0..core.keyspace.databases_count();
+        let databases = 0..core.shard.keyspace().databases_count();
         let used = allocator::used_bytes();
         Self {
             used,
             peak: allocator::peak_bytes().max(used),
             resident: allocator::resident_bytes().unwrap_or(used),
-            at_start: core.stats.used_at_start_bytes,
-            clients: core.sessions.iter().map(|session| session.out.len()).sum(),
+            at_start: core.process.stats().used_at_start_bytes,
+            clients: core
+                .clients
+                .sessions()
+                .iter()
+                .map(|session| session.out.len())
+                .sum(),
             keys: databases
-                .map(|number| core.keyspace.len(DatabaseIndex(number)))
+                .map(|number| core.shard.keyspace().len(DatabaseIndex(number)))
                 .sum(),
         }
     }
@@ -159,11 +164,11 @@ fn ratio(part: usize, whole: usize) -> f64 {
 }
 
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.keyspace.observe_all(); // it counts keys
+    core.shard.keyspace().observe_all(); // it counts keys
     let picture = Picture::of(core);
-    let databases: Vec<_> = (0..core.keyspace.databases_count())
+    let databases: Vec<_> = (0..core.shard.keyspace().databases_count())
         .map(DatabaseIndex)
-        .filter(|&database| core.keyspace.len(database) > 0)
+        .filter(|&database| core.shard.keyspace().len(database) > 0)
         .collect();
     session.out.reply.map_of(|reply| {
         let mut fields = Fields { reply, count: 0 };
@@ -174,7 +179,7 @@ fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         fields.bytes("clients.slaves", 0);
         fields.bytes("clients.normal", picture.clients);
         fields.bytes("cluster.links", 0);
-        fields.bytes("aof.buffer", core.replication.uncommitted_bytes());
+        fields.bytes("aof.buffer", core.shard.replication().uncommitted_bytes());
         fields.bytes("lua.caches", 0);
         fields.bytes("functions.caches", 0);
         for database in databases {
@@ -233,8 +238,8 @@ impl Fields<'_> {
     /// Tables hold their entries themselves: beside those there is the list of deadlines.
     fn database(&mut self, core: &Core, database: DatabaseIndex) {
         const DEADLINE_BYTES: usize = 16;
-        let keys = core.keyspace.len(database);
-        let volatile = core.keyspace.volatile_len(database);
+        let keys = core.shard.keyspace().len(database);
+        let volatile = core.shard.keyspace().volatile_len(database);
         self.reply.bulk(format!("db.{}", database.0).as_bytes());
         self.count += 1;
         self.reply.map(3);

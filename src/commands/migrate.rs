@@ -14,9 +14,8 @@ use holdfast_engine::{Args, CommandError};
 use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::blocking;
-use crate::node::exec::reload;
-use crate::transfer::migration::{Existing, Login, Order, Originals, Target};
+use crate::node::exec::{blocking, reload};
+use crate::node::transfers::migrations::{Existing, Login, Order, Originals, Target};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
@@ -158,7 +157,7 @@ fn migrate(
     };
     note_use(core, session.database, names)?;
     // Nothing is sent before all that was executed up to here is committed.
-    session.need = core.keyspace.dirty.need_of_all();
+    session.need = core.shard.keyspace().dirty.need_of_all();
     let target = Target {
         host: String::from_utf8_lossy(host).into_owned(),
         port: number(port),
@@ -177,8 +176,12 @@ fn migrate(
         return Err(CommandError::MigrateInside);
     }
     let count_max = core.config.transfers.migrations_count_max;
-    core.migrations
-        .begin(&mut core.keyspace.interest, names, order, count_max)?;
+    core.transfers.migrations_mut().begin(
+        &mut core.shard.keyspace_mut().interest,
+        names,
+        order,
+        count_max,
+    )?;
     blocking::block_for_work(core, session, args.all());
     Ok(())
 }

@@ -23,14 +23,18 @@ pub mod server;
 pub mod slowlog;
 pub mod transactions;
 
+// The path in release 0.1.0.
+#[doc(hidden)]
+pub use memory as memory_commands;
+
+pub use crate::node::execution::ServerHandler;
+
 use holdfast_engine::command::{Command, Flags};
 use holdfast_engine::{Args, CommandError};
 
+use crate::client::registry::Registry;
 use crate::client::session::Session;
 use crate::node::core::Core;
-
-/// What runs a command of the server: it writes its reply to the session.
-pub type ServerHandler = fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;
 
 /// Every command of the server, by family.
 pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
@@ -84,4 +88,17 @@ pub(crate) fn no_subcommand(
     _: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     Err(CommandError::Syntax)
+}
+
+impl Registry {
+    /// Every command of the engine and of the server.
+    pub fn new() -> Self {
+        Self::with_server_commands(FAMILIES).0
+    }
+}
+
+impl Default for Registry {
+    fn default() -> Self {
+        Self::new()
+    }
 }

@@ -9,7 +9,7 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-use crate::shard::snapshots::{AfterSave, Purpose};
+use crate::shard::snapshots::{self, AfterSave, Purpose};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
@@ -71,7 +71,7 @@ const LASTSAVE: Command<ServerHandler> = command("lastsave", lastsave)
     );
 
 fn save(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    if core.snapshots.underway_for() == Some(Purpose::Save) {
+    if core.shard.snapshots().underway_for() == Some(Purpose::Save) {
         return Err(CommandError::SaveInProgress);
     }
     block_for_save(core, session, args, AfterSave::Answer(session.id));
@@ -85,7 +85,7 @@ pub(super) fn block_for_save(
     args: &Args<'_>,
     after: AfterSave,
 ) {
-    core.save_and_then(after);
+    snapshots::request_then(&mut core.shard, after);
     // It waits for no key: the end of the save unblocks it.
     blocking::block_for_work(core, session, args.all());
 }
@@ -93,7 +93,7 @@ pub(super) fn block_for_save(
 fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let may_wait = args.accept("SCHEDULE");
     args.finish()?;
-    let answer = match core.snapshots.underway_for() {
+    let answer = match core.shard.snapshots().underway_for() {
         // Inside a transaction it begins behind that.
         None if !session.may_block => "Background saving scheduled",
         None => "Background saving started",
@@ -101,7 +101,7 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Some(Purpose::Rewrite) if may_wait => "Background saving scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::SaveDuringRewrite),
     };
-    core.request_save(Purpose::Save);
+    snapshots::request(&mut core.shard, Purpose::Save);
     session.out.reply.simple(answer);
     Ok(())
 }
@@ -111,12 +111,12 @@ fn bgrewriteaof(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let answer = match core.snapshots.underway_for() {
+    let answer = match core.shard.snapshots().underway_for() {
         None if session.may_block => "Background append only file rewriting started",
         None | Some(Purpose::Save) => "Background append only file rewriting scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::RewriteInProgress),
     };
-    core.request_save(Purpose::Rewrite);
+    snapshots::request(&mut core.shard, Purpose::Rewrite);
     session.out.reply.simple(answer);
     Ok(())
 }
@@ -129,6 +129,6 @@ fn lastsave(
     session
         .out
         .reply
-        .integer(core.snapshots.facts.last_save_seconds);
+        .integer(core.shard.snapshots().facts.last_save_seconds);
     Ok(())
 }

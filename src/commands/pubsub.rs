@@ -10,6 +10,7 @@ use indexmap::IndexSet;
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
+use crate::node::clients::push;
 use crate::node::core::Core;
 
 /// The family.
@@ -54,6 +55,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const SUBSCRIBE: Command<ServerHandler> = command("subscribe", subscribe)
     .arity(AtLeast(2))
     .flags(SUBSCRIBER)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "2.0.0",
         "O(N) in the channels",
@@ -64,6 +66,7 @@ const SUBSCRIBE: Command<ServerHandler> = command("subscribe", subscribe)
 const UNSUBSCRIBE: Command<ServerHandler> = command("unsubscribe", unsubscribe)
     .arity(AtLeast(1))
     .flags(SUBSCRIBER)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "2.0.0",
         "O(N) in the channels",
@@ -74,6 +77,7 @@ const UNSUBSCRIBE: Command<ServerHandler> = command("unsubscribe", unsubscribe)
 const PSUBSCRIBE: Command<ServerHandler> = command("psubscribe", psubscribe)
     .arity(AtLeast(2))
     .flags(SUBSCRIBER)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "2.0.0",
         "O(N) in the patterns",
@@ -84,6 +88,7 @@ const PSUBSCRIBE: Command<ServerHandler> = command("psubscribe", psubscribe)
 const PUNSUBSCRIBE: Command<ServerHandler> = command("punsubscribe", punsubscribe)
     .arity(AtLeast(1))
     .flags(SUBSCRIBER)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "2.0.0",
         "O(N) in the patterns",
@@ -95,6 +100,7 @@ const SSUBSCRIBE: Command<ServerHandler> = command("ssubscribe", ssubscribe)
     .arity(AtLeast(2))
     .flags(SUBSCRIBER)
     .keys(SHARD_KEYS)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "7.0.0",
         "O(N) in the channels",
@@ -106,6 +112,7 @@ const SUNSUBSCRIBE: Command<ServerHandler> = command("sunsubscribe", sunsubscrib
     .arity(AtLeast(1))
     .flags(SUBSCRIBER)
     .keys(SHARD_KEYS)
+    .flags(Flags::CHANGES_SUBSCRIPTIONS)
     .doc(
         "7.0.0",
         "O(N) in the channels",
@@ -236,22 +243,40 @@ impl Topic {
             return;
         }
         match self {
-            Self::Channel => core.pubsub.subscribe(ChannelKind::Plain, name, session.id),
-            Self::Shard => core.pubsub.subscribe(ChannelKind::Shard, name, session.id),
-            Self::Pattern => core.pubsub.subscribe_pattern(name, session.id),
+            Self::Channel => {
+                core.clients
+                    .pubsub_mut()
+                    .subscribe(ChannelKind::Plain, name, session.id)
+            }
+            Self::Shard => {
+                core.clients
+                    .pubsub_mut()
+                    .subscribe(ChannelKind::Shard, name, session.id)
+            }
+            Self::Pattern => core
+                .clients
+                .pubsub_mut()
+                .subscribe_pattern(name, session.id),
         }
     }
 
     fn remove(self, core: &mut Core, session: &mut Session, name: &[u8]) {
         self.names(session).swap_remove(name);
         match self {
-            Self::Channel => core
-                .pubsub
-                .unsubscribe(ChannelKind::Plain, name, session.id),
-            Self::Shard => core
-                .pubsub
-                .unsubscribe(ChannelKind::Shard, name, session.id),
-            Self::Pattern => core.pubsub.unsubscribe_pattern(name, session.id),
+            Self::Channel => {
+                core.clients
+                    .pubsub_mut()
+                    .unsubscribe(ChannelKind::Plain, name, session.id)
+            }
+            Self::Shard => {
+                core.clients
+                    .pubsub_mut()
+                    .unsubscribe(ChannelKind::Shard, name, session.id)
+            }
+            Self::Pattern => core
+                .clients
+                .pubsub_mut()
+                .unsubscribe_pattern(name, session.id),
         }
     }
 
@@ -358,8 +383,10 @@ fn publish(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let (channel, payload) = (args.next()?, args.next()?);
-    let count = core.publish(channel, payload);
-    core.publish_to_replicas(&[b"PUBLISH", channel, payload]);
+    let count = push::publish(core, channel, payload);
+    core.clients
+        .replicas_mut()
+        .publish(&[b"PUBLISH", channel, payload]);
     write_count(session, count);
     Ok(())
 }
@@ -370,10 +397,10 @@ fn spublish(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let (channel, payload) = (args.next()?, args.next()?);
-    let deliveries = core.pubsub.shard_deliveries(channel, payload);
+    let deliveries = core.clients.pubsub().shard_deliveries(channel, payload);
     write_count(session, deliveries.len());
     for (id, message) in deliveries {
-        core.deliver(id, message);
+        push::deliver(core, id, message);
     }
     Ok(())
 }
@@ -389,7 +416,11 @@ fn list_channels(
     }
     let wanted = args.take_rest().first().copied();
     session.out.reply.array_of(|reply| {
-        let all = core.pubsub.channels(kind).map(|(channel, _)| channel);
+        let all = core
+            .clients
+            .pubsub()
+            .channels(kind)
+            .map(|(channel, _)| channel);
         let matching =
             all.filter(|channel| wanted.is_none_or(|wanted| pattern::matches(wanted, channel)));
         matching.map(|channel| reply.bulk(channel)).count()
@@ -418,7 +449,7 @@ fn count_subscribers(core: &Core, session: &mut Session, args: &mut Args<'_>, ki
     session.out.reply.array(channels.len() * 2);
     for channel in channels {
         session.out.reply.bulk(channel);
-        write_count(session, core.pubsub.subscribers(kind, channel));
+        write_count(session, core.clients.pubsub().subscribers(kind, channel));
     }
 }
 
@@ -441,7 +472,7 @@ fn numpat(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    write_count(session, core.pubsub.patterns_count());
+    write_count(session, core.clients.pubsub().patterns_count());
     Ok(())
 }
 

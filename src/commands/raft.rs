@@ -6,17 +6,17 @@ use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
-use holdfast_raft::{Change, ChangeError};
+use holdfast_raft::Change;
 
 use super::info::leader_counts::LeaderCounts;
 use super::info::replication::phase_name;
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::registry::Found;
-use crate::client::session::{Session, SessionId};
-use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, dispatch};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::{admission, blocking};
 use crate::shard::cluster;
-use crate::shard::leadership::Wish;
+use crate::shard::leadership::{self, TransferRequest};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -35,7 +35,7 @@ const RAFT: Command<ServerHandler> =
         );
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
-    Command::new(name, Group::Cluster, run)
+    Command::new(name, Group::Cluster, run).flags(Flags::OUTLASTS_LEADERSHIP)
 }
 
 const fn change(
@@ -113,18 +113,24 @@ const TRANSFER: Command<ServerHandler> = change(
 const ASKED: Flags = Flags::NO_SCRIPT
     .with(Flags::FAST)
     .with(Flags::SKIP_MONITOR)
-    .with(Flags::SKIP_SLOWLOG);
+    .with(Flags::SKIP_SLOWLOG)
+    .with(Flags::SENT_BY_FOLLOWER);
 
-const INDEX: Command<ServerHandler> = command("index", index).arity(Exactly(2)).flags(ASKED).doc(
-    "0.1.0",
-    "O(1)",
-    "Answers how many entries of the log hold all that was acknowledged.",
-    &[],
-);
+const INDEX: Command<ServerHandler> = command("index", index)
+    .arity(Exactly(2))
+    .flags(ASKED)
+    .flags(Flags::REPEATABLE)
+    .doc(
+        "0.1.0",
+        "O(1)",
+        "Answers how many entries of the log hold all that was acknowledged.",
+        &[],
+    );
 
 const ADMITS: Command<ServerHandler> = command("admits", admits)
     .arity(Exactly(3))
     .flags(ASKED.with(Flags::ALLOW_BUSY))
+    .flags(Flags::KEEPS_CACHING_CHOICE)
     .doc(
         "0.1.0",
         "O(1)",
@@ -155,7 +161,7 @@ fn id(args: &mut Args<'_>) -> Result<u64, CommandError> {
 fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), CommandError> {
     let id = id(args)?;
     let word = format!("{id}={}", String::from_utf8_lossy(args.next()?));
-    let offset = cluster::peer_port_offset(&core.config, core.replication.raft().id());
+    let offset = cluster::peer_port_offset(&core.config, core.shard.raft().id());
     let listed = parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
     Ok((id, listed.peer_address))
 }
@@ -205,15 +211,18 @@ fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 /// Begins a change that removes node `id`. If that is this one, the next leader does it: so no command of a client is cut off.
 fn take_out(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
-    if id != core.replication.raft().id() || core.replication.successors().is_empty() {
+    if id != core.shard.raft().id() || core.shard.replication().successors().is_empty() {
         return begin(core, session, args, change);
     }
     wait(core, session, args);
-    core.ask_hand_over(Wish {
-        asker: Some(session.id),
-        moves_asker: true,
-        ..Wish::default()
-    });
+    leadership::request_transfer(
+        &mut core.shard,
+        TransferRequest {
+            requester: Some(session.id),
+            moves_requester: true,
+            ..TransferRequest::default()
+        },
+    );
 }
 
 fn transfer(
@@ -223,11 +232,14 @@ fn transfer(
 ) -> Result<(), CommandError> {
     let to = id(args)?;
     wait(core, session, args);
-    core.ask_hand_over(Wish {
-        to: Some(to),
-        asker: Some(session.id),
-        ..Wish::default()
-    });
+    leadership::request_transfer(
+        &mut core.shard,
+        TransferRequest {
+            to: Some(to),
+            requester: Some(session.id),
+            ..TransferRequest::default()
+        },
+    );
     Ok(())
 }
 
@@ -238,56 +250,8 @@ fn wait(core: &mut Core, session: &mut Session, args: &Args<'_>) {
 
 fn begin(core: &mut Core, session: &mut Session, args: &Args<'_>, change: Change) {
     wait(core, session, args);
-    let (answers, id) = (core.change_answers.clone(), session.id);
-    core.replication.raft().change(change, move |outcome| {
-        // The core has ended: nobody waits.
-        drop(answers.send((id, outcome)));
-    });
-}
-
-/// A session, and what became of the change that it waits for.
-pub(crate) type ChangeAnswer = (SessionId, Result<(), ChangeError>);
-
-/// Answers those who wait for changes.
-pub(crate) async fn answer_changes(
-    shared: Shared,
-    mut answers: tokio::sync::mpsc::UnboundedReceiver<ChangeAnswer>,
-) {
-    while let Some((id, outcome)) = answers.recv().await {
-        let mut core = shared.borrow_mut();
-        core.answer_change(id, outcome);
-        core.flush_others();
-    }
-}
-
-impl Core {
-    /// Answers a session that waits for a change; one that was unblocked meanwhile gets nothing.
-    pub(crate) fn answer_change(&mut self, id: SessionId, outcome: Result<(), ChangeError>) {
-        let waiting = self.sessions.get(id).and_then(|one| one.blocked.as_ref());
-        let waits = waiting.is_some_and(|blocked| {
-            let name = blocked.command.first();
-            name.is_some_and(|name| name.eq_ignore_ascii_case(b"raft"))
-        });
-        if !waits {
-            return;
-        }
-        match outcome {
-            Ok(()) => self.unblock_with(id, holdfast_resp::Reply::ok),
-            Err(error @ ChangeError::Unknown) => {
-                self.unblock_with_error(id, &format!("UNKNOWN {error}"));
-            }
-            Err(error) => {
-                let text = match error {
-                    ChangeError::NotLeader => {
-                        "another node leads from now on: RAFT STATUS says whether the change was made".to_owned()
-                    }
-                    error => error.to_string(),
-                };
-                let error = CommandError::Raft(text.into());
-                self.unblock_with_error(id, &error.to_string());
-            }
-        }
-    }
+    let report = core.shard.leadership().reporter(session.id);
+    core.shard.raft().change(change, report);
 }
 
 fn status(
@@ -295,12 +259,12 @@ fn status(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let raft = core.replication.raft();
+    let raft = core.shard.raft();
     let (status, membership) = (raft.status(), raft.membership());
     let index =
         |index: Option<u64>| index.map_or(-1, |index| i64::try_from(index).unwrap_or(i64::MAX));
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let phase = phase_name(core.replication.phase());
+    let phase = phase_name(core.shard.phase());
     let reply = &mut session.out.reply;
     reply.map(9);
     let facts = [
@@ -345,7 +309,7 @@ fn status(
 /// Followers ask this before a linearizable read of their own: whatever was acknowledged is in these entries, and the
 /// dispatcher checks the lease after this has run.
 fn index(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let end = core.replication.acknowledged_end();
+    let end = core.shard.replication().acknowledged_end();
     session
         .out
         .reply
@@ -354,10 +318,10 @@ fn index(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 }
 
 fn admits(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let words: Vec<&[u8]> = args.next()?.splitn(2, |&byte| byte == b'|').collect();
     let refusal = match registry.find(&words) {
-        Found::Command(command) => dispatch::check_state(core, session, command).err(),
+        Found::Command(command) => admission::check_node_state(core, session, command).err(),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => return Err(CommandError::Syntax),
     };
     match refusal {

@@ -8,8 +8,11 @@ use holdfast_engine::{Args, CommandError, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
+use crate::client::replicas::SyncCommand;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
+use crate::shard::snapshots::{self, Purpose};
+use crate::transfer::import::primary;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
@@ -23,22 +26,30 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
     Command::new(name, Group::Server, run)
 }
 
-const SYNC: Command<ServerHandler> = command("sync", sync).arity(Exactly(1)).flags(ASKS).doc(
-    "1.0.0",
-    "O(N) where N is the number of keys",
-    "Sends a snapshot of all data, and then every change.",
-    &[],
-);
+const SYNC: Command<ServerHandler> = command("sync", sync)
+    .arity(Exactly(1))
+    .flags(ASKS)
+    .flags(Flags::ALLOW_REPLICA)
+    .doc(
+        "1.0.0",
+        "O(N) where N is the number of keys",
+        "Sends a snapshot of all data, and then every change.",
+        &[],
+    );
 
-const PSYNC: Command<ServerHandler> = command("psync", psync).arity(AtLeast(3)).flags(ASKS).doc(
-    "2.8.0",
-    "O(N) where N is the number of keys",
-    "As SYNC, with the stream's name and offset before it. Always a full synchronisation.",
-    &[
-        Argument::string("replicationid"),
-        Argument::integer("offset"),
-    ],
-);
+const PSYNC: Command<ServerHandler> = command("psync", psync)
+    .arity(AtLeast(3))
+    .flags(ASKS)
+    .flags(Flags::ALLOW_REPLICA)
+    .doc(
+        "2.8.0",
+        "O(N) where N is the number of keys",
+        "As SYNC, with the stream's name and offset before it. Always a full synchronisation.",
+        &[
+            Argument::string("replicationid"),
+            Argument::integer("offset"),
+        ],
+    );
 
 const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
     .arity(AtLeast(1))
@@ -50,6 +61,7 @@ const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
             .with(Flags::ALLOW_BUSY)
             .with(Flags::LOCAL),
     )
+    .flags(Flags::ALLOW_REPLICA)
     .doc(
         "3.0.0",
         "O(1)",
@@ -99,11 +111,17 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     )
     .deprecated("5.0.0", "`REPLICAOF`");
 
+/// Makes the session a replica, which gets the next snapshot and then the stream.
+fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand) {
+    core.clients.replicas_mut().attach(session, handshake);
+    snapshots::request(&mut core.shard, Purpose::Save);
+}
+
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     match session.replica {
         Some(_) => {}
         None if session.syncs_functions_only => send_functions(core, session),
-        None => core.attach_replica(session, false),
+        None => attach(core, session, SyncCommand::Sync),
     }
     Ok(())
 }
@@ -116,13 +134,13 @@ fn send_functions(core: &Core, session: &mut Session) {
         .reply
         .raw(format!("${}\r\n", file.len()).as_bytes());
     session.out.reply.raw(&file);
-    session.need = core.keyspace.dirty.need_of_libraries();
+    session.need = core.shard.keyspace().dirty.need_of_libraries();
     session.closing = Closing::AfterReplies;
 }
 
 fn functions_file(core: &Core) -> std::io::Result<Vec<u8>> {
     let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf)?;
-    for library in core.keyspace.scripts.libraries() {
+    for library in core.shard.keyspace().scripts.libraries() {
         writer.function(&library.code)?;
     }
     writer.finish()
@@ -133,7 +151,7 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     // No part of the stream is kept for those who come back: each gets all.
     args.next_i64()?;
     if session.replica.is_none() {
-        core.attach_replica(session, true);
+        attach(core, session, SyncCommand::Psync);
     }
     Ok(())
 }
@@ -184,10 +202,11 @@ fn replicaof(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let address = parse_primary(args.next()?, args.next()?)?;
-    if address != core.config.redis_replication.primary || core.primary.error.is_some() {
-        core.set_primary(address)?;
+    if address != core.config.redis_replication.primary || core.transfers.primary().error.is_some()
+    {
+        primary::set_primary(core, address)?;
         // Who hears OK may take the primary down: what came from it must be durable by then.
-        session.need = core.keyspace.dirty.need_of_all();
+        session.need = core.shard.keyspace().dirty.need_of_all();
     } else if address.is_some() {
         session
             .out

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Arity, Command, Flags, Group, KeySpec};
+use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Job, Kind, Vm};
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
@@ -21,7 +20,8 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSH
 pub(super) const CALLING: Flags = Flags::NO_SCRIPT
     .with(Flags::STALE)
     .with(Flags::SKIP_MONITOR)
-    .with(Flags::NO_MANDATORY_KEYS);
+    .with(Flags::NO_MANDATORY_KEYS)
+    .with(Flags::RUNS_SCRIPT);
 
 pub(super) const UPDATED_KEYS: &[KeySpec] = &[KeySpec::UPDATE.index(2).counted()];
 pub(super) const READ_KEYS: &[KeySpec] = &[KeySpec::READ.index(2).counted()];
@@ -185,29 +185,6 @@ const LOAD: Command<ServerHandler> = of_script(
     &[Argument::string("script")],
 );
 
-/// The flags of a script that is compiled or stored.
-fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
-    let of_loaded = |body: &Arc<[u8]>| ScriptFlags::of_script(body).ok();
-    let loaded = || core.keyspace.scripts.script(sha).and_then(of_loaded);
-    core.scripts.flags(sha).or_else(loaded)
-}
-
-/// Whether a command line may lead to writes by a script (`CLIENT PAUSE … WRITE`).
-pub(crate) fn may_write(core: &Core, command: &Registered, words: &[&[u8]]) -> bool {
-    let wanted = words.get(1).copied().unwrap_or_default();
-    let flags = match command.spec.name {
-        "eval" => ScriptFlags::of_script(wanted).ok(),
-        "evalsha" => ScriptSha::read(wanted).and_then(|sha| known_flags(core, &sha)),
-        "fcall" => core
-            .scripts
-            .libraries
-            .function(wanted)
-            .and_then(|(_, info)| ScriptFlags::read(&info.flags).ok()),
-        _ => return false,
-    };
-    !flags.unwrap_or_default().no_writes
-}
-
 fn eval(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     evaluate(core, session, args, Access::Any)
 }
@@ -267,21 +244,25 @@ fn evaluate(
     let body = args.next()?;
     let keys = read_keys_count(args)?;
     let sha = ScriptSha::of(body);
-    core.scripts.follow(core.keyspace.scripts.scripts_version());
+    core.execution
+        .scripts_mut()
+        .follow(core.shard.keyspace().scripts.scripts_version());
     let mut vm = take(core)?;
-    let flags = match core.scripts.flags(&sha) {
+    let flags = match core.execution.scripts().flags(&sha) {
         Some(flags) => flags,
         None => {
             let flags = compile(core, &mut vm, sha, body);
             let flags = match flags {
                 Ok(flags) => flags,
                 Err(error) => {
-                    core.scripts.put_back(Kind::Eval, vm);
+                    core.execution.scripts_mut().put_back(Kind::Eval, vm);
                     return Err(error);
                 }
             };
-            if core.keyspace.scripts.script(&sha).is_none() {
-                core.scripts.note_evaluated(&mut vm, sha, body.len());
+            if core.shard.keyspace().scripts.script(&sha).is_none() {
+                core.execution
+                    .scripts_mut()
+                    .note_evaluated(&mut vm, sha, body.len());
             }
             flags
         }
@@ -308,9 +289,11 @@ fn evaluate_known(
 ) -> Result<(), CommandError> {
     let sha = ScriptSha::read(args.next()?).ok_or(CommandError::NoScript)?;
     let keys = read_keys_count(args)?;
-    core.scripts.follow(core.keyspace.scripts.scripts_version());
-    session.need = core.keyspace.dirty.need_of_scripts();
-    let (flags, vm) = match core.scripts.flags(&sha) {
+    core.execution
+        .scripts_mut()
+        .follow(core.shard.keyspace().scripts.scripts_version());
+    session.need = core.shard.keyspace().dirty.need_of_scripts();
+    let (flags, vm) = match core.execution.scripts().flags(&sha) {
         Some(flags) => (flags, take(core)?),
         None => compile_loaded(core, sha)?,
     };
@@ -330,13 +313,13 @@ fn evaluate_known(
 
 /// Compiles a stored script.
 fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<Vm>), CommandError> {
-    let loaded = core.keyspace.scripts.script(&sha);
+    let loaded = core.shard.keyspace().scripts.script(&sha);
     let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
     let mut vm = take(core)?;
     match compile(core, &mut vm, sha, &body) {
         Ok(flags) => Ok((flags, vm)),
         Err(error) => {
-            core.scripts.put_back(Kind::Eval, vm);
+            core.execution.scripts_mut().put_back(Kind::Eval, vm);
             Err(error)
         }
     }
@@ -344,7 +327,10 @@ fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<V
 
 fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
-    core.scripts.take(Kind::Eval, limits).map_err(run::error)
+    core.execution
+        .scripts_mut()
+        .take(Kind::Eval, limits)
+        .map_err(run::error)
 }
 
 fn compile(
@@ -353,7 +339,10 @@ fn compile(
     sha: ScriptSha,
     body: &[u8],
 ) -> Result<ScriptFlags, CommandError> {
-    core.scripts.compile(vm, sha, body).map_err(run::error)
+    core.execution
+        .scripts_mut()
+        .compile(vm, sha, body)
+        .map_err(run::error)
 }
 
 /// A script that is about to run.
@@ -371,7 +360,7 @@ fn start(
     args: &mut Args<'_>,
     called: Called,
 ) -> Result<(), CommandError> {
-    let need = core.keyspace.dirty.need_of_scripts();
+    let need = core.shard.keyspace().dirty.need_of_scripts();
     run::start(
         core,
         session,
@@ -394,28 +383,33 @@ fn start(
 fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let body = args.next()?;
     let sha = ScriptSha::of(body);
-    core.scripts.follow(core.keyspace.scripts.scripts_version());
-    if core.scripts.flags(&sha).is_none() {
+    core.execution
+        .scripts_mut()
+        .follow(core.shard.keyspace().scripts.scripts_version());
+    if core.execution.scripts().flags(&sha).is_none() {
         let mut vm = take(core)?;
         let compiled = compile(core, &mut vm, sha, body);
-        core.scripts.put_back(Kind::Eval, vm);
+        core.execution.scripts_mut().put_back(Kind::Eval, vm);
         compiled?;
     }
-    core.scripts.note_loaded(&sha);
+    core.execution.scripts_mut().note_loaded(&sha);
     run::record(core, &[b"SCRIPT", b"LOAD", body])?;
-    session.need = core.keyspace.dirty.need_of_scripts();
+    session.need = core.shard.keyspace().dirty.need_of_scripts();
     session.out.reply.bulk(sha.as_str().as_bytes());
     Ok(())
 }
 
 fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.scripts.follow(core.keyspace.scripts.scripts_version());
-    session.need = core.keyspace.dirty.need_of_scripts();
+    core.execution
+        .scripts_mut()
+        .follow(core.shard.keyspace().scripts.scripts_version());
+    session.need = core.shard.keyspace().dirty.need_of_scripts();
     let names = args.take_rest();
     session.out.reply.array(names.len());
     for name in names {
         let is_known = ScriptSha::read(name).is_some_and(|sha| {
-            core.scripts.flags(&sha).is_some() || core.keyspace.scripts.script(&sha).is_some()
+            core.execution.scripts().flags(&sha).is_some()
+                || core.shard.keyspace().scripts.script(&sha).is_some()
         });
         session.out.reply.integer(i64::from(is_known));
     }
@@ -428,8 +422,8 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         return Err(CommandError::ScriptFlushMode);
     }
     run::record(core, &[b"SCRIPT", b"FLUSH"])?;
-    core.scripts.forget_compiled();
-    session.need = core.keyspace.dirty.need_of_scripts();
+    core.execution.scripts_mut().forget_compiled();
+    session.need = core.shard.keyspace().dirty.need_of_scripts();
     session.out.reply.ok();
     Ok(())
 }
@@ -445,7 +439,8 @@ pub(super) fn end_running(
     kind: Kind,
 ) -> Result<(), CommandError> {
     let suspended = core
-        .scripts
+        .execution
+        .scripts()
         .suspended
         .as_ref()
         .ok_or(CommandError::NotBusy)?;

@@ -1,15 +1,17 @@
 //! SENTINEL: what clients ask of a Redis Sentinel to find the leader. Every node answers, and says where the leader is as far
 //! as it knows.
 
-use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Arity, Command, Flags, Group};
+use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 use holdfast_net::{Address, Port};
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
+use crate::node::clients::sentinel;
 use crate::node::core::Core;
-use crate::node::topology::is_heard;
+use crate::node::topology;
+use crate::shard::cluster::is_heard;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
@@ -120,7 +122,9 @@ fn node_fields(name: String, id: String, address: &Address, flags: &str) -> Fiel
         ("last-ping-reply", "0".to_owned()),
         (
             "down-after-milliseconds",
-            crate::node::forward::GRACE.as_millis().to_string(),
+            crate::client::forwarding::LEADER_WAIT_MAX
+                .as_millis()
+                .to_string(),
         ),
     ]
 }
@@ -131,7 +135,7 @@ fn id_of(node: u64) -> String {
 }
 
 fn check_name(core: &Core, args: &mut Args<'_>) -> Result<(), CommandError> {
-    if args.next()? == core.master_name().as_bytes() {
+    if args.next()? == sentinel::master_name(core).as_bytes() {
         Ok(())
     } else {
         Err(CommandError::NoSuchMaster)
@@ -144,8 +148,8 @@ fn address(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let is_known = check_name(core, args).is_ok();
-    let told = core.port_told(session);
-    let address = core.leader_address(told).filter(|_| is_known);
+    let told = topology::port_told(core, session);
+    let address = topology::leader_address(core, told).filter(|_| is_known);
     let reply = &mut session.out.reply;
     match address {
         Some(address) => {
@@ -160,21 +164,21 @@ fn address(
 
 /// The leader: without one the last that was known, marked as down.
 fn master_fields(core: &Core, told: Port) -> Fields {
-    let raft = core.replication.raft();
+    let raft = core.shard.raft();
     let status = raft.status();
-    let known = core.leader_address(told);
+    let known = topology::leader_address(core, told);
     let flags = if known.is_some() {
         "master"
     } else {
         "master,s_down,o_down"
     };
     let address = known
-        .or_else(|| core.announced_leader.get(&told).cloned())
+        .or_else(|| core.process.topology().announced_leader.get(&told).cloned())
         .unwrap_or_default();
     let leader = status.leader.unwrap_or(0);
-    let others = core.other_members(told).len();
+    let others = topology::other_members(core, told).len();
     let quorum = (status.voters.len() / 2 + 1).to_string();
-    let mut fields = node_fields(core.master_name(), id_of(leader), &address, flags);
+    let mut fields = node_fields(sentinel::master_name(core), id_of(leader), &address, flags);
     fields.extend([
         ("role-reported", "master".to_owned()),
         ("config-epoch", status.term.to_string()),
@@ -188,7 +192,7 @@ fn master_fields(core: &Core, told: Port) -> Fields {
 }
 
 fn masters(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let fields = master_fields(core, core.port_told(session));
+    let fields = master_fields(core, topology::port_told(core, session));
     session.out.reply.array(1);
     write_fields(session, &fields);
     Ok(())
@@ -196,7 +200,7 @@ fn masters(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(
 
 fn master(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let fields = master_fields(core, core.port_told(session));
+    let fields = master_fields(core, topology::port_told(core, session));
     write_fields(session, &fields);
     Ok(())
 }
@@ -207,11 +211,11 @@ fn replicas(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let status = core.replication.raft().status();
-    let told = core.port_told(session);
-    let leader = core.leader_address(told).unwrap_or_default();
-    let mut nodes = core.other_members(told);
-    nodes.push((status.id, core.own_address(told)));
+    let status = core.shard.raft().status();
+    let told = topology::port_told(core, session);
+    let leader = topology::leader_address(core, told).unwrap_or_default();
+    let mut nodes = topology::other_members(core, told);
+    nodes.push((status.id, topology::own_address(core, told)));
     nodes.retain(|(id, _)| Some(*id) != status.leader);
     session.out.reply.array(nodes.len());
     for (id, address) in nodes {
@@ -234,7 +238,10 @@ fn replicas(
             ("master-host", leader.host.clone()),
             ("master-port", leader.port.to_string()),
             ("slave-priority", "100".to_owned()),
-            ("slave-repl-offset", core.replication_offset().to_string()),
+            (
+                "slave-repl-offset",
+                topology::replication_offset(core).to_string(),
+            ),
         ]);
         write_fields(session, &fields);
     }
@@ -247,8 +254,8 @@ fn sentinels(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let others = core.other_members(core.port_told(session));
-    let name = core.master_name();
+    let others = topology::other_members(core, topology::port_told(core, session));
+    let name = sentinel::master_name(core);
     session.out.reply.array(others.len());
     for (id, address) in others {
         let mut fields = node_fields(id_of(id), id_of(id), &address, "sentinel");
@@ -269,14 +276,14 @@ fn check_quorum(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let told = core.port_told(session);
-    if core.leader_address(told).is_none() {
+    let told = topology::port_told(core, session);
+    if topology::leader_address(core, told).is_none() {
         return Err(CommandError::NoQuorum);
     }
     // Only a leader knows who is silent.
-    let peers = core.replication.raft().status().peers;
+    let peers = core.shard.raft().status().peers;
     let silent_count = peers.iter().filter(|peer| !is_heard(peer)).count();
-    let nodes = (core.other_members(told).len() + 1).saturating_sub(silent_count);
+    let nodes = (topology::other_members(core, told).len() + 1).saturating_sub(silent_count);
     session.out.reply.simple(format!(
         "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"
     ));
@@ -284,7 +291,7 @@ fn check_quorum(
 }
 
 fn my_id(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let id = id_of(core.replication.raft().id());
+    let id = id_of(core.shard.raft().id());
     session.out.reply.bulk(id.as_bytes());
     Ok(())
 }
@@ -297,9 +304,9 @@ fn is_down(
     let host = String::from_utf8_lossy(args.next()?).into_owned();
     let port = u16::try_from(args.next_i64()?).unwrap_or(0);
     let asked = Address { host, port };
-    let told = core.port_told(session);
-    let is_leader = core.leader_address(told).as_ref() == Some(&asked);
-    let was_leader = core.announced_leader.get(&told) == Some(&asked);
+    let told = topology::port_told(core, session);
+    let is_leader = topology::leader_address(core, told).as_ref() == Some(&asked);
+    let was_leader = core.process.topology().announced_leader.get(&told) == Some(&asked);
     let reply = &mut session.out.reply;
     reply.array(3);
     reply.integer(i64::from(was_leader && !is_leader));

@@ -17,8 +17,11 @@ use super::{ANYTIME, ServerHandler};
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::tasks::snapshot;
+use crate::node::topology;
+use crate::node::transfers::primary::LinkState;
 use crate::shard::snapshots::AfterSave;
-use crate::transfer::import::primary::LinkState;
+use crate::shard::sync_waits;
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -134,12 +137,12 @@ fn time(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 }
 
 fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let offset = i64::try_from(core.replication_offset()).unwrap_or(i64::MAX);
-    let told = core.port_told(session);
-    let replicas = core.shown_replicas(told);
+    let offset = i64::try_from(topology::replication_offset(core)).unwrap_or(i64::MAX);
+    let told = topology::port_told(core, session);
+    let replicas = topology::shown_replicas(core, told);
     let reply = &mut session.out.reply;
-    if core.is_shown_as_replica() {
-        let (leader, link, _) = core.followed(told);
+    if topology::is_shown_as_replica(core) {
+        let (leader, link, _) = topology::followed(core, told);
         let state = match link {
             LinkState::Down => "connect",
             LinkState::Syncing => "sync",
@@ -173,8 +176,11 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
     let nodes = usize::try_from(nodes).unwrap_or(0);
     if nodes == 0 || !session.may_block {
-        core.keyspace.observe_all();
-        let count = core.synced_count(core.replication.applied_index());
+        core.shard.keyspace().observe_all();
+        let count = sync_waits::synced_count(
+            core.shard.replication(),
+            core.shard.replication().applied_index(),
+        );
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         session.out.reply.integer(count);
         return Ok(());
@@ -186,8 +192,13 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         timeout_ms: None,
         on_timeout: OnTimeout::Zero,
     };
-    blocking::block(core, session, block, args.all());
-    core.wait_for_nodes(session.id, nodes, deadline.filter(|_| timeout_ms > 0));
+    blocking::block(&mut core.shard, session, block, args.all());
+    sync_waits::add(
+        &mut core.shard,
+        session.id,
+        nodes,
+        deadline.filter(|_| timeout_ms > 0),
+    );
     Ok(())
 }
 
@@ -199,7 +210,7 @@ fn monitor(
     if !session.may_block {
         return Err(CommandError::MonitorInTransaction);
     }
-    core.add_monitor(session);
+    core.clients.add_monitor(session);
     session.out.reply.ok();
     Ok(())
 }
@@ -230,25 +241,25 @@ fn shutdown(
         return Err(CommandError::Syntax);
     }
     if abort {
-        if !core.shutdown_awaits_save() {
+        if !core.shard.snapshots().delays_shutdown() {
             return Err(CommandError::NoShutdown);
         }
-        core.abort_shutdown();
+        snapshot::abort_shutdown(core);
         session.out.reply.ok();
         return Ok(());
     }
-    if let Some(kind) = core.scripts.busy_kind()
+    if let Some(kind) = core.execution.scripts().busy_kind()
         && save != Some(false)
     {
         return Err(CommandError::Busy(kind.name()));
     }
     let snapshot = LastSnapshot::by_flags(save == Some(true), force);
-    if core.must_save_first(snapshot) {
+    if snapshot::must_precede_shutdown(core, snapshot) {
         let after = AfterSave::Shutdown(Some(session.id));
         super::persistence::block_for_save(core, session, args, after);
         return Ok(());
     }
-    core.end_with(snapshot, "SHUTDOWN");
+    core.process.request_clean_shutdown(snapshot, "SHUTDOWN");
     session.closing = Closing::AfterReplies;
     Ok(())
 }

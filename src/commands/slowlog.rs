@@ -91,8 +91,8 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             return Err(args.wrong_arguments("SLOWLOG"));
         }
     };
-    core.keyspace.observe_all(); // it shows what was written
-    let entries = &core.stats.slowlog.entries;
+    core.shard.keyspace().observe_all(); // it shows what was written
+    let entries = &core.process.stats().slowlog.entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
         write_entry(entry, &mut session.out.reply);
@@ -114,7 +114,7 @@ fn write_entry(entry: &SlowlogEntry, reply: &mut Reply) {
 }
 
 fn len(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let len = core.stats.slowlog.entries.len();
+    let len = core.process.stats().slowlog.entries.len();
     session
         .out
         .reply
@@ -123,7 +123,7 @@ fn len(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
 }
 
 fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.stats.slowlog.entries.clear();
+    core.process.stats_mut().slowlog.entries.clear();
     session.out.reply.ok();
     Ok(())
 }

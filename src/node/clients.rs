@@ -1,9 +1,12 @@
-//! DOC
+//! Serves connected clients: reads their connections, pushes messages to them, and enforces the
+//! limits on them. Their state is in `crate::client`.
 
+pub(crate) mod acl;
 pub mod connection;
 pub(crate) mod idle;
 pub mod memory_limit;
 pub mod monitor;
+pub(crate) mod pause;
 pub(crate) mod push;
 pub(crate) mod replicas;
 pub(crate) mod sentinel;

@@ -1,6 +1,16 @@
-//! DOC
+//! The path of a command. `dispatch` names the steps, in this order:
+//!
+//! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
+//! 2. `call` runs its handler. `transaction`, `scripts` and `blocking` run commands through it too.
+//! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 
+pub(crate) mod admission;
+pub(crate) mod backpressure;
 pub mod blocking;
+pub(crate) mod call;
+pub(crate) mod completion;
 pub mod dispatch;
+pub(crate) mod inspect;
 pub mod reload;
 pub mod scripts;
+pub(crate) mod transaction;

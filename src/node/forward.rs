@@ -13,14 +13,10 @@
 //! What always holds: replies reach the client in the order of its commands; a command is given to another leader only if it
 //! was certainly not executed; one whose outcome is not known is said to be so, and the connection ends (RULES.md 6).
 
+pub(crate) mod accept;
 mod admission;
 mod counts;
+pub(crate) mod host;
 mod read_index;
 mod redirect;
 pub(crate) mod route;
-
-use std::time::Duration;
-
-/// For so long a command waits for a leader that is being elected or connected to: as long as a lease, since no other node
-/// can lead sooner.
-pub(crate) const GRACE: Duration = Duration::from_millis(600);

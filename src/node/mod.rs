@@ -1,9 +1,26 @@
-//! DOC
+//! A running node: admits, forwards and executes commands, and runs the background tasks. All of it
+//! happens on the command thread, whose state is [`core::Core`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `core`, `execution`, `process`, `transfers` | the state |
+//! | `exec` | the path of a command: start at `exec::dispatch` |
+//! | `clients` | connections, and everything that is pushed to them |
+//! | `forward` | routes a follower's commands to the leader |
+//! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
+//! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
+//! | `listeners`, `reconfigure` | what CONFIG SET changes in a running node |
+//!
+//! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
 
 pub mod clients;
 pub mod core;
 pub mod exec;
+pub(crate) mod execution;
 pub mod forward;
+pub(crate) mod listeners;
+pub(crate) mod process;
 pub(crate) mod reconfigure;
 pub mod tasks;
 pub(crate) mod topology;
+pub mod transfers;

@@ -1,4 +1,18 @@
-//! DOC
+//! The tasks that run on the command thread beside the connections. `server` starts them.
+//!
+//! | module | job |
+//! |---|---|
+//! | `commit` | seals batches (group commit) |
+//! | `events` | applies Raft's events and releases held replies |
+//! | `load`, `snapshot` | load snapshots; take them |
+//! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
+//! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
 
+pub(crate) mod admin;
+pub(crate) mod commit;
+pub(crate) mod events;
 pub mod eviction;
 pub(crate) mod expiry;
+pub(crate) mod load;
+pub(crate) mod snapshot;
+pub(crate) mod wait;

@@ -100,7 +100,11 @@ impl LatencyMonitor {
     #[inline]
     pub fn note(&mut self, event: Event, micros: u64, threshold_ms: u64) {
         if threshold_ms > 0 && micros >= threshold_ms.saturating_mul(1000) {
-            self.add(event, micros / 1000, crate::shard::clock::wall_ms() / 1000);
+            self.add(
+                event,
+                micros / 1000,
+                crate::platform::clock::wall_ms() / 1000,
+            );
         }
     }
 

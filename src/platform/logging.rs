@@ -15,8 +15,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use file::LogFile;
 use queue::LogQueue;
 
-#[doc(hidden)]
-pub use holdfast_config::LevelControl;
+use holdfast_config::LevelControl;
 
 /// The queue to the writer thread, once logging is set up.
 static QUEUE: OnceLock<LogQueue> = OnceLock::new();

@@ -15,7 +15,6 @@ mod shutdown;
 pub mod simulation;
 mod timed;
 
-use crate::storage::{data_files, first_log};
 use std::cell::RefCell;
 use std::io;
 use std::path::PathBuf;
@@ -25,32 +24,32 @@ use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_net::Port;
+use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsError;
-use holdfast_raft::{
-    ArchiveOptions, Event as RaftEvent, Events, Loss, Options, PeerOptions, Raft, RaftError,
-};
+use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, RaftError};
 use thiserror::Error;
 use tokio::sync::mpsc::unbounded_channel;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use crate::client::acl::configured::{ConfiguredUsers, UserConfigError};
-use crate::client::forwarding::forwarded;
-use crate::commands::raft::answer_changes;
-use crate::node::core::{Core, Outlets, Shared, Shutdown};
+use crate::commands;
+use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::suspended;
-use crate::node::tasks::{eviction, expiry};
-use crate::platform::lazy_free::Reaper;
-use crate::shard::replication::{Replication, ReplicationError};
-use crate::shard::snapshots;
-use crate::shard::{group_commit, leadership, loading, sync_waits};
+use crate::node::execution::Execution;
+use crate::node::listeners::listen;
+use crate::node::process::Shutdown;
+use crate::node::reconfigure;
+use crate::node::tasks::{admin, commit, events, eviction, expiry, snapshot, wait};
+use crate::shard::Shard;
+use crate::shard::replication::Replication;
 use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::marker::Mark;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::{InstallError, reader};
-use crate::transfer::import::primary;
-use crate::transfer::{export, import, jobs, migration};
+use crate::storage::{data_files, first_log};
+use crate::transfer::import::{self, primary};
+use crate::transfer::{export, jobs, migration};
 use directory::Claim;
-pub(crate) use listeners::{Listening, listen};
 use listeners::{accept, accept_at, listen_unix};
 use permissions::Umasks;
 use runtime_files::OwnFiles;
@@ -132,6 +131,12 @@ pub enum ServerError {
     /// The runtime cannot be made.
     #[error("cannot start the core thread: {0}")]
     Runtime(io::Error),
+}
+
+impl From<BindError> for ServerError {
+    fn from(BindError { address, source }: BindError) -> Self {
+        Self::Listen { address, source }
+    }
 }
 
 impl ServerError {
@@ -271,35 +276,29 @@ fn run_from(
         config.dir.clone(),
         identity.owner(),
     );
-    let (hand_over_wishes, wishes) = unbounded_channel();
-    let (change_answers, answers) = unbounded_channel();
-    let outlets = Outlets {
-        hand_over_wishes,
-        change_answers,
-    };
-    let mut core = Core::new(
-        config.clone(),
-        keyspace,
-        replication,
-        Reaper::start(),
-        outlets,
-    );
+    let shard = Shard::new(keyspace, replication);
+    let mut core = Core::new(config.clone(), shard, Execution::new(commands::FAMILIES));
     if let Some(peers) = peers {
-        core.sessions.number_for(identity.node_id);
-        core.clock.compare_with(peers.clocks.clone());
+        core.clients.sessions_mut().number_for(identity.node_id);
+        core.shard.clock_mut().compare_with(peers.clocks.clone());
     }
     let segments = raft.status().wal.segments_count.saturating_sub(1);
-    core.log_bytes_at_start = segments as u64 * segment_bytes;
-    core.snapshots.facts.last_error = passed_over;
-    core.users.is_loading = Mark::USERS.is_set(&config.dir);
-    core.users.configured = ConfiguredUsers::read(config, &core.registry)?;
-    core.take_effect();
+    core.shard
+        .snapshots_mut()
+        .set_log_bytes_at_start(segments as u64 * segment_bytes);
+    core.shard.snapshots_mut().facts.last_error = passed_over;
+    core.clients.users_mut().is_loading = Mark::USERS.is_set(&config.dir);
+    core.clients.users_mut().configured = ConfiguredUsers::read(config, core.execution.registry())?;
+    reconfigure::apply(&mut core);
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
-    local.spawn_local(leadership::attend(Rc::clone(&shared), wishes));
-    local.spawn_local(answer_changes(Rc::clone(&shared), answers));
-    local.spawn_local(forwarded::welcome_all(Rc::clone(&shared), passed));
-    local.spawn_local(sync_waits::attend(Rc::clone(&shared)));
+    local.spawn_local(admin::run_transfers(Rc::clone(&shared)));
+    local.spawn_local(admin::run_answers(Rc::clone(&shared)));
+    local.spawn_local(crate::node::forward::accept::welcome_all(
+        Rc::clone(&shared),
+        passed,
+    ));
+    local.spawn_local(wait::run(Rc::clone(&shared)));
     let mut own_files = OwnFiles::new(umasks);
     let result = local.block_on(&runtime, serve(&shared, events, generation, &mut own_files));
     raft.shutdown();
@@ -341,7 +340,7 @@ fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
     Keyspace::new(
         config.databases_count,
         encodings,
-        crate::storage::identity::random_u64(),
+        crate::platform::random::random_u64(),
     )
 }
 
@@ -364,13 +363,16 @@ async fn serve(
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::make_data_own(&config.dir).map_err(ServerError::Directory)?;
     }
-    let learner = timed::spawn(shared, |shared| learn(shared, events, generation.clone()));
-    timed::spawn(shared, group_commit::close_all);
-    timed::spawn(shared, cron::look_after);
-    timed::spawn(shared, expiry::attend);
-    timed::spawn(shared, eviction::attend);
-    shared.borrow_mut().importing =
-        config.once.import.is_some() || import::is_unfinished(&config.dir);
+    let learner = timed::spawn(shared, |shared| {
+        events::run(shared, events, generation.clone())
+    });
+    timed::spawn(shared, commit::run);
+    timed::spawn(shared, cron::run);
+    timed::spawn(shared, expiry::run);
+    timed::spawn(shared, eviction::run);
+    if config.once.import.is_some() || import::is_unfinished(&config.dir) {
+        shared.borrow_mut().transfers.start_loading_import();
+    }
     if let Some(path) = config.once.import.clone() {
         tokio::task::spawn_local(import::import(Rc::clone(shared), path));
     }
@@ -380,63 +382,20 @@ async fn serve(
     timed::spawn(shared, primary::attend);
     timed::spawn(shared, jobs::attend);
     timed::spawn(shared, migration::attend);
-    timed::spawn(shared, snapshots::walk);
-    timed::spawn(shared, snapshots::attend);
+    timed::spawn(shared, snapshot::run_capture);
+    timed::spawn(shared, snapshot::run_results);
     timed::spawn(shared, suspended::go_on);
     if let Some(listener) = unix_listener {
         tokio::task::spawn_local(accept(Rc::clone(shared), listener));
     }
     tokio::task::spawn_local(accept_at(Rc::clone(shared), [plain, secured]));
     let shutdown = shutdown::until_shutdown(shared).await;
-    if let Some(source) = loading::take_failure(shared) {
+    let failure = shared.borrow_mut().shard.loading_mut().failure.take();
+    if let Some(source) = failure {
         let path = generation.map(|generation| generation.path);
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
     shutdown::end_in_order(shared).await;
     learner.abort();
     Ok(shutdown)
-}
-
-// ---- the core's own tasks ----------------------------------------------------------------------
-
-/// Takes in what Raft says, and lets go of the replies that waited for it.
-async fn learn(shared: Shared, mut events: Events, generation: Option<Generation>) {
-    if let Some(generation) = generation
-        && !loading::load(&shared, generation).await
-    {
-        return;
-    }
-    let mut batch = Vec::new();
-    loop {
-        group_commit::await_events(&shared, &events).await;
-        events.drain(&mut batch);
-        let learned = learn_all(&shared, &mut batch).await;
-        if let Err(error) = learned {
-            error!(%error, "this node cannot go on");
-            shared
-                .borrow_mut()
-                .request_shutdown(1, "replication failed");
-            return;
-        }
-    }
-}
-
-/// Takes in events in order; a snapshot among them is installed where it stands.
-async fn learn_all(shared: &Shared, events: &mut Vec<RaftEvent>) -> Result<(), ReplicationError> {
-    let is_install = |event: &RaftEvent| matches!(event, RaftEvent::Install { .. });
-    while let Some(at) = events.iter().position(is_install) {
-        let behind = events.split_off(at + 1);
-        let installing = events.pop();
-        shared.borrow_mut().learn(events)?;
-        if let Some(RaftEvent::Install {
-            position,
-            path,
-            ticket,
-        }) = installing
-        {
-            loading::install(shared, position.index, path, ticket).await;
-        }
-        *events = behind;
-    }
-    shared.borrow_mut().learn(events)
 }

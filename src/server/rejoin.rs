@@ -79,7 +79,7 @@ fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
     sync(&staging)?;
     sync(dir)?;
     Mark::REJOINED.set(dir).map_err(failed("write to", dir))?;
-    let aside = (crate::shard::clock::wall_ms()..)
+    let aside = (crate::platform::clock::wall_ms()..)
         .map(|time_ms| dir.join(format!("{SET_ASIDE_PREFIX}{time_ms}")))
         .find(|name| !name.exists())
         .expect("a directory holds finitely many names");

@@ -11,10 +11,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
 use crate::client::session::{Closing, Session};
-use crate::node::core::{Core, Shared, Shutdown};
-use crate::shard::leadership;
+use crate::node::core::{Core, Shared};
+use crate::node::process::Shutdown;
+use crate::node::tasks::{admin, commit, snapshot};
 use crate::shard::replication::Phase;
-use crate::shard::snapshots::{AfterSave, Purpose};
+use crate::shard::snapshots::{self, AfterSave, Purpose};
 
 /// How long the end of the process waits for replies to leave.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,7 +55,7 @@ pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
             tokio::task::spawn_local(async move {
                 loop {
                     let (name, wish) = signals.next().await;
-                    shared.borrow_mut().follow_signal(name, wish);
+                    follow_signal(&mut shared.borrow_mut(), name, wish);
                 }
             });
         }
@@ -63,7 +64,7 @@ pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
         }
     }
     loop {
-        if let Some(shutdown) = shared.borrow().shutdown.clone() {
+        if let Some(shutdown) = shared.borrow().process.shutdown().cloned() {
             return shutdown;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -72,9 +73,9 @@ pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
 
 /// Returns when the process may end.
 pub(super) async fn end_in_order(shared: &Shared) {
-    leadership::before_end(shared).await;
+    admin::transfer_before_exit(shared).await;
     // Only now: commands that waited for the hand-over go to the next leader.
-    shared.borrow_mut().is_draining = true;
+    shared.borrow_mut().process.start_draining();
     save_at_end(shared).await;
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     drain(shared, deadline).await;
@@ -85,15 +86,15 @@ pub(super) async fn end_in_order(shared: &Shared) {
 async fn save_at_end(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if !core.may_save_at_end() {
+        if !may_save_at_end(&core) {
             return;
         }
-        core.request_save(Purpose::Save);
+        snapshots::request(&mut core.shard, Purpose::Save);
     }
     loop {
         {
             let core = shared.borrow();
-            if !core.snapshots.is_busy() || !core.may_save_at_end() {
+            if !core.shard.snapshots().is_busy() || !may_save_at_end(&core) {
                 return;
             }
         }
@@ -114,23 +115,24 @@ async fn drain(shared: &Shared, deadline: Instant) {
     loop {
         {
             let mut core = shared.borrow_mut();
-            if core.stats.traffic.sent_bytes != sent_bytes {
-                (sent_bytes, sent_at) = (core.stats.traffic.sent_bytes, Instant::now());
+            if core.process.stats().traffic.sent_bytes != sent_bytes {
+                (sent_bytes, sent_at) = (core.process.stats().traffic.sent_bytes, Instant::now());
             }
             let is_sending = sent_at.elapsed() < STALL_MAX;
             let is_owed = |session: &Session| match session.out.sendable() {
                 [] => has_replies_to_come(session),
                 _ => is_sending,
             };
-            if core.scripts.is_busy() {
+            if core.execution.scripts().is_busy() {
                 // What the script did so far is in no batch: the log will hold nothing of it.
-                core.replication.effects.take();
+                core.shard.replication_mut().effects.take();
             }
-            core.close_turn();
+            commit::seal(&mut core);
             // Who does not lead has told its clients that the outcome is open, and may never learn it itself.
-            let is_leading = core.replication.phase() == Phase::Leading;
-            let is_busy = is_leading && core.replication.uncommitted_bytes() > 0
-                || !core.scripts.is_busy() && core.sessions.iter().any(is_owed);
+            let is_leading = core.shard.phase() == Phase::Leading;
+            let is_busy = is_leading && core.shard.replication().uncommitted_bytes() > 0
+                || !core.execution.scripts().is_busy()
+                    && core.clients.sessions().iter().any(is_owed);
             if !is_busy || Instant::now() >= deadline {
                 return;
             }
@@ -143,7 +145,7 @@ async fn drain(shared: &Shared, deadline: Instant) {
 /// sending are told that nothing more comes, and what they send is dropped until they end, or pause for [`STALL_MAX`].
 async fn linger(shared: &Shared, deadline: Instant) {
     let mut sending = Vec::new();
-    for session in shared.borrow_mut().sessions.iter_mut() {
+    for session in shared.borrow_mut().clients.sessions_mut().iter_mut() {
         let stream = &session.stream;
         if stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0)) {
             session.closing = Closing::Now; // its task must not parse what is left between the dropped parts
@@ -169,47 +171,32 @@ async fn linger(shared: &Shared, deadline: Instant) {
     }
 }
 
-impl Core {
-    /// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first, and
-    /// none waits for a script.
-    fn follow_signal(&mut self, name: &str, wish: fn(&Config) -> LastSnapshot) {
-        let snapshot = wish(&self.config);
-        if self.shutdown.is_some() || self.shutdown_awaits_save() || self.scripts.is_busy() {
-            if snapshot != LastSnapshot::None {
-                warn!(
-                    "{name}: no snapshot is waited for, as a script is busy or the end was asked for before; the log holds all writes"
-                );
-            }
-            self.end_with(LastSnapshot::None, name);
-        } else if self.must_save_first(snapshot) {
-            info!(
-                "{name}: the process ends once a snapshot is taken; another signal ends it without"
+/// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first, and
+/// none waits for a script.
+fn follow_signal(core: &mut Core, name: &str, wish: fn(&Config) -> LastSnapshot) {
+    let snapshot = wish(&core.config);
+    if core.process.shutdown().is_some()
+        || core.shard.snapshots().delays_shutdown()
+        || core.execution.scripts().is_busy()
+    {
+        if snapshot != LastSnapshot::None {
+            warn!(
+                "{name}: no snapshot is waited for, as a script is busy or the end was asked for before; the log holds all writes"
             );
-            self.save_and_then(AfterSave::Shutdown(None));
-        } else {
-            self.end_with(snapshot, name);
         }
+        core.process
+            .request_clean_shutdown(LastSnapshot::None, name);
+    } else if snapshot::must_precede_shutdown(core, snapshot) {
+        info!("{name}: the process ends once a snapshot is taken; another signal ends it without");
+        snapshots::request_then(&mut core.shard, AfterSave::Shutdown(None));
+    } else {
+        core.process.request_clean_shutdown(snapshot, name);
     }
+}
 
-    /// A busy script keeps its batch open, perhaps for ever, and no snapshot can begin.
-    fn may_save_at_end(&self) -> bool {
-        self.saves_at_end && self.replication.can_save() && !self.scripts.is_busy()
-    }
-
-    /// Whether the process goes on serving until it has a snapshot.
-    pub(crate) fn must_save_first(&self, snapshot: LastSnapshot) -> bool {
-        snapshot == LastSnapshot::Required && self.replication.can_save() && !self.importing
-    }
-
-    /// Ends the process, whatever becomes of the snapshot.
-    pub(crate) fn end_with(&mut self, snapshot: LastSnapshot, reason: &str) {
-        self.saves_at_end = snapshot != LastSnapshot::None;
-        self.request_shutdown(0, reason);
-    }
-
-    /// Whether a session's further commands stay where they are, as the process ends. Clients of other nodes are still told
-    /// that this one leads no longer: their commands go to the next leader then, rather than to have an unknown outcome.
-    pub(crate) fn takes_no_more_from(&self, session: &Session) -> bool {
-        self.is_draining && (session.passed.is_none() || self.replication.phase() == Phase::Leading)
-    }
+/// A busy script keeps its batch open, perhaps for ever, and no snapshot can begin.
+fn may_save_at_end(core: &Core) -> bool {
+    core.process.saves_at_exit()
+        && core.shard.replication().can_save()
+        && !core.execution.scripts().is_busy()
 }

@@ -20,15 +20,16 @@ use holdfast_engine::{Caller, Engine, Keyspace};
 use holdfast_raft::{Event, Raft, SnapshotFiles, SnapshotPosition};
 use holdfast_resp::{Protocol, Reply};
 
+use crate::client::refusal::Refusal;
 use crate::client::reply_queue::Outgoing;
-use crate::node::exec::dispatch::Refusal;
-pub use crate::shard::cluster::check_payload;
 use crate::shard::replication::{Change, Phase, Replication};
 use crate::shard::snapshots::Snapshots;
 use crate::shard::snapshots::simulated::{Saving, note_published};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader::{self, LoadProgress};
+
+pub use crate::shard::cluster::check_payload;
 
 /// What the nodes send to each other where the log does not reach.
 pub const SNAPSHOT_FILES: SnapshotFiles = crate::storage::snapshot::SENT_FILES;

@@ -21,7 +21,11 @@ where
         poll_fn(|context| {
             let began = Instant::now();
             let polled = task.as_mut().poll(context);
-            shared.borrow_mut().stats.record_task_time(began.elapsed());
+            shared
+                .borrow_mut()
+                .process
+                .stats_mut()
+                .record_task_time(began.elapsed());
             polled
         })
         .await;

@@ -4,12 +4,13 @@
 //! so a step of the wall clock expires nothing at once. A clock that is far ahead of the log when a leadership begins is
 //! believed only with somebody who agrees: a wrong one would expire every session that there is.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use holdfast_raft::PeerClocks;
 use tracing::{error, info, warn};
 
-use crate::node::core::Core;
+use crate::platform::clock::wall_us;
+use crate::shard::Shard;
 
 /// A difference from the wall clock that is worth an alarm.
 const STEP_ALARM_US: i64 = 1_000_000;
@@ -136,59 +137,51 @@ fn agrees(others: &PeerClocks, now_ms: i64) -> bool {
     others.others_ms().iter().any(is_near)
 }
 
-impl Core {
-    /// Begins the time of a leadership: the clock's, if it can be believed, and the log's otherwise. A node alone whose clock
-    /// cannot be believed ends.
-    pub(crate) fn begin_time(&mut self) {
-        let log_time_ms = self.replication.log_time_ms();
-        self.clock.rise_to(log_time_ms);
-        let is_alone = !self.has_other_members();
-        let believed = match self.config.clock_ahead_max {
-            Duration::MAX => Duration::MAX,
-            alone_max if is_alone => alone_max,
-            _ => AGREEMENT,
-        };
-        // The next leader's time goes on from this one's: among several nodes a wrong one would stay.
-        let may_harm = log_time_ms > 0 && (!is_alone || self.keyspace.has_deadlines());
-        let ahead = self.clock.unconfirmed(log_time_ms, believed);
-        let Some(ahead) = ahead.filter(|_| may_harm) else {
-            return;
-        };
-        self.clock.hold_at(log_time_ms);
-        let ahead_seconds = ahead.as_secs();
-        if !is_alone {
-            error!(
-                ahead_seconds,
-                "ALARM: the clock is far ahead of the log, and no other node's clock agrees; time goes on from the log's, so \
-                 that nothing expires early; set this machine's clock"
-            );
-        } else {
-            error!(
-                ahead_seconds,
-                "the clock is so far ahead of the log that keys would expire which may still be wanted; set it, or, if it is \
-                 right, start with --holdfast-clock-ahead-max 0"
-            );
-            self.request_shutdown(1, "the clock cannot be believed");
-        }
+/// The system clock of a single node is so far ahead of its log that the node must not serve.
+#[derive(Debug)]
+pub(crate) struct ClockTooFarAhead;
+
+/// Starts the time of a new leader: from the system clock if that is plausible, else from the log.
+///
+/// # Errors
+/// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
+pub(crate) fn start_term(shard: &mut Shard, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
+    let log_time_ms = shard.replication.log_time_ms();
+    shard.clock.rise_to(log_time_ms);
+    let is_single_node = !shard.has_other_members();
+    let plausible = if is_single_node || ahead_max == Duration::MAX {
+        ahead_max
+    } else {
+        AGREEMENT
+    };
+    // In a cluster the next leader's time continues from this one's, so a wrong time would stay.
+    let may_harm = log_time_ms > 0 && (!is_single_node || shard.keyspace.has_deadlines());
+    let ahead = shard.clock.unconfirmed(log_time_ms, plausible);
+    let Some(ahead) = ahead.filter(|_| may_harm) else {
+        return Ok(());
+    };
+    shard.clock.hold_at(log_time_ms);
+    let ahead_seconds = ahead.as_secs();
+    if is_single_node {
+        error!(
+            ahead_seconds,
+            "the system clock is so far ahead of the log that keys could expire early; correct it, or, if it is \
+             right, start with --holdfast-clock-ahead-max 0"
+        );
+        return Err(ClockTooFarAhead);
     }
-}
-
-/// The wall clock, in milliseconds since 1970.
-pub fn wall_ms() -> i64 {
-    wall_us() / US_PER_MS
-}
-
-/// The wall clock, in microseconds since 1970.
-fn wall_us() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
+    error!(
+        ahead_seconds,
+        "ALARM: the system clock is far ahead of the log, and no other node's clock agrees; time continues from \
+         the log, so that nothing expires early; correct this machine's clock"
+    );
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::platform::clock::wall_ms;
 
     #[test]
     fn a_stepped_wall_clock_is_followed_slowly_and_never_backwards() {

@@ -14,11 +14,12 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, TcpAccept, TcpDial,
+    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, PeerStatus, Status,
+    TcpAccept, TcpDial,
 };
 use tracing::warn;
 
-use crate::shard::clock::wall_ms;
+use crate::platform::clock::wall_ms;
 use crate::storage::identity::Identity;
 use crate::storage::snapshot;
 
@@ -213,6 +214,20 @@ fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
         joined.store(&dir).map_err(io::Error::other)
     };
     Arc::new(Belonging::new(cluster, Box::new(persist)))
+}
+
+/// Whether a member has answered its leader of late.
+pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
+    peer.silence
+        .is_some_and(|silence| silence < crate::client::forwarding::LEADER_WAIT_MAX)
+}
+
+/// The other voters that have answered of late, and have room on their disks.
+pub(crate) fn healthy_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    status
+        .peers
+        .iter()
+        .filter(|peer| is_heard(peer) && !peer.is_full && status.voters.contains(&peer.id))
 }
 
 #[cfg(test)]

@@ -1,255 +1,180 @@
-//! When a turn ends: what its commands changed becomes one batch, so one frame of the log and one sync.
+//! The group commit policy: when to seal the open batch, and how to spend the wait for its fsync.
+//! The task that follows the policy is `node::tasks::commit`.
 //!
-//! A batch costs the same whatever it holds: three threads are woken and the disk is written once. Clients that wait for the same
-//! sync write again at about the same time, so a batch is left open for as long as each look at the sockets brings another write,
-//! within [`GATHERED_FOR_MAX`]. 50 clients that write one by one get more done so, and the slowest replies come earlier
-//! (docs/internals/performance.md). Many that write without a pause are better off in two groups that take turns: see `halves`.
+//! A batch has a fixed cost whatever it holds: three thread wake-ups and one disk write. Clients
+//! that waited for the same fsync send their next writes at about the same time, so the batch
+//! stays open while each poll of the sockets brings another write. Many clients that write
+//! without a pause do better in two alternating groups: see `double_buffer`.
 
 mod double_buffer;
 
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::task::Waker;
+use std::time::Instant;
 
-use holdfast_raft::Events;
 use holdfast_wal::Lookout;
 use tokio::sync::Notify;
 
-pub(crate) use double_buffer::Counted;
-use double_buffer::Halves;
-
 use crate::client::session::Session;
-use crate::node::core::{Core, Shared};
+use crate::shard::Shard;
+use double_buffer::DoubleBuffer;
 
-/// The first write of a batch waits no longer than this for others: about what a sync takes.
-const GATHERED_FOR_MAX: Duration = Duration::from_micros(500);
+/// With at most this many clients waiting for a commit, busy-polling beats sleeping.
+const FEW_WAITERS_MAX: usize = 4;
+/// Clients that average more commands per time slice than this are pipelining: they keep the
+/// command thread busy while a batch is synced.
+const UNPIPELINED_COMMANDS_MAX: u64 = 3;
 
-/// A half that is not complete is waited for while its clients follow each other within this time.
-const GAP_MAX: Duration = Duration::from_micros(100);
-
-/// So many clients that wait for a commit are few: the core looks out for it rather than sleep.
-const FEW_SESSIONS: usize = 4;
-/// How long the core looks out for a commit before it sleeps.
-const LOOK_TIME: Duration = Duration::from_micros(700);
-
-/// How long a nap takes at most: about two syncs of a fast disk. Whoever wants to read waits no longer for a disk that hangs.
-const NAP_TIME: Duration = Duration::from_micros(300);
-/// Clients that send more commands at a time than this, on average, pipeline: they have work for the core while a batch is synced.
-const NAP_COMMANDS_MAX: u64 = 3;
-
-/// What the core knows of the running turn.
+/// The state of the group commit in the current event-loop iteration.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
-    /// Runs at its end.
-    closer: Option<Waker>,
-    closer_is_due: bool,
-    /// How often a client was served since the last turn was closed.
-    served_count: usize,
-    /// How many commands there had been then.
-    lull_commands: u64,
-    /// What this thread does while the log writes what that turn changed, if it is not to serve others.
-    lull: Option<Lull>,
-    /// Tells that there is such a lull.
-    lull_begins: Rc<Notify>,
-    /// Whether it pays to look out for a commit.
-    lookout: Lookout,
-    halves: Halves,
+pub(crate) struct GroupCommit {
+    /// Wakes the task that seals batches.
+    sealer: Option<Waker>,
+    is_scheduled: bool,
+    /// Time slices that connections have had since the last seal.
+    slices_count: usize,
+    /// The server's total of commands at the last seal.
+    commands_at_seal: u64,
+    /// How to spend the wait for the last sealed batch, until that wait starts.
+    idle_strategy: Option<IdleStrategy>,
+    idle_begins: Rc<Notify>,
+    /// Learns whether busy-polling pays off on this disk.
+    busy_poll: Lookout,
+    double_buffer: DoubleBuffer,
 }
 
-/// What the core's thread does after a turn, while those who wrote wait for the log, rather than to serve or to sleep.
+/// What the command thread does while the writers of a batch wait for its fsync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lull {
-    /// A few clients wait, and the last commits came soon: it looks for the next again and again for a moment. Being woken would
-    /// cost them a quarter of the whole way. Where other nodes take part, the way is longer, and they need the processor.
-    LookOut,
-    /// All clients that it has served wait: it sleeps for a moment even if something arrives. Those that write again meanwhile
-    /// are served together afterwards, which costs less than to be woken for each.
-    Nap,
+pub(crate) enum IdleStrategy {
+    /// Few clients wait and recent commits were quick. A wake-up would add a quarter to their
+    /// latency. Single nodes only: a replicated commit takes longer, and needs the CPU.
+    BusyPoll,
+    /// Every client that was served now waits. The thread sleeps briefly even if input arrives,
+    /// because serving the next writers together is cheaper than waking for each.
+    TimedWait,
 }
 
-/// Ends each turn: runs after all tasks that were ready when the turn's first effect was made.
-pub(crate) async fn close_all(shared: Shared) {
-    loop {
-        poll_fn(|context| {
-            if shared.borrow_mut().await_close(context.waker()) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-        gather(&shared).await;
-        shared.borrow_mut().close_turn();
-    }
+/// How a busy-poll for a commit ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PollOutcome {
+    Committed,
+    TimedOut,
 }
 
-/// Waits for Raft, and spends the lulls that follow turns.
-pub(crate) async fn await_events(shared: &Shared, events: &Events) {
-    let lull_begins = Rc::clone(&shared.borrow().turns.lull_begins);
-    // Between two halves the gaps are short, and who wakes this thread in each takes it to its own processor while another is idle.
-    if shared.borrow().serves_halves() && shared.borrow_mut().looks_out() {
-        look_out(shared, events).await;
-    }
-    loop {
-        tokio::select! {
-            biased;
-            () = events.ready() => {
-                // What the turn waits for may be there: a lull that has not begun is over.
-                shared.borrow_mut().turns.lull = None;
-                return;
-            }
-            () = lull_begins.notified() => {}
-        }
-        let lull = shared.borrow_mut().turns.lull.take();
-        match lull {
-            Some(Lull::LookOut) => look_out(shared, events).await,
-            Some(Lull::Nap) => events.nap(NAP_TIME),
-            None => {}
-        }
-    }
-}
-
-/// See [`Lull::LookOut`].
-async fn look_out(shared: &Shared, events: &Events) {
-    let began = Instant::now();
-    while !events.is_ready() {
-        if began.elapsed() >= LOOK_TIME {
-            return shared.borrow_mut().turns.lookout.note(false);
-        }
-        if !shared.borrow().few_wait() && !shared.borrow().serves_halves() {
-            return;
-        }
-        std::thread::yield_now();
-        tokio::task::yield_now().await;
-    }
-    shared.borrow_mut().turns.lookout.note(true);
-}
-
-/// Returns when nobody has anything to add to the batch.
-async fn gather(shared: &Shared) {
-    let began = Instant::now();
-    let (mut seen_bytes, mut grew) = (0, began);
-    while began.elapsed() < GATHERED_FOR_MAX {
-        let gathered = shared.borrow().gathered_bytes();
-        match gathered {
-            Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, Instant::now()),
-            Some(_) if grew.elapsed() < GAP_MAX && shared.borrow().awaits_half() => {
-                std::thread::yield_now();
-            }
-            _ => return,
-        }
-        // The runtime looks at the sockets before it comes back.
-        tokio::task::yield_now().await;
-    }
-}
-
-impl Core {
-    /// A connection has run so many commands in its share of the turn.
-    pub(crate) fn end_share(&mut self, session: &mut Session, commands_count: usize) {
-        self.turns.served_count += 1;
-        if commands_count == 0 || !session.out.is_holding() {
-            return;
-        }
-        let (halves, batch) = (&mut self.turns.halves, self.keyspace.dirty.filling());
-        if halves.add(
-            &mut session.counted,
-            commands_count,
-            batch,
-            self.command_began,
-        ) {
-            self.feed_replicas();
-            self.replication.close_early(&mut self.keyspace);
-        }
-    }
-
-    /// There are new effects.
-    pub(crate) fn schedule_close(&mut self) {
-        if self.replication.batch_is_large() {
-            self.replication.close(&mut self.keyspace);
-        }
-        self.wake_closer();
-    }
-
-    /// Lets the turn be closed once all tasks that are ready now have run.
-    pub(crate) fn wake_closer(&mut self) {
-        if !self.turns.closer_is_due
-            && let Some(closer) = &self.turns.closer
+impl GroupCommit {
+    /// Schedules the sealing task to run after all tasks that are ready now.
+    pub(crate) fn schedule(&mut self) {
+        if !self.is_scheduled
+            && let Some(sealer) = &self.sealer
         {
-            self.turns.closer_is_due = true;
-            closer.wake_by_ref();
+            self.is_scheduled = true;
+            sealer.wake_by_ref();
         }
     }
 
-    /// The turn has ended: proposes what it filled.
-    pub fn close_turn(&mut self) {
-        assert!(!self.is_amid_command, "a turn ends between commands");
-        self.turns.closer_is_due = false;
-        self.feed_replicas();
-        if self.tracking.has_broadcast() {
-            self.broadcast_invalidations();
-            self.flush_others();
+    /// Registers the sealing task. Returns whether it is scheduled already.
+    pub(crate) fn register_sealer(&mut self, waker: &Waker) -> bool {
+        let is_registered = || {
+            let sealer = self.sealer.as_ref();
+            sealer.is_some_and(|sealer| sealer.will_wake(waker))
+        };
+        if !self.is_scheduled && !is_registered() {
+            self.sealer = Some(waker.clone());
         }
-        self.replication.close(&mut self.keyspace);
-        self.turns.lull = self.lull_after();
-        if self.turns.lull.is_some() {
-            self.turns.lull_begins.notify_one();
-        }
-        self.begin_save_if_due();
+        self.is_scheduled
     }
 
-    /// Whether some clients wait for a commit, and only a few.
-    fn few_wait(&self) -> bool {
-        (1..=FEW_SESSIONS).contains(&self.waiting_count())
+    /// The sealing task is running: later effects must schedule it again.
+    pub(crate) const fn unschedule(&mut self) {
+        self.is_scheduled = false;
     }
 
-    fn serves_halves(&self) -> bool {
-        self.turns.halves.take_turns(Instant::now())
+    /// Notified when there is an idle strategy to take.
+    pub(crate) fn idle_begins(&self) -> Rc<Notify> {
+        Rc::clone(&self.idle_begins)
     }
 
-    /// Whether more of a half are expected in the batch. Other nodes would need the processor meanwhile.
-    fn awaits_half(&self) -> bool {
-        let is_filled = self.turns.halves.is_filled(self.keyspace.dirty.filling());
-        self.replication.decides_alone() && self.serves_halves() && !is_filled
+    pub(crate) const fn take_idle_strategy(&mut self) -> Option<IdleStrategy> {
+        self.idle_strategy.take()
     }
 
-    /// Whether this occasion to look out for a commit is taken.
-    fn looks_out(&mut self) -> bool {
-        self.replication.decides_alone() && self.turns.lookout.is_due()
+    pub(crate) fn record_busy_poll(&mut self, outcome: PollOutcome) {
+        self.busy_poll.note(outcome == PollOutcome::Committed);
     }
 
-    /// Registers the task that calls [`Core::close_turn`]. Returns whether it is to do so now.
-    fn await_close(&mut self, waker: &Waker) -> bool {
-        if self.turns.closer_is_due {
-            return true;
-        }
-        if !self
-            .turns
-            .closer
-            .as_ref()
-            .is_some_and(|known| known.will_wake(waker))
-        {
-            self.turns.closer = Some(waker.clone());
-        }
-        false
+    /// Whether the writers currently alternate in two groups.
+    pub(crate) fn is_double_buffering(&self) -> bool {
+        self.double_buffer.is_active(Instant::now())
     }
+}
 
-    /// How much the batch holds, if it could be closed now, and others could add to it.
-    fn gathered_bytes(&self) -> Option<usize> {
-        let may_grow = self.waiting_count() < self.sessions.len();
-        (may_grow && self.replication.may_close()).then(|| self.replication.effects.bytes())
+/// Schedules the seal for new effects. A batch that has reached its target size is sealed at once.
+pub(crate) fn on_effects(shard: &mut Shard) {
+    if shard.replication.batch_is_large() {
+        shard.seal_batch();
     }
+    shard.group_commit.schedule();
+}
 
-    /// What follows a turn.
-    fn lull_after(&mut self) -> Option<Lull> {
-        let served_count = std::mem::take(&mut self.turns.served_count);
-        let commands = self.stats.commands.saturating_sub(self.turns.lull_commands);
-        self.turns.lull_commands = self.stats.commands;
-        if self.few_wait() {
-            return self.looks_out().then_some(Lull::LookOut);
-        }
-        let all_wait = served_count <= self.waiting_count();
-        let pipelines = commands > served_count as u64 * NAP_COMMANDS_MAX;
-        (all_wait && served_count > 0 && !pipelines).then_some(Lull::Nap)
+/// Counts a connection's time slice. Returns whether the open batch now holds one of the two
+/// groups of writers, and should be sealed with [`seal_early`].
+pub(crate) fn end_time_slice(
+    shard: &mut Shard,
+    session: &mut Session,
+    commands_count: usize,
+    now: Instant,
+) -> bool {
+    let group_commit = &mut shard.group_commit;
+    group_commit.slices_count += 1;
+    let batch = shard.keyspace.dirty.filling();
+    commands_count > 0
+        && session.out.is_holding()
+        && group_commit
+            .double_buffer
+            .add(&mut session.writer_mark, commands_count, batch, now)
+}
+
+/// Seals the open batch before the event-loop iteration ends.
+pub(crate) fn seal_early(shard: &mut Shard) {
+    shard.replication.close_early(&mut shard.keyspace);
+}
+
+/// Chooses how to wait for the batch that was just sealed. `commands_total` counts every command
+/// since the statistics were reset.
+pub(crate) fn choose_idle_strategy(shard: &mut Shard, waiters_count: usize, commands_total: u64) {
+    let group_commit = &mut shard.group_commit;
+    let slices_count = std::mem::take(&mut group_commit.slices_count);
+    let commands = commands_total.saturating_sub(group_commit.commands_at_seal);
+    group_commit.commands_at_seal = commands_total;
+    let strategy = if are_few(waiters_count) {
+        should_busy_poll(shard).then_some(IdleStrategy::BusyPoll)
+    } else {
+        let all_wait = (1..=waiters_count).contains(&slices_count);
+        let is_pipelined = commands > slices_count as u64 * UNPIPELINED_COMMANDS_MAX;
+        (all_wait && !is_pipelined).then_some(IdleStrategy::TimedWait)
+    };
+    shard.group_commit.idle_strategy = strategy;
+    if strategy.is_some() {
+        shard.group_commit.idle_begins.notify_one();
     }
+}
+
+/// Whether some clients wait for a commit, and few enough to busy-poll for them.
+pub(crate) fn are_few(waiters_count: usize) -> bool {
+    (1..=FEW_WAITERS_MAX).contains(&waiters_count)
+}
+
+/// Whether to busy-poll for the next commit.
+pub(crate) fn should_busy_poll(shard: &mut Shard) -> bool {
+    shard.replication.decides_alone() && shard.group_commit.busy_poll.is_due()
+}
+
+/// Whether the open batch should wait for the rest of its group of writers. Single nodes only:
+/// in a cluster, replication needs the CPU meanwhile.
+pub(crate) fn awaits_writers(shard: &Shard) -> bool {
+    let group_commit = &shard.group_commit;
+    let batch = shard.keyspace.dirty.filling();
+    shard.replication.decides_alone()
+        && group_commit.is_double_buffering()
+        && !group_commit.double_buffer.is_filled(batch)
 }

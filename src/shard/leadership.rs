@@ -1,271 +1,189 @@
-//! Handing leadership over on purpose, so that no client notices: commands wait where they are, everything that was executed
-//! is committed and answered, then another voter leads, and the commands go to it. FAILOVER, RAFT TRANSFER and the end of a
-//! leader's process come here.
+//! The state of a planned leadership transfer, and the queues to the tasks in
+//! `node::tasks::admin`, which carry out transfers and answer membership changes.
 
 use std::time::{Duration, Instant};
 
-use holdfast_raft::{Change, ChangeError};
+use holdfast_raft::ChangeError;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::sync::oneshot;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::client::session::SessionId;
-use crate::node::core::{Core, Shared};
-use crate::node::topology::fit_voters;
-use crate::shard::replication::Phase;
+use crate::platform::mailbox::Mailbox;
+use crate::shard::Shard;
+use crate::shard::cluster::healthy_voters;
+use crate::shard::replication::{Phase, Replication};
 
-/// How long commands may wait for what was executed before them to be committed.
-const DRAIN_MAX: Duration = Duration::from_secs(2);
-/// How long this node waits to see that it no longer leads.
-const STOP_MAX: Duration = Duration::from_secs(1);
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
-/// How long after no node could lead they are asked again.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long after it tried to hand over because of its disk a leader tries again.
-const UNFIT_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a leader with a bad disk waits between two attempts to transfer leadership.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-const ABORTED: &str = "it was aborted";
-
-/// What is asked for.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Wish {
-    /// The node that is to lead; `None` for the one that is furthest.
-    pub(crate) to: Option<u64>,
-    /// How long everything may take before it is given up; `None` for the usual time.
-    pub(crate) timeout: Option<Duration>,
-    /// Go on when the time for draining is over.
-    pub(crate) is_forced: bool,
-    /// Who waits for the outcome.
-    pub(crate) asker: Option<SessionId>,
-    /// The asker's command is for the next leader.
-    pub(crate) moves_asker: bool,
+/// The transfer in progress, if any.
+#[derive(Debug, Default)]
+pub(crate) struct Leadership {
+    transfer: Option<LeadershipTransfer>,
+    /// When this node last tried to transfer leadership because of its disk.
+    disk_attempt_at: Option<Instant>,
+    requests: Mailbox<TransferRequest>,
+    outcomes: Mailbox<ChangeOutcome>,
 }
 
-/// How far a hand-over is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Stage {
-    /// A node that could lead is looked for, while reads go on.
-    #[default]
-    Seeking,
-    /// Commands wait, until those before them are answered.
-    Draining,
-    /// The other node has been told to lead: this cannot be stopped any more.
-    Told,
-}
-
-/// A hand-over that is under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct HandOver {
-    /// How far it is.
-    pub stage: Stage,
-    /// It is given up, unless the other node has been told.
+pub struct LeadershipTransfer {
+    /// How far it has come.
+    pub stage: TransferStage,
+    /// It ends at the next step, unless the successor has been told already.
     pub is_aborted: bool,
 }
 
-impl Core {
-    /// Asks for a hand-over; the asker is answered when it is done.
-    pub(crate) fn ask_hand_over(&mut self, wish: Wish) {
-        if self.hand_over.is_some() {
-            let refused = ChangeError::Refused("leadership is being handed over".to_owned());
-            self.tell(wish.asker, Err(refused));
-            return;
-        }
-        if self.replication.phase() != Phase::Leading {
-            self.tell(wish.asker, Err(ChangeError::NotLeader));
-            return;
-        }
-        self.hand_over = Some(HandOver::default());
-        // The task that takes it ends with the process only.
-        let _ = self.hand_over_wishes.send(wish);
+/// The stages of a leadership transfer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TransferStage {
+    /// Looking for a successor. Writes wait, and reads are served.
+    #[default]
+    Seeking,
+    /// All commands wait until the executed ones have been answered.
+    Draining,
+    /// The successor has been told to campaign. The transfer can no longer be aborted.
+    Told,
+}
+
+/// A request for a leadership transfer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TransferRequest {
+    /// The successor; by default the voter with the longest log.
+    pub(crate) to: Option<u64>,
+    /// The limit for the whole transfer, if it differs from the default.
+    pub(crate) timeout: Option<Duration>,
+    /// Whether to continue when draining times out.
+    pub(crate) is_forced: bool,
+    /// The blocked session that waits for the outcome.
+    pub(crate) requester: Option<SessionId>,
+    /// Whether the requester's command continues at the next leader.
+    pub(crate) moves_requester: bool,
+}
+
+/// The outcome of a transfer or a membership change, with the session that waits for it.
+pub(crate) type ChangeOutcome = (SessionId, Result<(), ChangeError>);
+
+impl Leadership {
+    /// The stage of the transfer in progress.
+    pub(crate) fn stage(&self) -> Option<TransferStage> {
+        self.transfer.map(|transfer| transfer.stage)
     }
 
-    fn tell(&self, asker: Option<SessionId>, outcome: Result<(), ChangeError>) {
-        if let Some(id) = asker {
-            drop(self.change_answers.send((id, outcome)));
-        }
+    pub(crate) const fn is_transferring(&self) -> bool {
+        self.transfer.is_some()
     }
 
-    /// The word of Redis for how far a FAILOVER is.
+    /// Whether all commands wait for the end of a transfer.
+    pub(crate) fn holds_commands(&self) -> bool {
+        matches!(
+            self.stage(),
+            Some(TransferStage::Draining | TransferStage::Told)
+        )
+    }
+
+    /// The `master_failover_state` field of INFO.
     pub(crate) fn failover_state(&self) -> &'static str {
-        match self.hand_over_stage() {
+        match self.stage() {
             None => "no-failover",
-            Some(Stage::Seeking | Stage::Draining) => "waiting-for-sync",
-            Some(Stage::Told) => "failover-in-progress",
+            Some(TransferStage::Seeking | TransferStage::Draining) => "waiting-for-sync",
+            Some(TransferStage::Told) => "failover-in-progress",
         }
     }
 
-    /// How far the hand-over is, if there is one.
-    pub(crate) fn hand_over_stage(&self) -> Option<Stage> {
-        self.hand_over.map(|one| one.stage)
+    /// Moves the transfer to its next stage. Returns `false` if it has been aborted.
+    pub(crate) fn advance(&mut self, stage: TransferStage) -> bool {
+        let transfer = self
+            .transfer
+            .as_mut()
+            .filter(|transfer| !transfer.is_aborted);
+        transfer.map(|transfer| transfer.stage = stage).is_some()
     }
 
-    /// Whether commands wait for the end of a hand-over.
-    pub(crate) fn is_handing_over(&self) -> bool {
-        matches!(self.hand_over_stage(), Some(Stage::Draining | Stage::Told))
-    }
-
-    /// Takes the hand-over to its next stage, unless it was aborted.
-    fn enter(&mut self, stage: Stage) -> Result<(), ChangeError> {
-        let hand_over = self.hand_over.as_mut().filter(|one| !one.is_aborted);
-        hand_over.ok_or_else(|| refused(ABORTED))?.stage = stage;
-        Ok(())
-    }
-
-    /// Whether everything that was executed is committed and on its way to its client.
-    fn is_drained(&mut self) -> bool {
-        self.close_turn();
-        self.replication.uncommitted_bytes() == 0
-            && !self.scripts.is_busy()
-            && !self.sessions.iter().any(|session| session.out.is_holding())
-    }
-
-    /// Lets another node lead if this one's disk is full (RULES.md 17) or hangs.
-    pub(crate) fn give_way_if_unfit(&mut self) {
-        let was_tried = self
-            .gave_way_at
-            .is_some_and(|at| at.elapsed() < UNFIT_INTERVAL);
-        if self.replication.phase() != Phase::Leading || was_tried || self.hand_over.is_some() {
-            return;
-        }
-        if let Some(trouble) = self.disk_trouble() {
-            warn!("{trouble}: another node is to lead");
-            self.gave_way_at = Some(Instant::now());
-            self.ask_hand_over(Wish::default());
+    /// Aborts the transfer in progress, if there is one.
+    pub(crate) const fn abort(&mut self) {
+        if let Some(transfer) = &mut self.transfer {
+            transfer.is_aborted = true;
         }
     }
 
-    /// What is wrong with the disk, if another leader would help.
-    fn disk_trouble(&self) -> Option<&'static str> {
-        let status = self.replication.raft().status();
-        // Nodes answer once they have synced. Where the others are no majority, any leader would wait for this disk.
-        if fit_voters(&status).count() <= status.voters.len() / 2 {
-            return None;
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.transfer.is_some_and(|transfer| transfer.is_aborted)
+    }
+
+    /// The transfer has ended, successfully or not.
+    pub(crate) const fn finish(&mut self) {
+        self.transfer = None;
+    }
+
+    /// Queues the outcome for the session that waits for it.
+    pub(crate) fn report(&self, requester: Option<SessionId>, outcome: Result<(), ChangeError>) {
+        if let Some(id) = requester {
+            self.outcomes.send((id, outcome));
         }
-        if self.replication.lacks_room() {
-            return Some("the log cannot grow");
-        }
-        let limit = self.config.laggards.leader_sync_max;
-        let hangs = !limit.is_zero() && status.wal.sync_running > limit;
-        hangs.then_some("a sync takes longer than holdfast-leader-sync-max")
+    }
+
+    /// A callback that reports the outcome of a membership change from Raft's thread.
+    pub(crate) fn reporter(
+        &self,
+        id: SessionId,
+    ) -> impl FnOnce(Result<(), ChangeError>) + Send + use<> {
+        let outcomes = self.outcomes.sender();
+        // Nobody receives once the process is exiting.
+        move |outcome| drop(outcomes.send((id, outcome)))
+    }
+
+    pub(crate) const fn take_requests(&mut self) -> UnboundedReceiver<TransferRequest> {
+        self.requests.take_receiver()
+    }
+
+    pub(crate) const fn take_outcomes(&mut self) -> UnboundedReceiver<ChangeOutcome> {
+        self.outcomes.take_receiver()
     }
 }
 
-/// Carries hand-overs out, one after the other.
-pub(crate) async fn attend(shared: Shared, mut wishes: UnboundedReceiver<Wish>) {
-    while let Some(wish) = wishes.recv().await {
-        let outcome = hand_over(&shared, wish).await;
-        let mut core = shared.borrow_mut();
-        match &outcome {
-            Ok(()) => info!("leadership was handed over"),
-            Err(error) => warn!(%error, "leadership was not handed over"),
-        }
-        core.hand_over = None;
-        match wish.asker {
-            Some(id) if wish.moves_asker && outcome.is_ok() => core.move_to_leader(id),
-            asker => core.tell(asker, outcome),
-        }
-        core.wake_passing();
+/// Starts a transfer. The requester is answered when it has ended, or at once if it cannot start.
+pub(crate) fn request_transfer(shard: &mut Shard, request: TransferRequest) {
+    let is_leading = shard.phase() == Phase::Leading;
+    let leadership = &mut shard.leadership;
+    if leadership.is_transferring() {
+        let refused = ChangeError::Refused("a leadership transfer is in progress".to_owned());
+        leadership.report(request.requester, Err(refused));
+    } else if is_leading {
+        leadership.transfer = Some(LeadershipTransfer::default());
+        leadership.requests.send(request);
+    } else {
+        leadership.report(request.requester, Err(ChangeError::NotLeader));
     }
 }
 
-fn refused(why: &str) -> ChangeError {
-    ChangeError::Refused(why.to_owned())
-}
-
-async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
-    let (done, outcome) = oneshot::channel();
-    let tell = move |changed| drop(done.send(changed));
-    shared.borrow().replication.raft().change(change, tell);
-    let outcome = outcome.await;
-    outcome.unwrap_or_else(|_| Err(refused("this node ends")))
-}
-
-/// Returns once it is given up.
-async fn aborted(shared: &Shared) {
-    while !shared.borrow().hand_over.is_some_and(|one| one.is_aborted) {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+/// Transfers leadership if this node's log cannot grow, or if a sync has run for longer than
+/// `sync_max` (zero means no limit). Called by the cron task.
+pub(crate) fn transfer_if_disk_is_bad(shard: &mut Shard, sync_max: Duration) {
+    let leadership = &shard.leadership;
+    let attempt_at = leadership.disk_attempt_at;
+    let tried_recently = attempt_at.is_some_and(|at| at.elapsed() < DISK_RETRY_INTERVAL);
+    if shard.phase() != Phase::Leading || tried_recently || leadership.is_transferring() {
+        return;
+    }
+    if let Some(problem) = disk_problem(&shard.replication, sync_max) {
+        warn!("{problem}: transferring leadership");
+        shard.leadership.disk_attempt_at = Some(Instant::now());
+        request_transfer(shard, TransferRequest::default());
     }
 }
 
-/// The first node that could lead now. Only a wish with a timeout waits for one.
-async fn find_successor(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, ChangeError> {
-    loop {
-        let candidates = match wish.to {
-            Some(to) => vec![to],
-            None => shared.borrow().replication.successors(),
-        };
-        let mut failure = refused("no other voter answers and has room");
-        for to in candidates {
-            match change(shared, Change::TryTransfer { to }).await {
-                Err(error @ ChangeError::NotReady(..)) => failure = error,
-                tried => return tried.map(|()| to),
-            }
-        }
-        let is_leading = shared.borrow().replication.phase() == Phase::Leading;
-        if !is_leading || began.elapsed() >= wish.timeout.unwrap_or_default() {
-            return Err(failure);
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
+/// What is wrong with the disk, if another leader would help.
+fn disk_problem(replication: &Replication, sync_max: Duration) -> Option<&'static str> {
+    let status = replication.raft().status();
+    // Unless the other voters form a quorum, any leader would wait for this disk.
+    if healthy_voters(&status).count() <= status.voters.len() / 2 {
+        return None;
     }
-}
-
-/// All that can still be aborted. Returns who is to lead.
-async fn prepare(shared: &Shared, wish: Wish, began: Instant) -> Result<u64, ChangeError> {
-    let to = find_successor(shared, wish, began).await?;
-    shared.borrow_mut().enter(Stage::Draining)?;
-    let drain_max = wish.timeout.unwrap_or(began.elapsed() + DRAIN_MAX);
-    while !shared.borrow_mut().is_drained() {
-        if began.elapsed() >= drain_max {
-            if wish.is_forced {
-                break;
-            }
-            return Err(refused("what was executed is not committed in time"));
-        }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+    if replication.lacks_room() {
+        return Some("the log cannot grow");
     }
-    Ok(to)
-}
-
-async fn hand_over(shared: &Shared, wish: Wish) -> Result<(), ChangeError> {
-    let began = Instant::now();
-    let to = tokio::select! {
-        prepared = prepare(shared, wish, began) => prepared?,
-        () = aborted(shared) => return Err(refused(ABORTED)),
-    };
-    shared.borrow_mut().enter(Stage::Told)?;
-    change(shared, Change::Transfer { to }).await?;
-    // The log says it in its own order: until then nothing may run here.
-    let told = Instant::now();
-    while shared.borrow().replication.phase() == Phase::Leading && told.elapsed() < STOP_MAX {
-        tokio::time::sleep(LOOK_INTERVAL).await;
-    }
-    info!(to, took = ?began.elapsed(), "another node leads");
-    Ok(())
-}
-
-/// A leader's process is to end: another node leads before it does, if there is one.
-pub(crate) async fn before_end(shared: &Shared) {
-    // A FAILOVER may be waiting for a node that never comes.
-    if let Some(hand_over) = &mut shared.borrow_mut().hand_over {
-        hand_over.is_aborted = true;
-    }
-    until_none(shared).await;
-    {
-        let mut core = shared.borrow_mut();
-        if core.replication.phase() != Phase::Leading || core.replication.successors().is_empty() {
-            return;
-        }
-        // What does not end in time would not be answered either way.
-        core.ask_hand_over(Wish {
-            is_forced: true,
-            ..Wish::default()
-        });
-    }
-    until_none(shared).await;
-}
-
-async fn until_none(shared: &Shared) {
-    while shared.borrow().hand_over.is_some() {
-        tokio::time::sleep(LOOK_INTERVAL).await;
-    }
+    let hangs = !sync_max.is_zero() && status.wal.sync_running > sync_max;
+    hangs.then_some("a sync takes longer than holdfast-leader-sync-max")
 }

@@ -35,13 +35,9 @@ use thiserror::Error;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use leader::Leader;
-
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::position::Place;
-
-#[doc(hidden)]
-pub use holdfast_config::ReplicationLimits as Limits;
+use leader::Leader;
 
 /// Bits of a proposal's token that name the batch; the rest count the attempts.
 const TOKEN_SEQ_BITS: u32 = 40;

@@ -1,165 +1,117 @@
-//! Taking a snapshot, as the core thread sees it: asked for, begun at a batch boundary, walked in
-//! steps between the commands, and what becomes of it once its thread is done.
+//! The life cycle of a snapshot: requested, started at a batch boundary, and published or failed.
+//! `node::tasks::snapshot` drives it, and `storage::snapshot` writes the file.
 //!
-//! What always holds: a step takes [`STEP_TIME_MAX`] and one more piece of the walk at most; what
-//! waits to be written stays near [`BACKLOG_BYTES_MAX`], but for keys that commands change, which
-//! cannot wait; a snapshot that outlives the leadership under which it began, before all of it was
-//! committed, is dropped.
+//! - `capture` copies the keyspace to the writer thread, in steps between commands.
+//! - `triggers` decides when to take a snapshot that no client has asked for.
+//! - `disk_space` keeps enough of the disk free for the next one.
+//!
+//! The log is purged only up to a snapshot that has been written, synced and read back.
 
+pub(crate) mod capture;
 pub(crate) mod disk_space;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulated;
 pub(crate) mod triggers;
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::captured::CapturedKeys;
-use holdfast_engine::keyspace::Walk;
-use holdfast_formats::rdb::Compression;
-use tokio::sync::{Notify, mpsc};
+use holdfast_config::Config;
+use tokio::sync::Notify;
+use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{error, info, warn};
 
 use crate::client::session::SessionId;
-use crate::node::clients::replicas;
-use crate::node::core::{Core, Shared};
-use crate::shard::replication::Phase;
-use crate::storage::snapshot::aux_fields::Beside;
+use crate::platform::clock::wall_ms;
+use crate::platform::mailbox::Mailbox;
+use crate::shard::Shard;
 use crate::storage::snapshot::files::{self, Generation};
-use crate::storage::snapshot::position::Place;
-use crate::storage::snapshot::writer::{self, Job, Message, Progress, Published, SaveError};
-use disk_space::{Amount, Measure};
+use crate::storage::snapshot::writer::{Published, SaveError};
+use capture::Capture;
+use disk_space::SizeSample;
 
-/// For how long the walk goes on before others have their turn.
-const STEP_TIME_MAX: Duration = Duration::from_micros(100);
-/// Keys between two looks at the clock.
-const KEYS_PER_PIECE: usize = 64;
-/// The walk pauses while so much waits to be written.
-const BACKLOG_BYTES_MAX: usize = 8 << 20;
-/// How long it pauses.
-const PAUSE: Duration = Duration::from_millis(1);
-
-/// As what a snapshot was asked for: to Redis these are two things, and clients ask how theirs goes.
+/// Why a client asked for a snapshot. Redis has two operations, and INFO reports each separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// An RDB file.
+    /// SAVE or BGSAVE.
     Save,
-    /// A shorter append-only file.
+    /// BGREWRITEAOF.
     Rewrite,
 }
 
-/// What follows a save.
+/// What happens when a snapshot has ended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AfterSave {
-    /// This session is told of it.
+    /// This session gets its reply.
     Answer(SessionId),
-    /// The process ends, if it succeeds: a session has asked for that, or a signal.
+    /// The process exits if the snapshot succeeded. A session asked for that, or a signal did.
     Shutdown(Option<SessionId>),
 }
 
-/// What INFO and LASTSAVE say of saves.
+/// The snapshot statistics that INFO and LASTSAVE report.
 #[derive(Clone, Debug)]
-pub struct SaveFacts {
-    /// When the last save that succeeded ended, in seconds since 1970; the start of the process
-    /// before the first.
+pub struct SaveStats {
+    /// The Unix time in seconds of the last success; before the first, of the process start.
     pub last_save_seconds: i64,
-    /// Whether the last save succeeded.
+    /// Whether the last snapshot succeeded.
     pub last_succeeded: bool,
-    /// Why the last one did not.
+    /// Why the last snapshot failed.
     pub last_error: Option<String>,
-    /// How long the last save took.
+    /// How long the last snapshot took.
     pub last_duration: Option<Duration>,
-    /// When the last save was begun or tried.
+    /// When the last snapshot was requested.
     pub last_begun: Instant,
-    /// Since when a save is in progress.
+    /// When the snapshot in progress was requested.
     pub since: Option<Instant>,
-    /// What it is for, or the last one was.
+    /// The purpose of the snapshot in progress, or else of the last one.
     pub purpose: Purpose,
-    /// What another one is for that was asked for meanwhile.
+    /// The purpose of a snapshot that was requested while another was in progress.
     pub scheduled: Option<Purpose>,
-    /// How many saves ended, in whatever way.
+    /// Snapshots that have ended, successfully or not.
     pub ended_count: u64,
-    /// How many saves succeeded.
+    /// Snapshots that have succeeded.
     pub saves_count: u64,
-    /// How many failed since the last that succeeded.
+    /// Failures since the last success.
     pub failed_in_a_row_count: u64,
-    /// `Keyspace::changes_count` at the last save that succeeded.
+    /// `Keyspace::changes_count` at the start of the last successful snapshot.
     pub changes_saved: u64,
-    /// Bytes that had been written to the log when the newest snapshot was begun.
+    /// The bytes written to the log up to the same moment.
     pub log_bytes_saved: u64,
     /// The last snapshot that was published.
     pub last_published: Option<Published>,
-    /// The longest step of a walk, in the core thread's own time: what the machine gave to others
-    /// meanwhile is not the walk's.
+    /// The CPU time of the longest capture step on the command thread.
     pub longest_step: Duration,
 }
 
-/// Snapshots: asked for, in progress, done.
+/// The snapshots that are kept, and the one in progress.
 #[derive(Debug)]
 pub struct Snapshots {
-    /// What is said of them.
-    pub facts: SaveFacts,
-    /// One is to be begun at the next batch boundary.
+    /// Their statistics.
+    pub facts: SaveStats,
+    /// A snapshot starts at the next batch boundary.
     is_requested: bool,
-    pub(crate) underway: Option<Underway>,
-    /// Who waits until so many saves have ended.
+    capture: Option<Capture>,
+    /// What to do once `ended_count` has reached each number.
     waiting: Vec<(u64, AfterSave)>,
-    /// Those that were verified or loaded by this process, oldest first.
-    pub(crate) generations: VecDeque<Generation>,
-    /// Whose log the one that was loaded last stands for.
-    pub(crate) loaded_log_id: Option<[u8; 16]>,
-    /// What the newest of them took.
-    pub(crate) measure: Option<Measure>,
-    /// Wakes the walk.
-    begun: Rc<Notify>,
-    ended: mpsc::UnboundedSender<Result<Published, SaveError>>,
-    receiver: Option<mpsc::UnboundedReceiver<Result<Published, SaveError>>>,
+    /// The snapshots that this process has verified or loaded, oldest first.
+    generations: VecDeque<Generation>,
+    /// The log that the last loaded snapshot belongs to.
+    loaded_log_id: Option<[u8; 16]>,
+    /// The size of the newest snapshot.
+    last_size: Option<SizeSample>,
+    /// The approximate size of the log when the process started.
+    log_bytes_at_start: u64,
+    started: Rc<Notify>,
+    results: Mailbox<Result<Published, SaveError>>,
 }
-
-/// The snapshot in progress.
-#[derive(Debug)]
-pub(crate) struct Underway {
-    /// Leads to the thread that writes; gone once all was sent, or the snapshot was given up.
-    messages: Option<Sender<Message>>,
-    /// Gives back what was written, emptied.
-    written: Receiver<CapturedKeys>,
-    pub(crate) progress: Arc<Progress>,
-    /// The last batch that it contains; `None` once that is known to be committed.
-    need: Option<u64>,
-    /// The term under which it began.
-    term: u64,
-    changes: u64,
-    log_bytes: u64,
-    amount: Amount,
-}
-
-/// How the walk is to go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Pace {
-    /// After the others have had their turn.
-    Soon,
-    /// After a pause.
-    Later,
-    /// Not at all.
-    Ended,
-}
-
-/// What a SAVE answers that failed: the log says more.
-const FAILED: &str = "ERR the snapshot could not be saved, see the server's log";
-/// The same of SHUTDOWN SAVE.
-const SHUTDOWN_FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
 impl Default for Snapshots {
     fn default() -> Self {
-        let (ended, receiver) = mpsc::unbounded_channel();
         Self {
-            facts: SaveFacts {
-                last_save_seconds: crate::shard::clock::wall_ms() / 1000,
+            facts: SaveStats {
+                last_save_seconds: wall_ms() / 1000,
                 last_succeeded: true,
                 last_error: None,
                 last_duration: None,
@@ -176,64 +128,92 @@ impl Default for Snapshots {
                 longest_step: Duration::ZERO,
             },
             is_requested: false,
-            underway: None,
+            capture: None,
             waiting: Vec::new(),
             generations: VecDeque::new(),
             loaded_log_id: None,
-            measure: None,
-            begun: Rc::default(),
-            ended,
-            receiver: Some(receiver),
+            last_size: None,
+            log_bytes_at_start: 0,
+            started: Rc::default(),
+            results: Mailbox::default(),
         }
     }
 }
 
 impl Snapshots {
-    /// Whether a save is in progress or about to begin.
+    /// Whether a snapshot is requested or in progress.
     pub const fn is_busy(&self) -> bool {
         self.facts.since.is_some()
     }
 
-    /// What the save in progress is for, if one is.
+    /// The purpose of the snapshot that is requested or in progress.
     pub fn underway_for(&self) -> Option<Purpose> {
         self.facts.since.map(|_| self.facts.purpose)
     }
 
-    /// How many keys of the save in progress were written, and how many there are.
+    /// The keys that the snapshot in progress has written, and its total of keys.
     pub fn progress(&self) -> (u64, u64) {
-        self.underway.as_ref().map_or((0, 0), |underway| {
-            let written = underway.progress.keys_written.load(Ordering::Acquire);
-            (written, underway.amount.keys_count)
-        })
+        self.capture.as_ref().map_or((0, 0), Capture::keys_progress)
     }
 
-    /// A snapshot was loaded at start: it is one of those that the log need not go behind.
+    /// Whether a snapshot waits for a batch boundary.
+    pub(crate) const fn is_requested(&self) -> bool {
+        self.is_requested
+    }
+
+    /// Notified when a capture has started.
+    pub(crate) fn started(&self) -> Rc<Notify> {
+        Rc::clone(&self.started)
+    }
+
+    /// The results of the writer threads, for the task that calls [`finish`].
+    pub(crate) const fn take_results(&mut self) -> UnboundedReceiver<Result<Published, SaveError>> {
+        self.results.take_receiver()
+    }
+
+    pub(crate) const fn set_log_bytes_at_start(&mut self, bytes: u64) {
+        self.log_bytes_at_start = bytes;
+    }
+
+    /// Whether the process exits once a snapshot has succeeded.
+    pub(crate) fn delays_shutdown(&self) -> bool {
+        let mut waiting = self.waiting.iter();
+        waiting.any(|(_, after)| matches!(after, AfterSave::Shutdown(_)))
+    }
+
+    /// Cancels the shutdowns that wait for a snapshot. Returns the sessions that asked for them.
+    pub(crate) fn cancel_shutdowns(&mut self) -> Vec<SessionId> {
+        let mut requesters = Vec::new();
+        self.waiting.retain(|(_, after)| match after {
+            AfterSave::Answer(_) => true,
+            AfterSave::Shutdown(requester) => {
+                requesters.extend(*requester);
+                false
+            }
+        });
+        requesters
+    }
+
+    /// Records a snapshot that was loaded, as one of the generations that are kept.
     pub(crate) fn loaded(&mut self, generation: Generation, log_id: [u8; 16]) {
         self.loaded_log_id = Some(log_id);
         let file = std::fs::metadata(&generation.path);
-        self.measure = file.ok().map(|file| Measure {
+        self.last_size = file.ok().map(|file| SizeSample {
             file_bytes: file.len(),
-            amount: None,
+            data: None,
         });
         self.generations.push_back(generation);
     }
 
-    fn request(&mut self, purpose: Purpose) {
-        self.is_requested = true;
-        self.facts.purpose = purpose;
-        self.facts.since = Some(Instant::now());
-        self.facts.last_begun = Instant::now();
-    }
-
-    /// Notes a snapshot that counts. Returns the last entry that the log may forget, if `kept`
-    /// snapshots are to be such that the log goes on behind each of them.
-    pub(crate) fn published(&mut self, generation: Generation, kept: usize) -> Option<u64> {
+    /// Records a verified snapshot. Returns the last log entry that can be purged, given that the
+    /// log must continue from each of the `kept` newest snapshots.
+    fn published(&mut self, generation: Generation, kept: usize) -> Option<u64> {
         let newest = self.generations.back();
         if newest.is_some_and(|newest| newest.index > generation.index) {
-            // The leader has sent a newer one while this was written: the log does not go on behind this one.
+            // The leader sent a newer snapshot meanwhile, and the log continues from that one.
             return None;
         }
-        // Nothing may have been logged since the last one: then it has the same name.
+        // If nothing was logged since the previous snapshot, this one has replaced its file.
         self.generations
             .retain(|known| known.index < generation.index);
         self.generations.push_back(generation);
@@ -248,472 +228,153 @@ impl Snapshots {
     }
 }
 
-impl Core {
-    /// Asks for a save of all that is there now: after that in progress, which may have begun before. Returns what `ended_count`
-    /// will be once it has ended.
-    pub(crate) fn request_save(&mut self, purpose: Purpose) -> u64 {
-        let ended = self.snapshots.facts.ended_count;
-        if self.snapshots.is_busy() {
-            self.snapshots.facts.scheduled = Some(purpose);
-            return ended + 2;
-        }
-        self.snapshots.request(purpose);
-        self.wake_closer();
-        ended + 1
+/// Requests a snapshot of the current data. One in progress may be older, so another follows it.
+/// Returns the value of `ended_count` once the requested snapshot has ended.
+pub(crate) fn request(shard: &mut Shard, purpose: Purpose) -> u64 {
+    let snapshots = &mut shard.snapshots;
+    let ended_count = snapshots.facts.ended_count;
+    if snapshots.is_busy() {
+        snapshots.facts.scheduled = Some(purpose);
+        return ended_count + 2;
     }
+    snapshots.is_requested = true;
+    snapshots.facts.purpose = purpose;
+    snapshots.facts.since = Some(Instant::now());
+    snapshots.facts.last_begun = Instant::now();
+    shard.group_commit.schedule();
+    ended_count + 1
+}
 
-    /// Asks for a save of all that is there now, and for what is to follow it.
-    pub(crate) fn save_and_then(&mut self, after: AfterSave) {
-        let ended_count = self.request_save(Purpose::Save);
-        self.snapshots.waiting.push((ended_count, after));
+/// Requests a snapshot of the current data, and an action for when it has ended.
+pub(crate) fn request_then(shard: &mut Shard, after: AfterSave) {
+    let ended_count = request(shard, Purpose::Save);
+    shard.snapshots.waiting.push((ended_count, after));
+}
+
+/// Requests the snapshot that was scheduled while the last one was in progress.
+pub(crate) fn request_scheduled(shard: &mut Shard) {
+    if let Some(purpose) = shard.snapshots.facts.scheduled.take() {
+        request(shard, purpose);
     }
+}
 
-    /// Begins a save that was asked for, if no batch is half filled: what the keyspace holds is then
-    /// what the log holds up to one batch.
-    pub(crate) fn begin_save_if_due(&mut self) {
-        if !self.snapshots.is_requested || !self.replication.is_at_boundary() {
-            return;
-        }
-        self.snapshots.is_requested = false;
-        if let Err(source) = self.begin_save() {
-            let path = self.config.dir.clone();
-            let action = "start the thread that writes a snapshot into";
-            self.end_save(Err(SaveError::Io {
-                action,
-                path,
-                source,
-            }));
-        }
+/// Records the result of the snapshot in progress, and purges the log if it succeeded. Returns the
+/// actions that waited for it.
+pub(crate) fn finish(
+    shard: &mut Shard,
+    config: &Config,
+    result: Result<Published, SaveError>,
+) -> Vec<AfterSave> {
+    capture::abort(shard);
+    let capture = shard.snapshots.capture.take();
+    let stats = &mut shard.snapshots.facts;
+    stats.last_duration = stats.since.take().map(|since| since.elapsed());
+    stats.last_succeeded = result.is_ok();
+    stats.ended_count += 1;
+    let ended_count = stats.ended_count;
+    match result {
+        Ok(published) => on_published(shard, config, published, capture),
+        Err(error) => on_failure(shard, &config.dir, &error),
     }
+    let waiting = &mut shard.snapshots.waiting;
+    let due = waiting.extract_if(.., |(ends_at, _)| *ends_at <= ended_count);
+    due.map(|(_, after)| after).collect()
+}
 
-    fn begin_save(&mut self) -> std::io::Result<()> {
-        let amount = self.amount();
-        let sizes = self.keyspace.begin_capture();
-        let progress = Arc::new(Progress::default());
-        // One is enough for the walk, and the memory of those that wait is no use to anybody.
-        let written = std::sync::mpsc::sync_channel(1);
-        let job = Job {
-            dir: self.config.dir.clone(),
-            // Backups copy that name, and must not get a part of an import.
-            dump_file: match self.importing {
-                true => String::new(),
-                false => self.config.dump_file.clone(),
-            },
-            compression: if self.config.rdb_compression {
-                Compression::Lzf
-            } else {
-                Compression::None
-            },
-            encodings: self.keyspace.encodings,
-            beside: Beside::of(&self.keyspace),
-            sizes,
-            progress: Arc::clone(&progress),
-            written: written.0,
-        };
-        let (messages, receiver) = std::sync::mpsc::channel();
-        let ended = self.snapshots.ended.clone();
-        let spawned = std::thread::Builder::new()
-            .name("snapshot".to_owned())
-            .spawn(move || {
-                // The core may have gone: then nobody asks.
-                drop(ended.send(writer::run(&job, &receiver)));
-            });
-        if let Err(error) = spawned {
-            self.keyspace.end_capture();
-            return Err(error);
-        }
-        self.snapshots.underway = Some(Underway {
-            messages: Some(messages),
-            written: written.1,
-            progress,
-            need: Some(self.replication.executed(&self.keyspace)),
-            term: self.replication.term(),
-            changes: self.keyspace.changes_count,
-            log_bytes: self.log_written_bytes(),
-            amount,
+fn on_published(
+    shard: &mut Shard,
+    config: &Config,
+    published: Published,
+    capture: Option<Capture>,
+) {
+    let snapshots = &mut shard.snapshots;
+    let purge_through =
+        snapshots.published(published.generation.clone(), config.snapshot_generations);
+    info!(
+        path = %published.generation.path.display(),
+        keys = published.keys_count,
+        bytes = published.bytes,
+        wrote_in = ?published.wrote_in,
+        verified_in = ?published.verified_in,
+        purge_through,
+        "snapshot saved and verified"
+    );
+    let stats = &mut snapshots.facts;
+    warn_of_new_losses(stats.last_published.as_ref(), &published);
+    stats.last_error = None;
+    stats.failed_in_a_row_count = 0;
+    stats.last_save_seconds = wall_ms() / 1000;
+    stats.saves_count += 1;
+    if let Some(start) = capture.map(|capture| capture.start) {
+        stats.changes_saved = start.changes_count;
+        stats.log_bytes_saved = start.log_bytes;
+        snapshots.last_size = Some(SizeSample {
+            file_bytes: published.bytes,
+            data: Some(start.data),
         });
-        info!(keys = amount.keys_count, "snapshot begun");
-        self.begin_replicas();
-        self.place_save();
-        self.snapshots.begun.notify_one();
-        Ok(())
     }
+    let index = published.generation.index;
+    stats.last_published = Some(published);
+    purge(shard, &config.dir, index, purge_through);
+}
 
-    /// Bytes written to the log by this process, and found there when it started.
-    pub(crate) fn log_written_bytes(&self) -> u64 {
-        self.log_bytes_at_start + self.replication.raft().status().wal.written_bytes
+fn warn_of_new_losses(previous: Option<&Published>, published: &Published) {
+    if previous.is_some_and(|previous| previous.losses == published.losses) {
+        return;
     }
-
-    /// Looks whether the last batch of the save in progress is committed, and if so, tells the
-    /// thread where in the log that is. To be asked after each event of the log, as the place is
-    /// that of the event; and at the beginning, when nothing may be outstanding.
-    pub(crate) fn place_save(&mut self) {
-        let Some(underway) = &mut self.snapshots.underway else {
-            return;
-        };
-        let Some(need) = underway.need else {
-            return;
-        };
-        if self.replication.term() != underway.term {
-            return self.give_save_up();
-        }
-        if self.replication.committed_all(need) {
-            match self.replication.place(self.keyspace.encodings.seed.0) {
-                Some(place) => self.save_placed(place),
-                None => self.give_save_up(),
-            }
-        }
-    }
-
-    fn save_placed(&mut self, place: Place) {
-        if let Some(underway) = &mut self.snapshots.underway {
-            underway.need = None;
-            if let Some(messages) = &underway.messages {
-                // A thread that has gone says why.
-                drop(messages.send(Message::Begin(place)));
-            }
-        }
-    }
-
-    /// Drops the save in progress if it may hold what the log does not.
-    pub(crate) fn drop_unplaced_save(&mut self) {
-        let underway = self.snapshots.underway.as_ref();
-        if underway.is_some_and(|underway| underway.need.is_some()) {
-            self.give_save_up();
-        }
-    }
-
-    /// Drops the save in progress: its thread sees that, and says so.
-    pub(crate) fn give_save_up(&mut self) {
-        self.keyspace.end_capture();
-        if let Some(underway) = &mut self.snapshots.underway {
-            underway.messages = None;
-            underway.need = None;
-        }
-    }
-
-    /// Bytes of copied keys that wait to be written into a snapshot.
-    pub(crate) fn snapshot_backlog_bytes(&self) -> usize {
-        let handed_over = self.snapshots.underway.as_ref().map_or(0, |underway| {
-            underway.progress.backlog_bytes.load(Ordering::Relaxed)
-        });
-        self.keyspace.captured_bytes() + handed_over
-    }
-
-    /// Walks a step further.
-    fn step_save(&mut self) -> Pace {
-        let rate = self.config.snapshot_rate_bytes_max;
-        let captured_bytes = self.keyspace.captured_bytes();
-        let Some(underway) = &mut self.snapshots.underway else {
-            return Pace::Ended;
-        };
-        let Some(messages) = &underway.messages else {
-            return Pace::Ended;
-        };
-        let progress = &underway.progress;
-        progress.rate_bytes_max.store(rate, Ordering::Relaxed);
-        let backlog = progress.backlog_bytes.load(Ordering::Acquire);
-        let mut walked = Walk::Underway;
-        if backlog + captured_bytes < BACKLOG_BYTES_MAX {
-            let (started, used) = (Instant::now(), core_time());
-            while walked == Walk::Underway && started.elapsed() < STEP_TIME_MAX {
-                walked = self.keyspace.walk_capture(KEYS_PER_PIECE);
-            }
-            let facts = &mut self.snapshots.facts;
-            facts.longest_step = facts.longest_step.max(core_time().saturating_sub(used));
-        }
-        if underway.need.is_some() {
-            // Nothing is written before the place is known; what is captured waits here.
-            return Pace::Later;
-        }
-        let empty = underway.written.try_recv().unwrap_or_default();
-        let keys = self.keyspace.take_captured(empty);
-        if !keys.is_empty() {
-            progress
-                .backlog_bytes
-                .fetch_add(keys.bytes(), Ordering::AcqRel);
-            if messages.send(Message::Keys(keys)).is_err() {
-                // The thread has failed, and says why.
-                self.give_save_up();
-                return Pace::Ended;
-            }
-        }
-        if walked == Walk::Done {
-            self.end_walk();
-            return Pace::Ended;
-        }
-        if backlog < BACKLOG_BYTES_MAX {
-            Pace::Soon
-        } else {
-            Pace::Later
-        }
-    }
-
-    /// Every key was sent.
-    fn end_walk(&mut self) {
-        let end = self.keyspace.end_capture();
-        let keys_count = end.map_or(0, |end| end.keys_count + end.missed_count);
-        if let Some(underway) = &mut self.snapshots.underway
-            && let Some(messages) = underway.messages.take()
-        {
-            // A thread that has gone says why.
-            drop(messages.send(Message::End {
-                keys_count: keys_count as u64,
-            }));
-        }
-        self.settle_effects();
-    }
-
-    /// Whether a session that waited still does: CLIENT UNBLOCK may have ended that, and it may
-    /// wait for something else by now.
-    fn waits_for_save(&self, id: SessionId) -> bool {
-        let blocked = self
-            .sessions
-            .get(id)
-            .and_then(|session| session.blocked.as_ref());
-        let name = blocked.and_then(|blocked| blocked.command.first());
-        name.is_some_and(|name| {
-            name.eq_ignore_ascii_case(b"save") || name.eq_ignore_ascii_case(b"shutdown")
-        })
-    }
-
-    /// Returns the snapshot's file and the replicas that it is to be sent to.
-    fn end_save(&mut self, result: Result<Published, SaveError>) -> (PathBuf, Vec<SessionId>) {
-        self.give_save_up();
-        let underway = self.snapshots.underway.take();
-        let facts = &mut self.snapshots.facts;
-        facts.last_duration = facts.since.take().map(|since| since.elapsed());
-        facts.last_succeeded = result.is_ok();
-        facts.ended_count += 1;
-        let is_saved = result.is_ok();
-        let mut path = PathBuf::new();
-        match result {
-            Ok(published) => {
-                path.clone_from(&published.generation.path);
-                facts.last_error = None;
-                facts.failed_in_a_row_count = 0;
-                facts.last_save_seconds = crate::shard::clock::wall_ms() / 1000;
-                facts.saves_count += 1;
-                if let Some(underway) = underway {
-                    facts.changes_saved = underway.changes;
-                    facts.log_bytes_saved = underway.log_bytes;
-                    self.snapshots.measure = Some(Measure {
-                        file_bytes: published.bytes,
-                        amount: Some(underway.amount),
-                    });
-                }
-                self.note_published(published);
-            }
-            Err(error) => {
-                facts.last_error = Some(error.to_string());
-                facts.failed_in_a_row_count += 1;
-                error!(%error, "ALARM: no snapshot was made; the log is kept as it is");
-                if error.is_for_space() {
-                    self.replication.raft().snapshot_lacked_space();
-                    self.let_go_of_older_snapshots();
-                }
-            }
-        }
-        let ended_count = self.snapshots.facts.ended_count;
-        let waiting = std::mem::take(&mut self.snapshots.waiting);
-        let (due, rest) = waiting
-            .into_iter()
-            .partition::<Vec<_>, _>(|(ends_at, ..)| *ends_at <= ended_count);
-        self.snapshots.waiting = rest;
-        for (_, after) in due {
-            self.follow_save(after);
-        }
-        let replicas = self.replicas_to_send(is_saved);
-        self.flush_others();
-        if let Some(purpose) = self.snapshots.facts.scheduled.take() {
-            self.request_save(purpose);
-        }
-        (path, replicas)
-    }
-
-    /// Ends the process without the save of a SHUTDOWN SAVE if that waits for a majority, which may be gone for long.
-    pub(crate) fn shut_down_if_cut_off(&mut self) {
-        let is_cut_off = match self.replication.phase() {
-            Phase::Frozen => true,
-            Phase::Following => {
-                self.snapshots.is_requested
-                    && self.replication.leader_now().is_none()
-                    && !self.replication.is_at_boundary()
-            }
-            Phase::Leading | Phase::Loading => false,
-        };
-        if self.shutdown_awaits_save() && is_cut_off {
-            self.request_shutdown(0, "SHUTDOWN, without a snapshot, as no majority answers");
-        }
-    }
-
-    /// Whether the process is to end once a save has succeeded.
-    pub(crate) fn shutdown_awaits_save(&self) -> bool {
-        let mut waiting = self.snapshots.waiting.iter();
-        waiting.any(|(_, after)| matches!(after, AfterSave::Shutdown(_)))
-    }
-
-    /// The process stays after all. The save goes on.
-    pub(crate) fn abort_shutdown(&mut self) {
-        warn!("the shutdown is aborted");
-        for (ended_count, after) in std::mem::take(&mut self.snapshots.waiting) {
-            match after {
-                AfterSave::Answer(_) => self.snapshots.waiting.push((ended_count, after)),
-                AfterSave::Shutdown(Some(id)) => self.answer_save(id, Some(SHUTDOWN_FAILED)),
-                AfterSave::Shutdown(None) => {}
-            }
-        }
-    }
-
-    /// The save that somebody waited for has ended.
-    fn follow_save(&mut self, after: AfterSave) {
-        match (after, self.snapshots.facts.last_succeeded) {
-            // Somebody has insisted meanwhile.
-            (AfterSave::Shutdown(_), true) if self.shutdown.is_some() => {}
-            (AfterSave::Shutdown(_), true) => {
-                // Others have been served meanwhile.
-                self.saves_at_end =
-                    self.keyspace.changes_count != self.snapshots.facts.changes_saved;
-                self.request_shutdown(0, "SHUTDOWN");
-            }
-            (AfterSave::Shutdown(Some(id)), false) => self.answer_save(id, Some(SHUTDOWN_FAILED)),
-            (AfterSave::Shutdown(None), false) => {
-                error!(
-                    "the process stays, as the signal's snapshot failed; SHUTDOWN ends it without one"
-                );
-            }
-            (AfterSave::Answer(id), is_saved) => {
-                self.answer_save(id, (!is_saved).then_some(FAILED));
-            }
-        }
-    }
-
-    fn answer_save(&mut self, id: SessionId, error: Option<&str>) {
-        if self.waits_for_save(id) {
-            self.unblock_with(id, |reply| match error {
-                None => reply.ok(),
-                Some(error) => reply.error(error),
-            });
-        }
-    }
-
-    /// A snapshot counts: the log may forget what it, or an older one, contains.
-    fn note_published(&mut self, published: Published) {
-        let index = published.generation.index;
-        let kept = self.config.snapshot_generations;
-        let purge_through = self.snapshots.published(published.generation.clone(), kept);
-        info!(
-            path = %published.generation.path.display(),
-            keys = published.keys_count,
-            bytes = published.bytes,
-            wrote_in = ?published.wrote_in,
-            verified_in = ?published.verified_in,
-            purge_through,
-            "snapshot saved and verified"
+    for loss in published.losses.iter() {
+        warn!(
+            what = loss.name,
+            count = loss.count,
+            keys = %loss.named(),
+            "the snapshot holds data that stock Redis 7.0 lacks: it rejects Bloom filters and time series, and drops hash field TTLs"
         );
-        let known = self.snapshots.facts.last_published.as_ref();
-        let is_news = known.is_none_or(|known| known.losses != published.losses);
-        for loss in published.losses.iter().filter(|_| is_news) {
-            warn!(
-                what = loss.name,
-                count = loss.count,
-                keys = %loss.named(),
-                "stock Redis 7.0 lacks this: of the snapshot it would refuse filters and series and lose deadlines of fields"
-            );
-        }
-        self.snapshots.facts.last_published = Some(published);
-        self.forget(index, purge_through);
-    }
-
-    /// Tells the log of a snapshot that ends with `index`, and removes those that are not needed any more.
-    pub(crate) fn forget(&mut self, index: u64, purge_through: Option<u64>) {
-        self.replication.raft().snapshot_taken(index, purge_through);
-        let Some(oldest) = self.snapshots.generations.front() else {
-            return;
-        };
-        let (dir, index) = (self.config.dir.clone(), oldest.index);
-        // Large files go slowly, and commands are not to wait for the disk.
-        let thread = std::thread::Builder::new().name("old-snapshots".to_owned());
-        let removing = thread.spawn(move || {
-            if let Err(error) = files::remove_before(&dir, index) {
-                error!(%error, "old snapshots cannot be removed");
-            }
-        });
-        if let Err(error) = removing {
-            error!(%error, "old snapshots stay until the next one: the thread that removes them could not be started");
-        }
     }
 }
 
-/// The time that this thread has had of a processor.
-fn core_time() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    Duration::try_from(time).unwrap_or_default()
-}
-
-/// Walks through the keyspace whenever a save was begun, until the process ends.
-pub(crate) async fn walk(shared: Shared) {
-    let begun = Rc::clone(&shared.borrow().snapshots.begun);
-    loop {
-        begun.notified().await;
-        loop {
-            let pace = shared.borrow_mut().step_save();
-            match pace {
-                Pace::Soon => tokio::task::yield_now().await,
-                Pace::Later => tokio::time::sleep(PAUSE).await,
-                Pace::Ended => break,
-            }
-        }
+fn on_failure(shard: &mut Shard, dir: &Path, error: &SaveError) {
+    let stats = &mut shard.snapshots.facts;
+    stats.last_error = Some(error.to_string());
+    stats.failed_in_a_row_count += 1;
+    error!(%error, "ALARM: the snapshot failed; the log is not purged");
+    if error.is_for_space() {
+        shard.raft().snapshot_lacked_space();
+        disk_space::keep_newest_only(shard, dir);
     }
 }
 
-/// Takes in how saves ended, until the process ends.
-pub(crate) async fn attend(shared: Shared) {
-    let receiver = shared.borrow_mut().snapshots.receiver.take();
-    let Some(mut receiver) = receiver else {
+/// Tells Raft about the snapshot that ends at `index`, lets it purge the log up to
+/// `purge_through`, and deletes the snapshots that are no longer kept.
+fn purge(shard: &Shard, dir: &Path, index: u64, purge_through: Option<u64>) {
+    let oldest = shard
+        .snapshots
+        .generations
+        .front()
+        .map(|oldest| oldest.index);
+    assert!(
+        purge_through <= oldest,
+        "purging the log through {purge_through:?} would cut it off from the snapshot at {oldest:?}"
+    );
+    shard.raft().snapshot_taken(index, purge_through);
+    let Some(oldest) = oldest else {
         return;
     };
-    while let Some(result) = receiver.recv().await {
-        let (path, replicas) = shared.borrow_mut().end_save(result);
-        for id in replicas {
-            let sending = replicas::send_snapshot(Rc::clone(&shared), id, path.clone());
-            tokio::task::spawn_local(sending);
+    let dir = dir.to_owned();
+    // Deleting a large file is slow, and commands must not wait for the disk.
+    let thread = std::thread::Builder::new().name("old-snapshots".to_owned());
+    let spawned = thread.spawn(move || {
+        if let Err(error) = files::remove_before(&dir, oldest) {
+            error!(%error, "cannot delete old snapshots");
         }
+    });
+    if let Err(error) = spawned {
+        error!(%error, "cannot start the thread that deletes old snapshots; they stay until the next snapshot");
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn generation(index: u64) -> Generation {
-        Generation {
-            index,
-            path: std::path::PathBuf::new(),
-        }
-    }
-
-    #[test]
-    fn the_log_reaches_back_to_the_older_of_two_snapshots() {
-        let mut snapshots = Snapshots::default();
-        assert_eq!(snapshots.published(generation(10), 2), None);
-        assert_eq!(snapshots.published(generation(20), 2), Some(10));
-        assert_eq!(snapshots.published(generation(20), 2), Some(10));
-        assert_eq!(snapshots.published(generation(35), 2), Some(20));
-        assert_eq!(snapshots.published(generation(40), 1), Some(40));
-        let mut restarted = Snapshots::default();
-        restarted.loaded(generation(40), [1; 16]);
-        assert_eq!(restarted.published(generation(50), 2), Some(40));
-    }
-
-    #[test]
-    fn one_that_the_leaders_has_overtaken_counts_for_nothing() {
-        let mut snapshots = Snapshots::default();
-        snapshots.published(generation(10), 2);
-        snapshots.loaded(generation(60), [1; 16]);
-        assert_eq!(snapshots.published(generation(50), 2), None);
-        assert_eq!(snapshots.published(generation(70), 2), Some(60));
-    }
+/// The bytes that the log held when the process started, plus those written since.
+pub(crate) fn log_written_bytes(shard: &Shard) -> u64 {
+    shard.snapshots.log_bytes_at_start + shard.raft().status().wal.written_bytes
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::platform::random::random_u64;
 use crate::storage::marker::Mark;
 
 const FILE: &str = "identity";
@@ -315,19 +316,6 @@ pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> 
 
 fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
-}
-
-/// A random number from the operating system.
-pub fn random_u64() -> u64 {
-    use std::hash::{BuildHasher, Hasher};
-    // The standard library seeds each of these from the operating system's source.
-    std::hash::RandomState::new().build_hasher().finish()
-}
-
-/// Forty random hexadecimal digits: Redis's form of ids.
-pub fn random_hex() -> String {
-    let digits: String = (0..3).map(|_| format!("{:016x}", random_u64())).collect();
-    digits.chars().take(40).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,12 @@
-//! DOC
+//! The files in the data directory, apart from the log, which belongs to `holdfast_wal`.
+//!
+//! | module | job |
+//! |---|---|
+//! | `identity` | says which node and cluster the directory belongs to |
+//! | `data_files`, `marker` | name Holdfast's own files; record facts that a restart needs |
+//! | `first_log` | creates the log exactly once |
+//! | `snapshot` | writes, verifies, names and reads snapshot files |
+//! | `export` | rewrites a snapshot for another server |
 
 pub(crate) mod data_files;
 pub mod export;

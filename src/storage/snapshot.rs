@@ -17,6 +17,7 @@
 pub(crate) mod aux_fields;
 mod damage;
 pub mod files;
+pub(crate) mod image;
 pub mod position;
 pub mod reader;
 pub mod writer;
@@ -35,8 +36,6 @@ use holdfast_formats::rdb::{
 use holdfast_raft::SnapshotFiles;
 use thiserror::Error;
 use tracing::debug;
-
-pub use crate::shard::snapshots::Snapshots;
 
 use aux_fields::Beside;
 
@@ -158,7 +157,7 @@ pub(crate) fn write_head<W: Write>(
     writer: &mut RdbWriter<W>,
     is_base_of_aof: bool,
 ) -> io::Result<()> {
-    let seconds = crate::shard::clock::wall_ms() / 1000;
+    let seconds = crate::platform::clock::wall_ms() / 1000;
     writer.aux(b"redis-ver", crate::REDIS_VERSION.as_bytes())?;
     writer.aux(b"redis-bits", b"64")?;
     writer.aux(b"ctime", seconds.to_string().as_bytes())?;

@@ -15,7 +15,7 @@ use holdfast_config::ExportOptions;
 use tracing::{error, info, warn};
 
 use crate::node::core::{Core, Shared};
-use crate::shard::snapshots::Purpose;
+use crate::shard::snapshots::{self, Purpose};
 use crate::storage::export::convert::{self, Job, Output};
 use crate::storage::export::{ExportError, Exported, refuse_existing};
 
@@ -30,14 +30,15 @@ pub(crate) async fn run(shared: Shared, options: ExportOptions) {
 
 /// Exports what the data directory holds once it is loaded, and ends the process.
 pub(crate) async fn run_and_end(shared: Shared, options: ExportOptions) {
-    while !shared.borrow().replication.may_serve() {
+    while !shared.borrow().shard.replication().may_serve() {
         tokio::time::sleep(POLL).await;
     }
     let result = export(&shared, &options).await;
     let exit_code = i32::from(result.is_err());
     let mut core = shared.borrow_mut();
     note(&mut core, result);
-    core.request_shutdown(exit_code, "the export has ended");
+    core.process
+        .request_shutdown(exit_code, "the export has ended");
 }
 
 fn note(core: &mut Core, result: Result<Exported, ExportError>) {
@@ -51,13 +52,13 @@ fn note(core: &mut Core, result: Result<Exported, ExportError>) {
         }
         Err(error) => error!(%error, "nothing was exported"),
     }
-    core.transfers.last_export = Some(result.map_err(|error| error.to_string()));
+    core.transfers.jobs_mut().last_export = Some(result.map_err(|error| error.to_string()));
 }
 
 async fn export(shared: &Shared, options: &ExportOptions) -> Result<Exported, ExportError> {
     refuse_existing(&options.path)?;
-    let ends_at = shared.borrow_mut().request_save(Purpose::Save);
-    while shared.borrow().snapshots.facts.ended_count < ends_at {
+    let ends_at = snapshots::request(&mut shared.borrow_mut().shard, Purpose::Save);
+    while shared.borrow().shard.snapshots().facts.ended_count < ends_at {
         tokio::time::sleep(POLL).await;
     }
     let job = job(&shared.borrow(), options)?;
@@ -67,7 +68,7 @@ async fn export(shared: &Shared, options: &ExportOptions) -> Result<Exported, Ex
 
 /// What the thread needs. The snapshot is opened here: a newer one may take its place meanwhile.
 fn job(core: &Core, options: &ExportOptions) -> Result<Job, ExportError> {
-    let facts = &core.snapshots.facts;
+    let facts = &core.shard.snapshots().facts;
     let published = match (&facts.last_error, &facts.last_published) {
         (None, Some(published)) => published,
         (error, _) => {
@@ -89,7 +90,7 @@ fn job(core: &Core, options: &ExportOptions) -> Result<Job, ExportError> {
     Ok(Job {
         snapshot,
         size,
-        encodings: core.keyspace.encodings,
+        encodings: core.shard.keyspace().encodings,
         target: options.target,
         output: Output::at(&options.path),
     })

@@ -9,9 +9,9 @@
 mod executing;
 mod modules;
 pub(crate) mod primary;
-mod running;
+pub(crate) mod running;
 mod scripts;
-mod source;
+pub(crate) mod source;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,15 +24,12 @@ use thiserror::Error;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
-use crate::node::exec::reload;
-use crate::shard::snapshots::Purpose;
+use crate::node::exec::{completion, reload};
+use crate::node::transfers::jobs::{Counts, Present};
+use crate::shard::snapshots::{self, Purpose};
 use crate::storage::marker::Mark;
-
-pub use running::{Imported, Present, Wish, run};
-pub use source::{Counts, Item, SourceError};
-
 use executing::{Tally, read_and_execute};
-use source::Commands;
+use source::{Commands, SourceError};
 
 /// How often the log tells how far it is.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -119,19 +116,11 @@ pub fn is_unfinished(dir: &Path) -> bool {
     Mark::UNFINISHED.is_set(dir)
 }
 
-impl Core {
-    /// All is there, and is served.
-    fn end_import(&mut self) {
-        self.importing = false;
-        // The next start need not replay all of it.
-        self.request_save(Purpose::Save);
-    }
-
-    /// Whether commands come from files or from a primary. Nothing expires by itself then: a key that is overdue may get a later
-    /// deadline from what is still to come.
-    pub(crate) const fn is_fed(&self) -> bool {
-        self.transfers.is_importing() || self.has_primary()
-    }
+/// All is there, and is served.
+fn end_import(core: &mut Core) {
+    core.transfers.finish_loading_import();
+    // The next start need not replay all of it.
+    snapshots::request(&mut core.shard, Purpose::Save);
 }
 
 /// Imports, and ends the process if that fails.
@@ -145,17 +134,20 @@ pub(crate) async fn import(shared: Shared, path: PathBuf) {
                 skipped = counts.skipped,
                 "imported"
             );
-            shared.borrow_mut().end_import();
+            end_import(&mut shared.borrow_mut());
         }
         Err(error) => {
             error!(path = %path.display(), %error, "the import failed; nothing is served");
-            shared.borrow_mut().request_shutdown(1, "the import failed");
+            shared
+                .borrow_mut()
+                .process
+                .request_shutdown(1, "the import failed");
         }
     }
 }
 
 async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
-    until(shared, |core| core.replication.may_serve()).await;
+    until(shared, |core| core.shard.replication().may_serve()).await;
     let dir = shared.borrow().config.dir.clone();
     if is_unfinished(&dir) {
         info!("an earlier import was not finished: its keys are removed");
@@ -165,17 +157,20 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
             name: "FLUSHALL".to_owned(),
             source,
         })?;
-        core.settle_effects();
-    } else if !shared.borrow().keyspace.is_empty() {
+        completion::propagate(&mut core);
+    } else if !shared.borrow().shard.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
     Mark::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
     let settings = source::Settings {
-        now_ms: crate::shard::clock::wall_ms(),
+        now_ms: crate::platform::clock::wall_ms(),
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
     };
     let (tally, counts) = read_and_execute(shared, settings, Present::Absent).await?;
-    until(shared, |core| core.replication.uncommitted_bytes() == 0).await;
+    until(shared, |core| {
+        core.shard.replication().uncommitted_bytes() == 0
+    })
+    .await;
     compare(shared, &counts, &tally)?;
     Mark::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)
@@ -194,8 +189,8 @@ fn compare(shared: &Shared, counts: &Counts, tally: &Tally) -> Result<(), Import
         return Ok(());
     }
     let core = shared.borrow();
-    let digest = digest::of_keys(&core.keyspace);
-    differs(counts, core.keyspace.keys_count(), digest)
+    let digest = digest::of_keys(core.shard.keyspace());
+    differs(counts, core.shard.keyspace().keys_count(), digest)
 }
 
 fn differs(counts: &Counts, keys: u64, digest: Digest) -> Result<(), ImportError> {

@@ -10,23 +10,21 @@ use std::sync::Arc;
 
 use holdfast_config::file::Line;
 use holdfast_config::{ChannelDefault, Config};
-use holdfast_engine::CommandError;
 use holdfast_engine::users::UserStore;
 use thiserror::Error;
 
 use super::permissions::{Permissions, merge_selectors};
 use super::rule::{RuleError, digest_of, is_one_word};
-use super::{DEFAULT_USER, record_config_digest, record_removal, record_user};
+use super::users::Users;
 use crate::client::registry::Registry;
-use crate::node::core::Core;
 
 /// The users defined in this node's configuration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfiguredUsers {
     /// The digest and users of `aclfile`. They replace all other users.
-    file: Option<(String, Vec<UserDefinition>)>,
+    pub(crate) file: Option<(String, Vec<UserDefinition>)>,
     /// The `user` lines with their digests. They leave other users alone.
-    lines: Vec<(String, UserDefinition)>,
+    pub(crate) lines: Vec<(String, UserDefinition)>,
 }
 
 /// A user name with its normalized rule string.
@@ -110,64 +108,6 @@ impl ConfiguredUsers {
             }
         }
     }
-}
-
-impl Core {
-    /// Writes the configured users that are not in the Raft log yet to it.
-    ///
-    /// # Errors
-    /// The engine rejects a change.
-    pub(crate) fn record_configured_users(&mut self) -> Result<(), CommandError> {
-        let configured = std::mem::take(&mut self.users.configured);
-        let result = self.record_new_definitions(&configured);
-        self.users.configured = configured;
-        result
-    }
-
-    fn record_new_definitions(&mut self, configured: &ConfiguredUsers) -> Result<(), CommandError> {
-        if let Some((digest, definitions)) = &configured.file
-            && !self.keyspace.users.has_seeded(digest.as_bytes())
-        {
-            replace_all(self, definitions, digest)?;
-        }
-        for (digest, definition) in &configured.lines {
-            if !self.keyspace.users.has_seeded(digest.as_bytes()) {
-                record_user(self, &definition.name, &definition.rules)?;
-                record_config_digest(self, digest)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Replaces all users with these and records the change in the Raft log.
-///
-/// # Errors
-/// The engine rejects a change.
-pub(crate) fn replace_all(
-    core: &mut Core,
-    definitions: &[UserDefinition],
-    digest: &str,
-) -> Result<(), CommandError> {
-    let is_defined = |name: &[u8]| definitions.iter().any(|known| *known.name == *name);
-    let deleted: Vec<Box<[u8]>> = core
-        .keyspace
-        .users
-        .iter()
-        .filter(|(name, _)| !is_defined(name))
-        .map(|(name, _)| name.into())
-        .collect();
-    for name in deleted {
-        record_removal(core, &name)?;
-    }
-    for definition in definitions {
-        record_user(core, &definition.name, &definition.rules)?;
-    }
-    if !is_defined(DEFAULT_USER) {
-        // As in Redis, a file without a default user gives it all permissions and no password.
-        record_user(core, DEFAULT_USER, b"on nopass ~* &* +@all")?;
-    }
-    record_config_digest(core, digest)
 }
 
 /// The digest that identifies the contents of an ACL file in the Raft log.
@@ -311,9 +251,9 @@ fn parse_definition(
 ///
 /// # Errors
 /// The file cannot be replaced. The old file is unchanged.
-pub(crate) fn write_file(core: &Core, path: &Path) -> std::io::Result<Vec<u8>> {
+pub(crate) fn write_file(users: &Users, path: &Path) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    for user in core.users.iter() {
+    for user in users.iter() {
         text.extend_from_slice(b"user ");
         text.extend_from_slice(&user.name);
         text.push(b' ');

@@ -3,12 +3,6 @@
 
 use std::collections::VecDeque;
 
-use super::check::Denied;
-use crate::client::registry::Registered;
-use crate::client::session::Session;
-use crate::commands::client::describe;
-use crate::node::core::Core;
-
 /// A repeat after this long gets a new entry.
 const GROUPING_MS: i64 = 60_000;
 /// How many of the newest entries are searched for a repeat, as in Redis.
@@ -105,60 +99,6 @@ impl AclLog {
             client,
         });
         self.entries.truncate(length_max);
-    }
-}
-
-impl Core {
-    /// Logs a command that was denied at the top level or while being queued by MULTI.
-    pub(crate) fn log_denial(
-        &mut self,
-        session: &Session,
-        command: &Registered,
-        arguments: &[&[u8]],
-        denied: Denied,
-    ) {
-        let context = if session.transaction.is_some() {
-            DenialContext::Multi
-        } else {
-            DenialContext::Toplevel
-        };
-        self.log_denial_in(context, session, command, arguments, denied);
-    }
-
-    /// Logs a command that was denied in the given context.
-    pub(crate) fn log_denial_in(
-        &mut self,
-        context: DenialContext,
-        session: &Session,
-        command: &Registered,
-        arguments: &[&[u8]],
-        denied: Denied,
-    ) {
-        let denial = Denial {
-            reason: denied.reason(),
-            context,
-            object: denied.object(command, arguments).into(),
-            user: session.user.name.clone(),
-        };
-        self.add_denial(session, denial);
-    }
-
-    /// Logs a failed authentication.
-    pub(crate) fn log_auth_failure(&mut self, session: &Session, user: &[u8], command: &[u8]) {
-        let denial = Denial {
-            reason: "auth",
-            context: DenialContext::Toplevel,
-            object: command.into(),
-            user: user.into(),
-        };
-        self.add_denial(session, denial);
-    }
-
-    fn add_denial(&mut self, session: &Session, denial: Denial) {
-        let client = describe(session).trim_end().to_owned();
-        let now_ms = crate::shard::clock::wall_ms();
-        let length_max = self.config.acl.log_length_max;
-        self.users.log.add(denial, client, now_ms, length_max);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -17,10 +18,7 @@ use super::log::AclLog;
 use super::permissions::Permissions;
 use super::rule::PasswordHash;
 use crate::client::registry::{Registered, Registry};
-use crate::client::session::{Closing, Session};
-use crate::node::core::Core;
-use crate::shard::cluster;
-use crate::shard::replication::Phase;
+use crate::client::session::Session;
 use crate::storage::marker::Mark;
 
 /// An ACL user, shared by its sessions.
@@ -148,7 +146,12 @@ impl Users {
     }
 
     /// Updates the table from the stored rules and the configuration. Returns the changed and deleted users.
-    fn sync(&mut self, store: &UserStore, registry: &Registry, config: &Config) -> Vec<Rc<User>> {
+    pub(crate) fn sync(
+        &mut self,
+        store: &UserStore,
+        registry: &Registry,
+        config: &Config,
+    ) -> Vec<Rc<User>> {
         self.version = Some(store.version());
         let rules_by_user = self.effective_rules(store, config);
         let mut changed = Vec::new();
@@ -196,6 +199,22 @@ impl Users {
             .or_insert_with(|| default_rules(config));
         rules_by_user
     }
+
+    /// Whether the table reflects this version of the stored rules.
+    pub(crate) fn is_current(&self, stored: &UserStore) -> bool {
+        self.version == Some(stored.version())
+    }
+
+    /// Creates the marker file that tells the next start to refuse logins until the Raft log is replayed.
+    pub(crate) fn write_marker(&mut self, stored: &UserStore, dir: &Path) {
+        if self.has_marker_file || stored.iter().len() == 0 {
+            return;
+        }
+        self.has_marker_file = true;
+        if let Err(error) = Mark::USERS.set(dir) {
+            error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
+        }
+    }
 }
 
 /// The default user's rules until ACL rules replace them. `requirepass` is its password.
@@ -222,58 +241,7 @@ fn parse_or_deny_all(registry: &Registry, name: &[u8], text: &[u8]) -> Permissio
     })
 }
 
-impl Core {
-    /// Updates the user table if the stored rules have changed or loading has finished.
-    pub(crate) fn sync_users(&mut self) {
-        if self.users.is_loading && self.replication.phase() != Phase::Loading {
-            self.users.is_loading = false;
-            self.refresh_users(None);
-        } else if self.users.version != Some(self.keyspace.users.version()) {
-            self.refresh_users(None);
-        }
-    }
-
-    /// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel that is no
-    /// longer allowed. `running` is the session that is executing a command; it gets its reply first.
-    pub(crate) fn refresh_users(&mut self, running: Option<&mut Session>) {
-        self.write_users_marker();
-        let changed = self
-            .users
-            .sync(&self.keyspace.users, &self.registry, &self.config);
-        if changed.is_empty() {
-            return;
-        }
-        if cluster::is_open_to_peers(&self.config) && !self.users.default_user().is_passwordless() {
-            error!("ALARM: {}", cluster::OPEN_TO_PEERS);
-        }
-        for session in self.sessions.iter_mut() {
-            if must_close(session, &changed) {
-                session.closing = Closing::Now;
-                session.wake();
-            }
-        }
-        if let Some(session) = running
-            && must_close(session, &changed)
-        {
-            session.closing = Closing::AfterReplies;
-        }
-    }
-}
-
-impl Core {
-    /// Creates the marker file that tells the next start to refuse logins until the Raft log is replayed.
-    fn write_users_marker(&mut self) {
-        if self.users.has_marker_file || self.keyspace.users.iter().len() == 0 {
-            return;
-        }
-        self.users.has_marker_file = true;
-        if let Err(error) = Mark::USERS.set(&self.config.dir) {
-            error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
-        }
-    }
-}
-
-fn must_close(session: &Session, changed: &[Rc<User>]) -> bool {
+pub(crate) fn must_close(session: &Session, changed: &[Rc<User>]) -> bool {
     let user = &session.user;
     if !changed.iter().any(|changed| Rc::ptr_eq(changed, user)) {
         return false;

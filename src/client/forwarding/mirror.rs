@@ -1,11 +1,10 @@
 //! A session on a node that follows knows its database and what it is subscribed to at the leader: that decides what it may do.
 
+use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use crate::client::registry::Found;
+use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
-use crate::node::core::Core;
-use crate::node::exec::dispatch;
 
 /// How a transaction leaves its session at the leader, if it runs there.
 #[derive(Debug, Default)]
@@ -17,20 +16,25 @@ pub(crate) struct Aftermath {
 
 impl Aftermath {
     /// `None` if the session stays as it is.
-    pub(crate) fn of(core: &Core, session: &Session, transaction: &Transaction) -> Option<Self> {
+    pub(crate) fn of(
+        registry: &Registry,
+        databases_count: u32,
+        session: &Session,
+        transaction: &Transaction,
+    ) -> Option<Self> {
         let mut aftermath = Self::default();
         for owned in &transaction.commands {
             let words: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            let Found::Command(command) = core.registry.find(&words) else {
+            let Found::Command(command) = registry.find(&words) else {
                 continue;
             };
             // The user may have lost the right since it was queued.
             let is_allowed = || session.user.check(command, &words).is_ok();
             // SSUBSCRIBE is refused inside of a transaction.
             let subscribes =
-                dispatch::announces_subscriptions(command) && command.full_name != "ssubscribe";
+                command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.full_name != "ssubscribe";
             if command.full_name == "select" && is_allowed() {
-                aftermath.database = selected(core, &words).or(aftermath.database);
+                aftermath.database = selected(databases_count, &words).or(aftermath.database);
             } else if subscribes && is_allowed() {
                 let change = (command.full_name, owned.clone());
                 aftermath.subscriptions.push(change);
@@ -55,10 +59,10 @@ impl Aftermath {
 }
 
 /// The database that a SELECT names, if there is such a one.
-fn selected(core: &Core, words: &[&[u8]]) -> Option<DatabaseIndex> {
+fn selected(databases_count: u32, words: &[&[u8]]) -> Option<DatabaseIndex> {
     let index = holdfast_engine::number::parse_i64(words.get(1)?)?;
     let index = u32::try_from(index).ok()?;
-    (index < core.keyspace.databases_count()).then_some(DatabaseIndex(index))
+    (index < databases_count).then_some(DatabaseIndex(index))
 }
 
 /// Notes what a command of this name subscribes to, or ends.

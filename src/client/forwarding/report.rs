@@ -1,13 +1,6 @@
 //! What the leader ran for a client of another node, as it tells that node: so INFO, SLOWLOG and LATENCY there know what their
 //! own clients did, wherever it ran. A report stands before the reply of the command that it belongs to.
 
-use std::rc::Rc;
-
-use crate::client::registry::{Found, Registry};
-use crate::client::session::{OwnedCommand, Session};
-use crate::node::core::Core;
-use crate::node::exec::dispatch;
-
 /// Bytes of an error's code word, at most.
 const CODE_BYTES_MAX: usize = 64;
 
@@ -64,7 +57,7 @@ impl Ran<'_> {
 }
 
 /// Takes the first command off a report. `None` if that is malformed.
-fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
+pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
     let (how, rest) = report.split_first()?;
     let (nanos, mut rest) = rest.split_first_chunk::<8>()?;
     let mut text = || {
@@ -86,50 +79,6 @@ fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
         },
         error,
     })
-}
-
-/// Counts what a report tells as if it had run here. `words` reads the client's command, or those of its transaction, which
-/// only slow ones need.
-pub(crate) fn take(
-    core: &mut Core,
-    session: &Session,
-    mut report: &[u8],
-    words: impl Fn() -> Vec<OwnedCommand>,
-) {
-    let registry = Rc::clone(&core.registry);
-    let mut place = 0;
-    while let Some(ran) = read(&mut report) {
-        if !ran.error.is_empty() {
-            core.stats.count_error(ran.error);
-        }
-        let Some(command) = named(&registry, ran.name) else {
-            continue;
-        };
-        if ran.how.rejected {
-            command.calls.reject();
-            continue;
-        }
-        if ran.how.again {
-            continue;
-        }
-        let is_slow = core.stats.slowlog.takes(ran.nanos / 1000) && !ran.how.in_script;
-        let line = is_slow.then(|| words().into_iter().nth(place)).flatten();
-        let line = line.unwrap_or_default();
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        dispatch::note_run(core, session, command, &arguments, ran.nanos, ran.how);
-        place += usize::from(!ran.how.in_script);
-    }
-}
-
-fn named<'r>(
-    registry: &'r Registry,
-    name: &str,
-) -> Option<&'r crate::client::registry::Registered> {
-    let words: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
-    match registry.find(&words) {
-        Found::Command(command) => Some(command),
-        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
-    }
 }
 
 #[cfg(test)]

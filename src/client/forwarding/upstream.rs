@@ -17,12 +17,13 @@ use holdfast_raft::PeerStream;
 use holdfast_resp::{Protocol, encode_command};
 use tokio::sync::oneshot;
 
-pub(crate) use disconnect::leave;
-pub(crate) use relay::drive;
-
 use super::frame::Piece;
 use super::mirror::Aftermath;
-use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::client::registry::Registry;
+use crate::client::session::{OwnedCommand, Session, SessionId, Transaction};
+
+pub(crate) use disconnect::leave;
+pub(crate) use relay::drive;
 
 /// Bytes of commands without a reply, at most: beyond it the client is not read.
 const COMMANDS_BYTES_MAX: usize = 1 << 20;
@@ -37,6 +38,40 @@ const READ_BYTES: usize = 16 << 10;
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(50);
 /// One that does not lead may be about to hear that it does: it is tried again after this time, then after twice as much.
 const MOVED_PAUSE: Duration = Duration::from_millis(2);
+
+/// What a connection to the leader needs from the node that it runs on.
+pub(crate) trait Host {
+    /// The node's commands.
+    fn registry(&self) -> &Registry;
+
+    /// The leader, as far as the node knows.
+    fn leader(&self) -> KnownLeader;
+
+    /// Counts an error reply for INFO.
+    fn count_error(&mut self, text: &str);
+
+    /// Makes the session's next transaction fail.
+    fn fail_watches(&mut self, id: SessionId);
+
+    /// Counts the calls in a report from the leader. `commands` parses the command lines that it
+    /// is about, which only the slow log needs.
+    fn count_report(
+        &mut self,
+        session: &Session,
+        report: &[u8],
+        commands: impl Fn() -> Vec<OwnedCommand>,
+    );
+}
+
+/// The leader, as far as a node knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KnownLeader {
+    /// Another node, with this id.
+    Other(u64),
+    ThisNode,
+    /// No leader has been known, or heard from, for this long.
+    NoneFor(Duration),
+}
 
 /// See the module.
 #[derive(Debug, Default)]

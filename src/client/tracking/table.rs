@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use super::options::Cacher;
 use crate::client::session::SessionId;
-use crate::node::clients::tracking::Due;
 
 /// Who is to hear of what.
 #[derive(Debug, Default)]
@@ -194,6 +193,9 @@ impl Tracking {
         }
     }
 }
+
+/// Who is to hear of which keys; none: of all.
+pub(crate) type Due = (SessionId, Option<Vec<Bytes>>);
 
 #[cfg(test)]
 mod tests;

@@ -72,7 +72,7 @@ fn get_user(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    let Some(user) = core.users.named(args.next()?) else {
+    let Some(user) = core.clients.users().named(args.next()?) else {
         reply.null();
         return Ok(());
     };
@@ -112,7 +112,7 @@ fn write_selector(reply: &mut Reply, texts: &[Vec<u8>; 3]) {
 }
 
 fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let users = core.users.iter();
+    let users = core.clients.users().iter();
     let reply = &mut session.out.reply;
     reply.array(users.len());
     for user in users {
@@ -123,7 +123,7 @@ fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
 }
 
 fn users(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let users = core.users.iter();
+    let users = core.clients.users().iter();
     let reply = &mut session.out.reply;
     reply.array(users.len());
     for user in users {
@@ -147,7 +147,7 @@ fn log(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         return Err(args.wrong_arguments("ACL"));
     }
     if args.accept("RESET") {
-        core.users.log.entries.clear();
+        core.clients.users_mut().log.entries.clear();
         session.out.reply.ok();
         return Ok(());
     }
@@ -156,8 +156,8 @@ fn log(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         // A negative count returns no entries.
         Some(_) => usize::try_from(args.next_i64()?).unwrap_or(0),
     };
-    let entries = &core.users.log.entries;
-    let now_ms = crate::shard::clock::wall_ms();
+    let entries = &core.clients.users().log.entries;
+    let now_ms = crate::platform::clock::wall_ms();
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
         write_entry(entry, now_ms, &mut session.out.reply);

@@ -61,7 +61,7 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             let unknown = || CommandError::UnknownCategory(shown(name));
             let category = category(name).ok_or_else(unknown)?;
             let mut names = Vec::new();
-            for command in core.registry.iter() {
+            for command in core.execution.registry().iter() {
                 add_if_in_category(command, category, &mut names);
             }
             reply.array(names.len());
@@ -91,10 +91,10 @@ fn dry_run(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let name = args.next()?;
-    let user = core.users.named(name);
+    let user = core.clients.users().named(name);
     let user = user.ok_or_else(|| CommandError::UserNotFound(shown(name)))?;
     let words = args.take_rest();
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let Found::Command(command) = registry.find(words) else {
         let name = words.first().copied().unwrap_or_default();
         return Err(CommandError::CommandNotFound(shown(name)));

@@ -7,8 +7,9 @@ use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
-use super::list::{ClientType, TYPES, local_address};
+use super::list::{ClientType, TYPES};
 use crate::client::acl::{User, Users};
+use crate::client::describe::local_address;
 use crate::client::forwarding::frame::Piece;
 use crate::client::session::{Closing, Session};
 use crate::commands::ServerHandler;
@@ -144,7 +145,7 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         session.out.reply.ok();
         return Ok(());
     }
-    let filters = Filters::read(&core.users, args)?;
+    let filters = Filters::read(core.clients.users(), args)?;
     let count = close(core, session, &filters);
     session.out.reply.integer(count);
     Ok(())
@@ -153,18 +154,26 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 /// Closes the connections that fit; returns how many.
 fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
     let mut count = 0;
-    for other in core.sessions.iter_mut().filter(|other| filters.fit(other)) {
-        if other.passed.is_some() {
+    let mut unsubscribed = Vec::new();
+    for other in core
+        .clients
+        .sessions_mut()
+        .iter_mut()
+        .filter(|other| filters.fit(other))
+    {
+        if other.is_forwarded() {
             other.out.finish_as(Piece::Killed, 0, 0);
             // A node that does not hear it is owed replies, and tells its client that none will come.
-            drop(other.send(&mut core.stats.traffic));
+            drop(other.send(&mut core.process.stats_mut().traffic));
         }
         other.closing = Closing::Now;
         other.upstream = None; // the leader is to hear of it before the next command of anybody
-        core.pubsub
-            .forget(other.id, &std::mem::take(&mut other.subscriptions));
+        unsubscribed.push((other.id, std::mem::take(&mut other.subscriptions)));
         other.wake();
         count += 1;
+    }
+    for (id, subscriptions) in &unsubscribed {
+        core.clients.pubsub_mut().forget(*id, subscriptions);
     }
     if !filters.skips_own && filters.fit(session) {
         // Its own reply still leaves.

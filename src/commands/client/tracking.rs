@@ -7,10 +7,11 @@ use holdfast_engine::command::{Argument, Command};
 use holdfast_engine::{Args, CommandError};
 
 use super::command;
-use super::list::redirection;
+use crate::client::describe::redirection;
 use crate::client::session::{Session, SessionId};
+use crate::client::tracking::options::{Cacher, Choice, Mode};
 use crate::commands::ServerHandler;
-use crate::node::clients::tracking::{Cacher, Choice, Mode};
+use crate::node::clients::tracking;
 use crate::node::core::Core;
 
 pub(super) const TRACKING: Command<ServerHandler> =
@@ -83,7 +84,7 @@ impl<'a> Options<'a> {
                     return Err(CommandError::RedirectionTwice);
                 }
                 let id = SessionId(u64::try_from(args.next_i64()?).unwrap_or(0));
-                if !core.sessions.contains(id) {
+                if !core.clients.sessions().contains(id) {
                     return Err(CommandError::RedirectionUnknown);
                 }
                 options.redirect = Some(id);
@@ -179,7 +180,7 @@ fn tracking(
     let status = args.next()?;
     let options = Options::read(core, args)?;
     if status.eq_ignore_ascii_case(b"off") {
-        core.end_tracking(session);
+        tracking::end_tracking(core, session);
     } else if status.eq_ignore_ascii_case(b"on") {
         let before = session.tracking.as_ref().map(|cacher| &cacher.mode);
         let mode = options.mode(before)?;
@@ -191,7 +192,7 @@ fn tracking(
             declared: Default::default(),
             is_broken: Cell::new(false),
         };
-        core.begin_tracking(session, cacher);
+        tracking::begin_tracking(core, session, cacher);
     } else {
         return Err(CommandError::Syntax);
     }

@@ -1,9 +1,9 @@
 //! The ten facts of a command that COMMAND INFO answers.
 
-use crate::client::keys::words_of;
 use holdfast_engine::command::{Begin, Categories, Find, KeySpec, Spec};
 use holdfast_resp::Reply;
 
+use crate::client::keys::words_of;
 use crate::client::registry::Registered;
 
 /// Flags that Redis keeps to itself.

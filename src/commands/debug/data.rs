@@ -2,22 +2,22 @@
 //! a snapshot and back leaves the log alone, and is checked to leave them as they were.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::{CommandError, digest, number};
+use holdfast_engine::{CommandError, Engine, digest, number};
 use holdfast_formats::rdb::Compression;
 use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::reload::{self, Present};
-use crate::storage::snapshot::InstallError;
+use crate::storage::snapshot::{InstallError, image};
 
 /// Keys that are removed in one go before a reload.
 const EXPIRED_MAX: usize = usize::MAX;
 
 /// DEBUG DIGEST.
 pub(super) fn digest(core: &mut Core, session: &mut Session) {
-    core.keyspace.observe_all();
-    let digest = digest::of_keyspace(&core.keyspace);
+    core.shard.keyspace().observe_all();
+    let digest = digest::of_keyspace(core.shard.keyspace());
     session.out.reply.simple(digest.to_string());
 }
 
@@ -39,14 +39,20 @@ pub(super) fn reload(
         return load_file(core, session, options);
     }
     // What was saved meets itself: without MERGE each key is there already.
-    let is_empty = core.keyspace.is_empty() && core.keyspace.scripts.libraries().len() == 0;
+    let is_empty =
+        core.shard.keyspace().is_empty() && core.shard.keyspace().scripts.libraries().len() == 0;
     if options.flushes_not && !options.merges && !is_empty {
         return Err(CommandError::ReloadFailed("the keys exist already".into()));
     }
     let image = through_an_image(core)?;
     // What is not committed must not leave in a file either: then the last one stays.
-    if !core.config.dump_file.is_empty() && core.replication.is_all_committed(&core.keyspace) {
-        reload::keep(&core.config.dir, &core.config.dump_file, &image).map_err(failed)?;
+    if !core.config.dump_file.is_empty()
+        && core
+            .shard
+            .replication()
+            .is_all_committed(core.shard.keyspace())
+    {
+        image::keep(&core.config.dir, &core.config.dump_file, &image).map_err(failed)?;
     }
     answer_for_all(core, session);
     Ok(())
@@ -75,15 +81,15 @@ pub(super) fn load_again(core: &mut Core, session: &mut Session) -> Result<(), C
 /// Takes all data through an RDB image and back.
 fn through_an_image(core: &mut Core) -> Result<Vec<u8>, CommandError> {
     // Loading drops what has expired; here that is an effect like any other.
-    let effects = &mut core.replication.effects;
-    core.keyspace.expire_due(effects, EXPIRED_MAX);
+    let Engine { keyspace, effects } = core.shard.engine();
+    keyspace.expire_due(effects, EXPIRED_MAX);
     let compression = compression(core);
-    reload::round_trip(&mut core.keyspace, compression).map_err(failed)
+    image::round_trip(core.shard.keyspace_mut(), compression).map_err(failed)
 }
 
 /// OK, once all that was executed is committed.
 fn answer_for_all(core: &mut Core, session: &mut Session) {
-    session.need = core.keyspace.dirty.need_of_all();
+    session.need = core.shard.keyspace().dirty.need_of_all();
     session.out.reply.ok();
 }
 
@@ -97,7 +103,7 @@ const fn compression(core: &Core) -> Compression {
 
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
     let path = core.config.dir.join(&core.config.dump_file);
-    let replacement = reload::open(&core.keyspace, &path).map_err(failed)?;
+    let replacement = image::open(core.shard.keyspace(), &path).map_err(failed)?;
     let present = if options.flushes_not {
         Present::Merged
     } else {
@@ -130,13 +136,13 @@ pub(super) fn populate(
             Some(size.ok_or(CommandError::NotPositive)?)
         }
     };
-    if size.is_some_and(|size| size > core.keyspace.string_bytes_max) {
+    if size.is_some_and(|size| size > core.shard.keyspace().string_bytes_max) {
         return Err(CommandError::StringTooLong);
     }
     for number in 0..count {
         put(core, session.database, prefix, number, size)?;
     }
-    session.need = core.keyspace.dirty.need_of_all();
+    session.need = core.shard.keyspace().dirty.need_of_all();
     session.out.reply.ok();
     Ok(())
 }

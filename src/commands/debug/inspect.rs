@@ -16,8 +16,9 @@ use crate::node::core::Core;
 const PAYLOAD_FRAME_BYTES: usize = 11;
 
 fn find<'c>(core: &'c Core, session: &Session, key: &[u8]) -> Result<&'c Entry, CommandError> {
-    let key = core.keyspace.key(key);
-    core.keyspace
+    let key = core.shard.keyspace().key(key);
+    core.shard
+        .keyspace()
         .peek(session.database, key)
         .ok_or(CommandError::NoSuchKey)
 }
@@ -35,20 +36,20 @@ pub(super) fn digest_values(core: &Core, session: &mut Session, keys: &[&[u8]]) 
 /// DEBUG OBJECT.
 pub(super) fn object(core: &Core, session: &mut Session, key: &[u8]) -> Result<(), CommandError> {
     // As it is stored: one that has expired, and that nobody has met yet, is shown.
-    let hashed = core.keyspace.key(key);
-    let stored = core.keyspace.stored(session.database, hashed);
+    let hashed = core.shard.keyspace().key(key);
+    let stored = core.shard.keyspace().stored(session.database, hashed);
     if stored.is_none() {
         find(core, session, key)?;
     }
     let entry = stored.ok_or(CommandError::NoSuchKey)?;
-    core.keyspace.observe_all();
+    core.shard.keyspace().observe_all();
     let value = entry.value();
     let mut payload = DumpWriter::new(Compression::Lzf);
     saved::write_value(value, payload.value()).expect("memory takes every write");
     let serialized = payload.finish().len().saturating_sub(PAYLOAD_FRAME_BYTES);
-    let clock = &core.keyspace.access;
+    let clock = &core.shard.keyspace().access;
     // Instead of an address, which clients must not learn, where the key belongs: as constant.
-    let place = core.keyspace.key(key).place;
+    let place = core.shard.keyspace().key(key).place;
     let mut text = format!(
         "Value at:0x{:012x} refcount:1 encoding:{} serializedlength:{serialized} lru:{} lru_seconds_idle:{}",
         place.hash & 0xffff_ffff_ffff,
@@ -77,7 +78,7 @@ fn describe_list(core: &Core, list: &ListValue, text: &mut String) {
         };
     }
     let mean = list.len() as f64 / nodes.max(1) as f64;
-    let size_max = core.keyspace.encodings.list_max_listpack_size;
+    let size_max = core.shard.keyspace().encodings.list_max_listpack_size;
     write!(
         text,
         " ql_nodes:{nodes} ql_avg_node:{mean:.2} ql_listpack_max:{size_max} ql_compressed:0 ql_uncompressed_size:{bytes}"
@@ -106,14 +107,14 @@ pub(super) fn database_stats(
     let number = number::parse_i64(number).ok_or(CommandError::NotAnInteger)?;
     let database = u32::try_from(number)
         .ok()
-        .filter(|&number| number < core.keyspace.databases_count())
+        .filter(|&number| number < core.shard.keyspace().databases_count())
         .map(DatabaseIndex)
         .ok_or(CommandError::DebugDatabase)?;
-    core.keyspace.observe_all();
+    core.shard.keyspace().observe_all();
     let text = format!(
         "[Dictionary HT]\n{}[Expires HT]\n{}",
-        table_text(core.keyspace.len(database)),
-        table_text(core.keyspace.volatile_len(database))
+        table_text(core.shard.keyspace().len(database)),
+        table_text(core.shard.keyspace().volatile_len(database))
     );
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

@@ -8,15 +8,16 @@ use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::client::stats::Stats;
 use crate::node::core::Core;
+use crate::node::transfers::jobs::Jobs;
 use crate::platform::process_info;
+use crate::shard::loading;
 use crate::shard::replication::Phase;
-use crate::shard::snapshots::Purpose;
+use crate::shard::snapshots::{self, Purpose};
 use crate::storage::export::losses::Losses;
-use crate::transfer::jobs::Transfers;
 
 /// `# Persistence`. Every write is in the log and synced: of Redis's AOF, only what tools wait for.
-pub(crate) fn persistence(core: &Core, _: &Session, text: &mut Text) {
-    let is_loading = core.replication.phase() == Phase::Loading || core.importing;
+pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
+    let is_loading = core.shard.phase() == Phase::Loading || core.transfers.is_loading_import();
     let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
     text.line("loading", u8::from(is_loading));
     text.line("async_loading", 0);
@@ -24,18 +25,19 @@ pub(crate) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("current_cow_size", 0);
     text.line("current_cow_size_age", 0);
     text.line("current_fork_perc", "0.00");
-    let (processed, total) = core.snapshots.progress();
+    let (processed, total) = core.shard.snapshots().progress();
     text.line("current_save_keys_processed", processed);
     text.line("current_save_keys_total", total);
-    let saves = &core.snapshots.facts;
+    let saves = &core.shard.snapshots().facts;
     let changes = core
-        .keyspace
+        .shard
+        .keyspace()
         .changes_count
         .saturating_sub(saves.changes_saved);
     let status = if saves.last_succeeded { "ok" } else { "err" };
     let seconds = |took: Option<Duration>| took.map_or(-1, |took| i128::from(took.as_secs()));
     text.line("rdb_changes_since_last_save", changes);
-    let underway = core.snapshots.underway_for();
+    let underway = core.shard.snapshots().underway_for();
     text.line(
         "rdb_bgsave_in_progress",
         u8::from(underway == Some(Purpose::Save)),
@@ -51,7 +53,7 @@ pub(crate) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("rdb_saves", saves.saves_count);
     text.line("rdb_last_cow_size", 0);
     text.line("rdb_last_load_keys_expired", 0);
-    let loaded = &core.loading.progress.keys_count;
+    let loaded = &core.shard.loading().progress.keys_count;
     text.line(
         "rdb_last_load_keys_loaded",
         loaded.load(std::sync::atomic::Ordering::Relaxed),
@@ -90,26 +92,29 @@ pub(crate) fn persistence(core: &Core, _: &Session, text: &mut Text) {
 
 /// The newest snapshot stands for the base of an AOF, the log behind it for the rest.
 fn log_as_aof(core: &Core, text: &mut Text) {
-    let saves = &core.snapshots.facts;
+    let saves = &core.shard.snapshots().facts;
     let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
     let is_scheduled = saves.scheduled == Some(Purpose::Rewrite);
     text.line("aof_current_size", base + log_bytes_since_snapshot(core));
     text.line("aof_base_size", base);
     text.line("aof_pending_rewrite", u8::from(is_scheduled));
-    text.line("aof_buffer_length", core.replication.uncommitted_bytes());
+    text.line(
+        "aof_buffer_length",
+        core.shard.replication().uncommitted_bytes(),
+    );
     text.line("aof_pending_bio_fsync", 0);
     text.line("aof_delayed_fsync", 0);
 }
 
 fn log_bytes_since_snapshot(core: &Core) -> u64 {
-    let saved = core.snapshots.facts.log_bytes_saved;
-    core.log_written_bytes().saturating_sub(saved)
+    let saved = core.shard.snapshots().facts.log_bytes_saved;
+    snapshots::log_written_bytes(&core.shard).saturating_sub(saved)
 }
 
 /// What Redis has no words for: the snapshots, and the log that they let go.
 fn snapshots(core: &Core, text: &mut Text) {
-    let saves = &core.snapshots.facts;
-    let log = core.replication.raft().status();
+    let saves = &core.shard.snapshots().facts;
+    let log = core.shard.raft().status();
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let error = saves.last_error.as_deref().unwrap_or_default();
     text.line("snapshot_last_index", index(log.snapshot_index));
@@ -159,11 +164,9 @@ fn snapshots(core: &Core, text: &mut Text) {
 
 /// Exports and imports that clients asked for.
 fn transfers(core: &Core, text: &mut Text) {
-    let transfers = &core.transfers;
+    let transfers = core.transfers.jobs();
     let underway = transfers.underway.as_ref();
-    let path = underway.map_or_else(String::new, |(errand, _)| {
-        errand.path().display().to_string()
-    });
+    let path = underway.map_or_else(String::new, |(job, _)| job.path().display().to_string());
     let seconds = underway.map_or(-1, |(_, since)| i128::from(since.elapsed().as_secs()));
     text.line("transfer_in_progress", u8::from(underway.is_some()));
     text.line("transfer_path", path);
@@ -188,7 +191,7 @@ fn transfers(core: &Core, text: &mut Text) {
 }
 
 /// How the last import ended.
-fn imported(transfers: &Transfers, text: &mut Text) {
+fn imported(transfers: &Jobs, text: &mut Text) {
     text.line("import_items", transfers.items_count);
     match &transfers.last_import {
         None => text.line("import_last_status", "none"),
@@ -209,8 +212,11 @@ fn imported(transfers: &Transfers, text: &mut Text) {
 }
 
 fn loading(core: &Core, text: &mut Text) {
-    let (snapshot, replay) = (core.snapshot_share(), core.replay_share());
-    text.line("loading_start_time", core.loading.start_seconds);
+    let (snapshot, replay) = (
+        core.shard.loading().snapshot_read(),
+        loading::log_replayed(&core.shard),
+    );
+    text.line("loading_start_time", core.shard.loading().start_seconds);
     text.line("loading_total_bytes", snapshot.total);
     text.line("loading_rdb_used_mem", 0);
     text.line("loading_loaded_bytes", snapshot.done);
@@ -218,7 +224,7 @@ fn loading(core: &Core, text: &mut Text) {
         "loading_loaded_perc",
         format_args!("{:.2}", snapshot.percent()),
     );
-    text.line("loading_eta_seconds", core.loading_eta_seconds());
+    text.line("loading_eta_seconds", loading::eta_seconds(&core.shard));
     text.line("loading_log_entries", replay.done);
     text.line("loading_log_entries_total", replay.total);
 }
@@ -237,9 +243,9 @@ fn network(stats: &Stats, text: &mut Text) {
 }
 
 /// `# Stats`.
-pub(crate) fn stats(core: &Core, session: &Session, text: &mut Text) {
-    let stats = &core.stats;
-    let (hits, misses) = core.keyspace.observed.lookups();
+pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
+    let stats = core.process.stats();
+    let (hits, misses) = core.shard.keyspace().observed.lookups();
     let counts = LeaderCounts::shown_to(core, session);
     text.line("total_connections_received", stats.connections);
     text.line("total_commands_processed", stats.commands);
@@ -263,10 +269,10 @@ pub(crate) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("current_eviction_exceeded_time", 0);
     text.line("keyspace_hits", hits);
     text.line("keyspace_misses", misses);
-    let channels = core.pubsub.channels(ChannelKind::Plain).count();
+    let channels = core.clients.pubsub().channels(ChannelKind::Plain).count();
     text.line("pubsub_channels", channels);
-    text.line("pubsub_patterns", core.pubsub.patterns_count());
-    let shard_channels = core.pubsub.channels(ChannelKind::Shard).count();
+    text.line("pubsub_patterns", core.clients.pubsub().patterns_count());
+    let shard_channels = core.clients.pubsub().channels(ChannelKind::Shard).count();
     text.line("pubsubshard_channels", shard_channels);
     text.line("latest_fork_usec", 0);
     text.line("total_forks", 0);
@@ -298,7 +304,7 @@ pub(crate) fn stats(core: &Core, session: &Session, text: &mut Text) {
     ] {
         text.line(name, 0);
     }
-    let denied = core.users.log.counts;
+    let denied = core.clients.users().log.counts;
     text.line("acl_access_denied_auth", denied.auth);
     text.line("acl_access_denied_cmd", denied.command);
     text.line("acl_access_denied_key", denied.key);
@@ -307,7 +313,7 @@ pub(crate) fn stats(core: &Core, session: &Session, text: &mut Text) {
 }
 
 /// `# CPU`.
-pub(crate) fn cpu(_: &Core, _: &Session, text: &mut Text) {
+pub(super) fn cpu(_: &Core, _: &Session, text: &mut Text) {
     let [process, children, thread] = process_info::cpu_times();
     for (name, seconds) in [
         ("used_cpu_sys", process.system),

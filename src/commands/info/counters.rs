@@ -9,8 +9,8 @@ use crate::node::core::Core;
 use crate::shard::replication::Phase;
 
 /// `# Commandstats`: commands that were ever called.
-pub(crate) fn commands(core: &Core, _: &Session, text: &mut Text) {
-    for command in core.registry.iter() {
+pub(super) fn commands(core: &Core, _: &Session, text: &mut Text) {
+    for command in core.execution.registry().iter() {
         write_calls(command, text);
         for subcommand in &command.subcommands {
             write_calls(subcommand, text);
@@ -35,8 +35,8 @@ fn write_calls(command: &Registered, text: &mut Text) {
 }
 
 /// `# Latencystats`: percentiles of the durations of commands that were ever called.
-pub(crate) fn latencies(core: &Core, _: &Session, text: &mut Text) {
-    for command in core.registry.iter() {
+pub(super) fn latencies(core: &Core, _: &Session, text: &mut Text) {
+    for command in core.execution.registry().iter() {
         write_percentiles(core, command, text);
         for subcommand in &command.subcommands {
             write_percentiles(core, subcommand, text);
@@ -59,8 +59,8 @@ fn write_percentiles(core: &Core, command: &Registered, text: &mut Text) {
 }
 
 /// `# Errorstats`: error replies by their code word.
-pub(crate) fn errors(core: &Core, _: &Session, text: &mut Text) {
-    let mut errors: Vec<_> = core.stats.errors.iter().collect();
+pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
+    let mut errors: Vec<_> = core.process.stats().errors.iter().collect();
     errors.sort_unstable();
     for (code, count) in errors {
         text.line(&format!("errorstat_{code}"), format_args!("count={count}"));
@@ -69,16 +69,16 @@ pub(crate) fn errors(core: &Core, _: &Session, text: &mut Text) {
 
 /// `# Keyspace`: databases that hold keys. Nothing is said while it is open whether what was
 /// executed is committed.
-pub(crate) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
-    if core.replication.phase() == Phase::Frozen {
+pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
+    if core.shard.phase() == Phase::Frozen {
         return;
     }
-    for number in 0..core.keyspace.databases_count() {
+    for number in 0..core.shard.keyspace().databases_count() {
         let index = DatabaseIndex(number);
-        let keys = core.keyspace.len(index);
+        let keys = core.shard.keyspace().len(index);
         if keys > 0 {
-            let expires = core.keyspace.volatile_len(index);
-            let mean_ms = core.keyspace.mean_ttl_ms(index);
+            let expires = core.shard.keyspace().volatile_len(index);
+            let mean_ms = core.shard.keyspace().mean_ttl_ms(index);
             text.line(
                 &format!("db{number}"),
                 format_args!("keys={keys},expires={expires},avg_ttl={mean_ms}"),

@@ -30,7 +30,7 @@ impl LeaderCounts {
 
     /// Those of this node.
     pub(crate) fn of(core: &Core) -> Self {
-        let (keys, tracking) = (core.keyspace.stats, &core.tracking);
+        let (keys, tracking) = (core.shard.keyspace().stats, core.clients.tracking());
         Self {
             expired_keys: keys.expired,
             expired_subkeys: keys.expired_fields,

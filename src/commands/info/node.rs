@@ -1,20 +1,21 @@
 //! The sections about the node itself: server, clients, memory.
 
+use holdfast_lua::Kind;
+
 use super::leader_counts::LeaderCounts;
 use super::sections::{Text, human};
 use crate::REDIS_VERSION;
+use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
-use crate::platform::allocator;
-use crate::platform::process_info;
-use holdfast_lua::Kind;
+use crate::platform::{allocator, process_info};
 
 /// `# Server`.
-pub(crate) fn server(core: &Core, _: &Session, text: &mut Text) {
+pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     let system = rustix::system::uname();
     let words = [system.sysname(), system.release(), system.machine()];
     let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
-    let uptime = core.uptime_seconds();
+    let uptime = core.process.uptime_seconds();
     let config = &core.config;
     text.line("redis_version", REDIS_VERSION);
     text.line("redis_git_sha1", "00000000");
@@ -31,17 +32,20 @@ pub(crate) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("gcc_version", "0.0.0");
     text.line("process_id", std::process::id());
     text.line("process_supervised", "no");
-    text.line("run_id", &core.run_id);
+    text.line("run_id", core.process.run_id());
     text.line("tcp_port", config.client_port());
     text.line(
         "server_time_usec",
-        crate::shard::clock::wall_ms().saturating_mul(1000),
+        crate::platform::clock::wall_ms().saturating_mul(1000),
     );
     text.line("uptime_in_seconds", uptime);
     text.line("uptime_in_days", uptime / 86_400);
     text.line("hz", config.hz);
     text.line("configured_hz", config.hz);
-    text.line("lru_clock", (core.keyspace.now_ms() / 1000) & 0xff_ffff);
+    text.line(
+        "lru_clock",
+        (core.shard.keyspace().now_ms() / 1000) & 0xff_ffff,
+    );
     let program = std::env::current_exe().unwrap_or_default();
     text.line("executable", program.display());
     let file = config.file.clone().unwrap_or_default();
@@ -55,8 +59,8 @@ const fn version() -> &'static str {
 }
 
 /// `# Clients`.
-pub(crate) fn clients(core: &Core, session: &Session, text: &mut Text) {
-    let others = core.sessions.iter();
+pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
+    let others = core.clients.sessions().iter();
     let all = || others_and(core, session);
     let deadlines = others
         .filter_map(|other| other.blocked.as_ref())
@@ -71,7 +75,9 @@ pub(crate) fn clients(core: &Core, session: &Session, text: &mut Text) {
     text.line("client_recent_max_input_buffer", input);
     text.line("client_recent_max_output_buffer", output);
     let at_leader = all().filter(|one| one.upstream.as_ref().is_some_and(|one| one.waits()));
-    let blocked = core.blocked.sessions_count() + core.paused_count() + at_leader.count();
+    let blocked = core.shard.blocked().sessions_count()
+        + core.clients.pause().waiting_count()
+        + at_leader.count();
     text.line("blocked_clients", blocked);
     let counts = LeaderCounts::shown_to(core, session);
     text.line("tracking_clients", counts.tracking_clients);
@@ -80,22 +86,25 @@ pub(crate) fn clients(core: &Core, session: &Session, text: &mut Text) {
 
 /// The session that asks is not among the others while its command runs.
 fn others_and<'c>(core: &'c Core, session: &'c Session) -> impl Iterator<Item = &'c Session> {
-    core.sessions.iter().chain(std::iter::once(session))
+    core.clients
+        .sessions()
+        .iter()
+        .chain(std::iter::once(session))
 }
 
 /// `# Memory`.
-pub(crate) fn memory(core: &Core, session: &Session, text: &mut Text) {
+pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     // Before what is used, as in `memory::counted_bytes`: who subtracts one from the other sees no
     // more than there is.
-    let uncounted = crate::node::tasks::eviction::uncounted_bytes(core);
+    let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.shard);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let resident = process_info::resident_bytes();
     let buffers: usize = others_and(core, session)
         .filter(|one| one.replica.is_none())
         .map(|one| one.out.len() + one.input_bytes)
         .sum();
-    let replica_bytes = core.replica_bytes();
-    let overhead = buffers + replica_bytes + core.startup_bytes;
+    let replica_bytes = replicas::queued_bytes(&core.clients);
+    let overhead = buffers + replica_bytes + core.process.startup_bytes();
     let dataset = used.saturating_sub(overhead);
     let share = |part: usize, whole: usize| part as f64 / whole.max(1) as f64;
     text.bytes("used_memory", used);
@@ -106,9 +115,9 @@ pub(crate) fn memory(core: &Core, session: &Session, text: &mut Text) {
         format_args!("{:.2}%", share(used, peak) * 100.0),
     );
     text.line("used_memory_overhead", overhead);
-    text.line("used_memory_startup", core.startup_bytes);
+    text.line("used_memory_startup", core.process.startup_bytes());
     text.line("used_memory_dataset", dataset);
-    let grown = used.saturating_sub(core.startup_bytes);
+    let grown = used.saturating_sub(core.process.startup_bytes());
     text.line(
         "used_memory_dataset_perc",
         format_args!("{:.2}%", share(dataset, grown).min(1.0) * 100.0),
@@ -139,21 +148,27 @@ pub(crate) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("mem_clients_slaves", replica_bytes);
     text.line("mem_clients_normal", buffers);
     text.line("mem_cluster_links", 0);
-    text.line("mem_aof_buffer", core.replication.uncommitted_bytes());
+    text.line(
+        "mem_aof_buffer",
+        core.shard.replication().uncommitted_bytes(),
+    );
     text.line("mem_allocator", "mimalloc");
     text.line("active_defrag_running", 0);
-    text.line("lazyfree_pending_objects", core.reaper.pending_count());
-    text.line("lazyfreed_objects", core.reaper.freed_count());
+    text.line(
+        "lazyfree_pending_objects",
+        core.process.lazy_free().pending_count(),
+    );
+    text.line("lazyfreed_objects", core.process.lazy_free().freed_count());
 }
 
 /// What scripts and functions use.
 fn scripts(core: &Core, text: &mut Text) {
-    let store = &core.keyspace.scripts;
+    let store = &core.shard.keyspace().scripts;
     let (eval, functions) = (
-        core.scripts.used_bytes(Kind::Eval),
-        core.scripts.used_bytes(Kind::Function),
+        core.execution.scripts().used_bytes(Kind::Eval),
+        core.execution.scripts().used_bytes(Kind::Function),
     );
-    let (evaluated, evaluated_bytes) = core.scripts.evaluated(store);
+    let (evaluated, evaluated_bytes) = core.execution.scripts().evaluated(store);
     let loaded_bytes: usize = store.scripts().map(|(_, body)| body.len()).sum();
     let libraries_bytes: usize = store.libraries().map(|library| library.code.len()).sum();
     let scripts_bytes = evaluated_bytes + loaded_bytes;
@@ -166,7 +181,7 @@ fn scripts(core: &Core, text: &mut Text) {
     );
     text.line(
         "number_of_functions",
-        core.scripts.libraries.functions_count(),
+        core.execution.scripts().libraries.functions_count(),
     );
     text.line("number_of_libraries", store.libraries().len());
     text.line("used_memory_vm_functions", functions);

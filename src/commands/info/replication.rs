@@ -5,22 +5,26 @@ use holdfast_net::Port;
 use super::sections::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::topology;
+use crate::node::transfers::primary::LinkState;
 use crate::shard::replication::Phase;
-use crate::transfer::import::primary::LinkState;
 
 /// `# Replication`: the leader is a master, the others are its replicas.
-pub(crate) fn replication(core: &Core, session: &Session, text: &mut Text) {
-    let told = core.port_told(session);
-    let follows = core.is_shown_as_replica();
+pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
+    let told = topology::port_told(core, session);
+    let follows = topology::is_shown_as_replica(core);
     text.line("role", if follows { "slave" } else { "master" });
     if follows {
         leader(core, told, text);
     }
     replicas(core, told, text);
-    text.line("master_failover_state", core.failover_state());
-    text.line("master_replid", &core.run_id);
+    text.line(
+        "master_failover_state",
+        core.shard.leadership().failover_state(),
+    );
+    text.line("master_replid", core.process.run_id());
     text.line("master_replid2", "0".repeat(40));
-    text.line("master_repl_offset", core.replication_offset());
+    text.line("master_repl_offset", topology::replication_offset(core));
     text.line("second_repl_offset", -1);
     text.line("repl_backlog_active", 0);
     let backlog = core.config.settings.text("repl-backlog-size");
@@ -31,9 +35,9 @@ pub(crate) fn replication(core: &Core, session: &Session, text: &mut Text) {
 }
 
 fn leader(core: &Core, told: Port, text: &mut Text) {
-    let (address, link, silence) = core.followed(told);
+    let (address, link, silence) = topology::followed(core, told);
     let status = if link == LinkState::Up { "up" } else { "down" };
-    let offset = core.replication_offset();
+    let offset = topology::replication_offset(core);
     text.line("master_host", address.host);
     text.line("master_port", address.port);
     text.line("master_link_status", status);
@@ -47,7 +51,7 @@ fn leader(core: &Core, told: Port, text: &mut Text) {
     if status == "down" {
         text.line("master_link_down_since_seconds", silence.as_secs());
     }
-    if let Some(error) = &core.primary.error {
+    if let Some(error) = &core.transfers.primary().error {
         text.line("master_link_error", error.replace(char::is_control, " "));
     }
     text.line("slave_priority", 100);
@@ -56,9 +60,9 @@ fn leader(core: &Core, told: Port, text: &mut Text) {
 }
 
 fn replicas(core: &Core, told: Port, text: &mut Text) {
-    let replicas = core.shown_replicas(told);
+    let replicas = topology::shown_replicas(core, told);
     text.line("connected_slaves", replicas.len());
-    if let Some(good) = core.good_replicas() {
+    if let Some(good) = topology::good_replicas(core) {
         text.line("min_slaves_good_slaves", good);
     }
     for (number, replica) in replicas.iter().enumerate() {
@@ -87,8 +91,8 @@ pub(crate) const fn phase_name(phase: Phase) -> &'static str {
 }
 
 /// `# Raft`: this node in its cluster, and its log.
-pub(crate) fn raft(core: &Core, _: &Session, text: &mut Text) {
-    let raft = core.replication.raft();
+pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
+    let raft = core.shard.raft();
     let status = raft.status();
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let ids = |ids: &[u64]| {
@@ -102,7 +106,7 @@ pub(crate) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("raft_node_id", status.id);
     text.line("raft_state", format!("{:?}", status.state).to_lowercase());
     text.line("raft_role", format!("{:?}", status.state).to_lowercase());
-    text.line("raft_phase", phase_name(core.replication.phase()));
+    text.line("raft_phase", phase_name(core.shard.phase()));
     text.line("raft_term", status.term);
     text.line("raft_leader", index(status.leader));
     text.line("raft_last_log_index", index(status.last_log_index));
@@ -114,10 +118,10 @@ pub(crate) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("raft_lease_ms", lease_ms);
     text.line("raft_voters", ids(&status.voters));
     text.line("raft_learners", ids(&status.learners));
-    text.line("raft_batches_committed", core.replication.committed());
+    text.line("raft_batches_committed", core.shard.committed());
     text.line(
         "raft_uncommitted_bytes",
-        core.replication.uncommitted_bytes(),
+        core.shard.replication().uncommitted_bytes(),
     );
     for peer in &status.peers {
         let silence_ms = peer.silence.map_or(-1, |silence| {

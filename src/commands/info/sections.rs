@@ -5,9 +5,9 @@
 //! - `counters` commandstats, errorstats, latencystats, keyspace · `process` what /proc knows
 //! - `leader_counts` the numbers that only a leader has
 
-use super::{activity, counters, node, replication};
 use std::fmt::Display;
 
+use super::{activity, counters, node, replication};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
@@ -141,13 +141,6 @@ pub(crate) fn shows_keyspace(names: &[&[u8]]) -> bool {
     SECTIONS
         .iter()
         .any(|section| section.name == "keyspace" && is_wanted(section, names))
-}
-
-/// Whether the reply shows numbers of [`leader_counts`].
-pub(crate) fn shows_leader_counts(names: &[&[u8]]) -> bool {
-    SECTIONS
-        .iter()
-        .any(|section| matches!(section.name, "clients" | "stats") && is_wanted(section, names))
 }
 
 fn is_wanted(section: &Section, names: &[&[u8]]) -> bool {

@@ -11,7 +11,8 @@ use super::FACTS;
 use crate::client::session::{Reads, Session};
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
-use crate::shard::leadership::{Stage, Wish};
+use crate::node::topology;
+use crate::shard::leadership::{self, TransferRequest, TransferStage};
 use crate::shard::replication::Phase;
 
 pub(super) const READONLY: Command<ServerHandler> = Command::<ServerHandler>::new(
@@ -138,24 +139,24 @@ fn failover(
 ) -> Result<(), CommandError> {
     let asked = read(args)?;
     if asked.aborts {
-        let hand_over = core.hand_over.as_mut().ok_or(CommandError::NoFailover)?;
-        if hand_over.stage == Stage::Told {
+        let leadership = core.shard.leadership_mut();
+        if leadership.stage().ok_or(CommandError::NoFailover)? == TransferStage::Told {
             return Err(CommandError::FailoverUnderWay);
         }
-        hand_over.is_aborted = true;
+        leadership.abort();
         session.out.reply.ok();
         return Ok(());
     }
-    if core.hand_over.is_some() {
+    if core.shard.leadership().is_transferring() {
         return Err(CommandError::FailoverInProgress);
     }
-    if core.replication.phase() != Phase::Leading {
+    if core.shard.phase() != Phase::Leading {
         return Err(CommandError::FailoverOnReplica);
     }
     if asked.is_forced && (asked.target.is_none() || asked.timeout.is_none()) {
         return Err(CommandError::FailoverForce);
     }
-    let members = core.other_members(core.port_told(session));
+    let members = topology::other_members(core, topology::port_told(core, session));
     if members.is_empty() {
         return Err(CommandError::FailoverAlone);
     }
@@ -164,18 +165,21 @@ fn failover(
         Some(target) => {
             let found = members.iter().find(|(_, address)| address == target);
             let (id, _) = found.ok_or(CommandError::FailoverTarget)?;
-            if !core.replication.raft().status().voters.contains(id) {
+            if !core.shard.raft().status().voters.contains(id) {
                 return Err(CommandError::FailoverLearner);
             }
             Some(*id)
         }
     };
-    core.ask_hand_over(Wish {
-        to,
-        timeout: asked.timeout,
-        is_forced: asked.is_forced,
-        ..Wish::default()
-    });
+    leadership::request_transfer(
+        &mut core.shard,
+        TransferRequest {
+            to,
+            timeout: asked.timeout,
+            is_forced: asked.is_forced,
+            ..TransferRequest::default()
+        },
+    );
     session.out.reply.ok();
     Ok(())
 }

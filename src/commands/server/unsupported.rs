@@ -1,8 +1,8 @@
 //! Commands of parts that are not offered, as far as clients ask for them on any server: CLUSTER and ASKING answer as
 //! a Redis without cluster mode, MODULE as one that has loaded none and may load none.
 
-use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Arity, Categories, Command, Flags, Group};
+use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;

@@ -11,6 +11,7 @@ use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::shard::sync_waits;
 
 pub(super) const WAITAOF: Command<ServerHandler> =
     Command::<ServerHandler>::new("waitaof", Group::Generic, wait_aof)
@@ -42,8 +43,11 @@ fn wait_aof(
     let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
     let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
     if others == 0 || !session.may_block {
-        core.keyspace.observe_all();
-        let count = core.synced_count(core.replication.applied_index());
+        core.shard.keyspace().observe_all();
+        let count = sync_waits::synced_count(
+            core.shard.replication(),
+            core.shard.replication().applied_index(),
+        );
         session.out.reply.array(2);
         session.out.reply.integer(1);
         session
@@ -59,8 +63,13 @@ fn wait_aof(
         timeout_ms: None,
         on_timeout: OnTimeout::OneAndZero,
     };
-    blocking::block(core, session, block, args.all());
+    blocking::block(&mut core.shard, session, block, args.all());
     let others = usize::try_from(others).unwrap_or(usize::MAX);
-    core.wait_for_nodes(session.id, others, deadline.filter(|_| timeout_ms > 0));
+    sync_waits::add(
+        &mut core.shard,
+        session.id,
+        others,
+        deadline.filter(|_| timeout_ms > 0),
+    );
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::Group;
 
 /// A set of command flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Flags(u32);
+pub struct Flags(u64);
 
 impl Flags {
     /// No flag.
@@ -54,6 +54,37 @@ impl Flags {
     pub const LOCAL: Self = Self(1 << 20);
     /// Not while data are loaded beside those that are served.
     pub const NO_ASYNC_LOADING: Self = Self(1 << 21);
+
+    // These steer dispatch. Redis has no names for them, so `COMMAND INFO` does not show them.
+
+    /// Runs the commands that the session has queued (EXEC).
+    pub const RUNS_TRANSACTION: Self = Self(1 << 22);
+    /// Runs at once inside MULTI.
+    pub const NEVER_QUEUED: Self = Self(1 << 23);
+    /// Runs a script or a function.
+    pub const RUNS_SCRIPT: Self = Self(1 << 24);
+    /// Calls a function that may write, which only its compiled library can tell.
+    pub const CALLS_FUNCTION: Self = Self(1 << 25);
+    /// Subscribes or unsubscribes, and is confirmed by push messages.
+    pub const CHANGES_SUBSCRIPTIONS: Self = Self(1 << 26);
+    /// Allowed in the subscriber mode of RESP2.
+    pub const ALLOW_SUBSCRIBED: Self = Self(1 << 27);
+    /// Allowed on the connection of a Redis replica.
+    pub const ALLOW_REPLICA: Self = Self(1 << 28);
+    /// Allowed on a leader that is stepping down.
+    pub const ALLOW_LEADERLESS: Self = Self(1 << 29);
+    /// A follower sends it in order to forward another command, so ACL rules do not apply there.
+    pub const SENT_BY_FOLLOWER: Self = Self(1 << 30);
+    /// A follower sends it to set up a forwarded session, so it is not refused as BUSY there.
+    pub const SETS_UP_SESSION: Self = Self(1 << 31);
+    /// A server command without side effects: it can run again after a lease check has failed.
+    pub const REPEATABLE: Self = Self(1 << 32);
+    /// Counts as a read when its held reply fails, although it reads no key.
+    pub const REPORTS_STATUS: Self = Self(1 << 33);
+    /// Does not count as the next command after CLIENT CACHING.
+    pub const KEEPS_CACHING_CHOICE: Self = Self(1 << 34);
+    /// Stays blocked when this node steps down.
+    pub const OUTLASTS_LEADERSHIP: Self = Self(1 << 35);
 
     const NAMES: &[(Self, &'static str)] = &[
         (Self::WRITE, "write"),

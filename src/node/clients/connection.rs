@@ -16,13 +16,18 @@ use smallvec::SmallVec;
 use tokio::time::Sleep;
 use tracing::{debug, warn};
 
+use super::{memory_limit, tracking};
 use crate::client::forwarding::upstream;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
 use crate::client::pipeline::{Ahead, Rest};
+use crate::client::refusal::Refusal;
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::dispatch::{self, Flow, Refusal};
+use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::{blocking, completion};
 use crate::node::forward::route;
+use crate::node::tasks::{commit, expiry};
+use crate::shard::watch;
 
 const COMMANDS_PER_POLL_MAX: usize = 64;
 const POLL_TIME_MAX: Duration = Duration::from_micros(200);
@@ -90,19 +95,23 @@ impl Connection {
     fn step(&mut self, context: &mut Context<'_>) -> Next {
         let shared = Rc::clone(&self.core);
         let mut core = shared.borrow_mut();
-        let Some(mut session) = core.sessions.take(self.id) else {
+        let Some(mut session) = core.clients.sessions_mut().take(self.id) else {
             return Next::End; // killed and forgotten by another session
         };
-        let changes_before = core.keyspace.changes_count;
+        let changes_before = core.shard.keyspace().changes_count;
         let mut next = self.step_with(&mut core, &mut session, context);
         self.show_input(&mut session);
-        core.count_session(&mut session);
+        memory_limit::count_session(&mut core, &mut session);
         if session.closing == Closing::Now {
             next = Next::End;
         }
-        core.sessions.put_back(session);
-        let changes_count = core.keyspace.changes_count.saturating_sub(changes_before);
-        core.expire_for_writer(changes_count);
+        core.clients.sessions_mut().put_back(session);
+        let changes_count = core
+            .shard
+            .keyspace()
+            .changes_count
+            .saturating_sub(changes_before);
+        expiry::expire_for_writer(&mut core, changes_count);
         next
     }
 
@@ -144,7 +153,7 @@ impl Connection {
             return Next::Again;
         }
         let was_held_back = is_held_back(session);
-        let sent = match session.send(&mut core.stats.traffic) {
+        let sent = match session.send(&mut core.process.stats_mut().traffic) {
             Ok(sent) => sent,
             Err(error) => {
                 debug!(id = session.id.0, %error, "connection broken while sending");
@@ -184,7 +193,7 @@ impl Connection {
             && !self.let_others_first
             && (1..SENT_AT_ONCE_BYTES_MIN).contains(&bytes)
             && session.closing == Closing::No
-            && core.sessions.len() > 1;
+            && core.clients.sessions().len() > 1;
         self.let_others_first
     }
 
@@ -193,8 +202,9 @@ impl Connection {
         let is_owed = session.upstream.as_ref().is_some_and(|one| one.owes_soon())
             || session.blocked.as_ref().is_some_and(|one| one.is_work);
         // What waits for other clients may do so for ever: it goes with its client.
-        let has_work =
-            self.has_backlog && !session.waits_for_keys() && !core.pause.has_waiting(session.id);
+        let has_work = self.has_backlog
+            && !session.waits_for_keys()
+            && !core.clients.pause().is_waiting(session.id);
         let is_done = session.has_hung_up && !has_work && !is_owed;
         let wants_to = session.closing != Closing::No || is_done;
         wants_to && !session.out.is_holding() || session.closing == Closing::Now
@@ -226,8 +236,8 @@ impl Connection {
                     return Next::Again;
                 }
                 Ok(count) => {
-                    core.stats.traffic.received_bytes += count as u64;
-                    core.stats.traffic.reads_count += 1;
+                    core.process.stats_mut().traffic.received_bytes += count as u64;
+                    core.process.stats_mut().traffic.reads_count += 1;
                     session.active = Instant::now();
                     // What filled the buffer may be followed by more: that is for the next poll.
                     return if self.input.len() == self.input.capacity() {
@@ -280,7 +290,7 @@ impl Connection {
             return Next::Wait;
         }
         let awaits_retry = session.upstream.is_some() && !route::retry(core, session);
-        if awaits_retry || core.takes_no_more_from(session) {
+        if awaits_retry || core.is_closed_to(session) {
             self.has_backlog = !self.input.is_empty();
             return Next::Wait;
         }
@@ -296,9 +306,12 @@ impl Connection {
                 break next;
             }
         };
-        let took = core.command_began.saturating_duration_since(turn.began);
-        core.stats.record_task_time(took);
-        core.end_share(session, turn.commands_count);
+        let took = core
+            .execution
+            .command_began()
+            .saturating_duration_since(turn.began);
+        core.process.stats_mut().record_task_time(took);
+        commit::end_time_slice(core, session, turn.commands_count);
         self.consume(turn.at);
         // A share that the last command used up leaves nothing: a client that has hung up is done then.
         self.has_backlog &= !self.input.is_empty();
@@ -308,7 +321,7 @@ impl Connection {
     /// Answers each command that has arrived with a definite error (RULES.md 6). Not behind one that has no reply yet, as the
     /// first error would be taken for that; and another node tells its clients itself.
     fn refuse_backlog(&mut self, core: &mut Core, session: &mut Session) {
-        if session.blocked.is_some() || session.passed.is_some() {
+        if session.blocked.is_some() || session.is_forwarded() {
             return;
         }
         let limits = limits_of(core, session);
@@ -316,7 +329,7 @@ impl Connection {
         loop {
             match self.parser.parse(&self.input, &limits) {
                 Ok(Progress::Command { consumed_bytes }) => {
-                    dispatch::refuse_as(core, session, &Refusal::NoLeader);
+                    dispatch::refuse(core, session, &Refusal::NoLeader);
                     self.input.advance(consumed_bytes);
                 }
                 Ok(Progress::Empty { consumed_bytes }) => self.input.advance(consumed_bytes),
@@ -356,12 +369,12 @@ impl Connection {
                 }
             };
         }
-        ahead.warm(&core.keyspace, session.database);
+        ahead.warm(core.shard.keyspace(), session.database);
         for (arguments, end) in ahead.iter() {
             let flow = if arguments.is_empty() {
                 Flow::Go
             } else {
-                dispatch::dispatch_as_named(core, session, arguments)
+                dispatch::dispatch_renamed(core, session, arguments)
             };
             if let Some(next) = turn.after(core, flow, from + end) {
                 self.has_backlog = flow == Flow::Park || next == Next::Again;
@@ -393,7 +406,7 @@ impl Connection {
             Ok(Progress::Command { consumed_bytes }) => {
                 let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> =
                     self.parser.arguments(input).collect();
-                let flow = dispatch::dispatch_as_named(core, session, &arguments);
+                let flow = dispatch::dispatch_renamed(core, session, &arguments);
                 let next = turn.after(core, flow, turn.at + consumed_bytes);
                 self.has_backlog = flow == Flow::Park || next == Some(Next::Again);
                 next
@@ -446,7 +459,7 @@ impl Connection {
         {
             self.wait = None;
             core.tick();
-            core.time_out(session);
+            blocking::time_out(core, session);
         }
     }
 
@@ -487,7 +500,7 @@ struct Turn {
 impl Turn {
     fn begin(core: &mut Core) -> Self {
         let began = Instant::now();
-        core.command_began = began;
+        core.execution.start_timing(began);
         Self {
             began,
             ends: began + POLL_TIME_MAX,
@@ -503,8 +516,8 @@ impl Turn {
         }
         self.at = end;
         self.commands_count += 1;
-        let is_used_up =
-            self.commands_count >= COMMANDS_PER_POLL_MAX || core.command_began >= self.ends;
+        let is_used_up = self.commands_count >= COMMANDS_PER_POLL_MAX
+            || core.execution.command_began() >= self.ends;
         match flow {
             Flow::Stop => Some(Next::Wait),
             _ if is_used_up => Some(Next::Again),
@@ -544,7 +557,7 @@ fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) 
 fn refuse_input(core: &mut Core, session: &mut Session, error: &ProtocolError) {
     debug!(id = session.id.0, %error, "connection closed after malformed input");
     error.write_to(&mut session.out.reply);
-    core.settle(session, 0);
+    completion::end_command(core, session, 0);
     session.closing = Closing::AfterReplies;
 }
 
@@ -588,7 +601,20 @@ impl Drop for Connection {
         self.stream.end();
         // The runtime may drop tasks while the core is borrowed only when the process ends.
         if let Ok(mut core) = self.core.try_borrow_mut() {
-            core.remove_session(self.id);
+            remove_session(&mut core, self.id);
         }
     }
+}
+
+/// Forgets a session whose connection has ended.
+fn remove_session(core: &mut Core, id: SessionId) {
+    let Some(mut session) = core.clients.sessions_mut().remove(id) else {
+        return;
+    };
+    blocking::forget_blocked(core, &mut session);
+    watch::clear(&mut core.shard, &mut session);
+    if session.tracking.is_some() {
+        tracking::forget_tracking(core, id);
+    }
+    core.clients.forget(&session);
 }

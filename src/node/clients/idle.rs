@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::client::session::{Closing, Session};
+use crate::client::session::Session;
 use crate::node::core::Core;
 
 /// How often idle sessions are looked for.
@@ -14,31 +14,27 @@ const KEEPS_INPUT: Duration = Duration::from_secs(2);
 /// Clients that speak TLS have agreed on a connection within this time, or lose it.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
-impl Core {
-    /// Once a second: closes those whose time is over, and takes the input buffers of the others.
-    pub(crate) fn look_after_idle_sessions(&mut self) {
-        let now = Instant::now();
-        if now.duration_since(self.idle_checked) < IDLE_CHECK_INTERVAL {
-            return;
+/// Once a second: closes those whose time is over, and takes the input buffers of the others.
+pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
+    let now = Instant::now();
+    if now.duration_since(*last_check) < IDLE_CHECK_INTERVAL {
+        return;
+    }
+    *last_check = now;
+    let timeout = Duration::from_secs(core.config.timeout_seconds);
+    for session in core.clients.sessions_mut().iter_mut() {
+        let idle = now.duration_since(session.active);
+        if std::mem::take(&mut session.was_sent_to) || waits_for_server(session) {
+            session.attended = now;
         }
-        self.idle_checked = now;
-        let timeout = Duration::from_secs(self.config.timeout_seconds);
-        for session in self.sessions.iter_mut() {
-            let idle = now.duration_since(session.active);
-            if std::mem::take(&mut session.was_sent_to) || waits_for_server(session) {
-                session.attended = now;
-            }
-            let unattended = now.duration_since(session.attended);
-            let is_idle = !timeout.is_zero() && idle.min(unattended) > timeout;
-            let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
-            if is_idle || is_stranger {
-                session.closing = Closing::Now;
-                session.wake();
-            } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0
-            {
-                session.gives_input_back = true;
-                session.wake();
-            }
+        let unattended = now.duration_since(session.attended);
+        let is_idle = !timeout.is_zero() && idle.min(unattended) > timeout;
+        let is_stranger = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
+        if is_idle || is_stranger {
+            session.close_now();
+        } else if idle > KEEPS_INPUT && session.input_bytes == 0 && session.input_free_bytes > 0 {
+            session.gives_input_back = true;
+            session.wake();
         }
     }
 }

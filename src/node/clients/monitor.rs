@@ -5,6 +5,7 @@ use bytes::Bytes;
 use holdfast_config::quote;
 use holdfast_engine::command::Flags;
 
+use super::push;
 use crate::client::pubsub::Message;
 use crate::client::redaction;
 use crate::client::registry::Registered;
@@ -18,45 +19,35 @@ pub(crate) fn feed(core: &mut Core, session: &Session, command: &Registered, arg
         return;
     }
     // A follower sends these on behalf of its client, and has already shown them to its own monitors.
-    let was_shown = session.passed.is_some()
+    let was_shown = session.is_forwarded()
         && matches!(
             command.full_name,
             "multi" | "select" | "hello" | "client|no-touch"
         );
-    let mut monitors = core.monitors.clone();
+    let mut monitors = core.clients.monitors().to_vec();
     if was_shown {
-        let is_here = |monitor: &Session| monitor.passed.is_none();
-        monitors.retain(|id| core.sessions.get(*id).is_some_and(is_here));
+        let is_here = |monitor: &Session| !monitor.is_forwarded();
+        monitors.retain(|id| core.clients.sessions().get(*id).is_some_and(is_here));
     }
     show_to(monitors, core, session, arguments);
 }
 
 /// Sends a command to all monitors, whatever its flags.
 pub(crate) fn show(core: &mut Core, session: &Session, arguments: &[&[u8]]) {
-    show_to(core.monitors.clone(), core, session, arguments);
+    show_to(core.clients.monitors().to_vec(), core, session, arguments);
 }
 
 fn show_to(monitors: Vec<SessionId>, core: &mut Core, session: &Session, arguments: &[&[u8]]) {
     let line = Bytes::from(line(core, session, arguments));
     for id in monitors {
-        core.deliver(id, Message::Monitor(line.clone()));
-    }
-}
-
-impl Core {
-    /// Makes a session a monitor.
-    pub(crate) fn add_monitor(&mut self, session: &mut Session) {
-        if !session.is_monitor {
-            session.is_monitor = true;
-            self.monitors.push(session.id);
-        }
+        push::deliver(core, id, Message::Monitor(line.clone()));
     }
 }
 
 fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
-    let now_ms = match core.replication.phase() {
-        Phase::Following => crate::shard::clock::wall_ms(), // a follower's keyspace clock only advances with writes
-        _ => core.keyspace.now_ms(),
+    let now_ms = match core.shard.phase() {
+        Phase::Following => crate::platform::clock::wall_ms(), // a follower's keyspace clock only advances with writes
+        _ => core.shard.keyspace().now_ms(),
     };
     let address = if session.is_script {
         "lua".to_owned()

@@ -1,10 +1,8 @@
-//! Pushed messages on their way into a session's queue: those of pub/sub, notifications, MONITOR's lines, invalidations.
+//! Delivers push messages: pub/sub, keyspace notifications, MONITOR lines and invalidations.
 //!
-//! What always holds: a message depends on every effect before it (RULES.md 5) and on all of its own transaction or script;
-//! and a session that is not given one is closed.
-//! One command may cause any number of them, so limits are looked at for each.
-
-use holdfast_config::OutputLimits;
+//! A message is held until every earlier effect has committed, and with them all effects of its
+//! own transaction or script. A session that cannot be given a message is closed. One command may
+//! cause any number of messages, so output limits are checked for each.
 
 use crate::client::forwarding::frame::Piece;
 use crate::client::output_limits::{close_for_output, output_limit};
@@ -14,159 +12,114 @@ use crate::node::core::Core;
 use crate::platform::allocator;
 use crate::shard::replication::Phase;
 
-/// The least that the protocol adds to the words of a pattern's message.
-const FRAMING_BYTES: usize = 36;
-
-/// What waits for a session that is being worked on: a message must not stand in the middle of a reply.
-#[derive(Debug)]
-pub(crate) struct Late {
-    id: SessionId,
-    messages: Vec<Message>,
-    /// What those of patterns will take when they are written. No others can be more than a command has words.
-    pattern_bytes: usize,
-    /// They have reached the limit of subscribers, and one more came.
-    is_overrun: bool,
-}
-
-impl Late {
-    fn add(&mut self, message: Message, limits: &OutputLimits) {
-        self.is_overrun |= self.pattern_bytes >= limits.pubsub.bytes_max();
-        if self.is_overrun {
-            return;
+/// Publishes the keyspace notifications that the engine has collected.
+pub(crate) fn publish_notifications(core: &mut Core) {
+    let classes = core.shard.keyspace().notify;
+    for notice in std::mem::take(&mut core.shard.keyspace_mut().notices) {
+        for (channel, payload) in pubsub::notification(&notice, classes) {
+            publish(core, &channel, &payload);
         }
-        if let Message::Pattern {
-            pattern,
-            channel,
-            payload,
-        } = &message
-        {
-            self.pattern_bytes += FRAMING_BYTES + pattern.len() + channel.len() + payload.len();
-        }
-        self.messages.push(message);
     }
 }
 
-impl Core {
-    pub(crate) fn publish_notices(&mut self) {
-        let classes = self.keyspace.notify;
-        for notice in std::mem::take(&mut self.keyspace.notices) {
-            for (channel, payload) in pubsub::notification(&notice, classes) {
-                self.publish(&channel, &payload);
-            }
-        }
+/// Publishes a message. Returns the number of receivers.
+pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) -> usize {
+    let deliveries = core.clients.pubsub().deliveries(channel, payload);
+    let count = deliveries.len();
+    for (id, message) in deliveries {
+        deliver(core, id, message);
     }
+    count
+}
 
-    /// Publishes a message; returns how many sessions get it.
-    pub fn publish(&mut self, channel: &[u8], payload: &[u8]) -> usize {
-        let deliveries = self.pubsub.deliveries(channel, payload);
-        let count = deliveries.len();
-        for (id, message) in deliveries {
-            self.deliver(id, message);
-        }
-        count
+/// Delivers a message to a session, or queues it if the session is running a command.
+pub(crate) fn deliver(core: &mut Core, id: SessionId, message: Message) {
+    if let Some(mut session) = core.clients.sessions_mut().take(id) {
+        deliver_pending(core, &mut session);
+        enqueue(core, &mut session, &message);
+        core.clients.sessions_mut().put_back(session);
+        core.clients.wake_later(id);
+    } else if core.clients.sessions().contains(id) {
+        let bytes_max = core.config.output_limits.pubsub.bytes_max();
+        core.clients
+            .pending_pushes_mut()
+            .add(id, message, bytes_max);
     }
+}
 
-    /// Gives a session a message, unless it is gone.
-    pub fn deliver(&mut self, id: SessionId, message: Message) {
-        if let Some(mut session) = self.sessions.take(id) {
-            self.deliver_late(&mut session);
-            self.give(&mut session, &message);
-            self.sessions.put_back(session);
-            self.flush_later(id);
-        } else if self.sessions.contains(id) {
-            let at = self.late.iter().position(|late| late.id == id);
-            let at = at.unwrap_or_else(|| {
-                self.late.push(Late {
-                    id,
-                    messages: Vec::new(),
-                    pattern_bytes: 0,
-                    is_overrun: false,
-                });
-                self.late.len() - 1
-            });
-            self.late[at].add(message, &self.config.output_limits);
-        }
+/// Delivers the messages that arrived for a session while it was running a command.
+pub(crate) fn deliver_pending(core: &mut Core, session: &mut Session) {
+    let Some(pending) = core.clients.pending_pushes_mut().take(session.id) else {
+        return;
+    };
+    let Some(messages) = pending.messages() else {
+        return close_for_output(session);
+    };
+    for message in messages {
+        enqueue(core, session, message);
     }
+}
 
-    /// Gives a session the messages that were made for it while it was executing. Others may be worked on, too: the one whose
-    /// command serves this blocked one.
-    pub(crate) fn deliver_late(&mut self, session: &mut Session) {
-        let Some(at) = self.late.iter().position(|late| late.id == session.id) else {
-            return;
-        };
-        let late = self.late.swap_remove(at);
-        if late.is_overrun {
-            return close_for_output(session);
-        }
-        for message in &late.messages {
-            self.give(session, message);
-        }
+/// Ends a transaction or a script, unless it is still running. Its messages wait for the open
+/// batch. If it wrote nothing, that batch may never be sealed, so they are made to depend on the
+/// earlier effects instead. `running` is the session that is taken out of the table.
+pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session>) {
+    let replication = core.shard.replication();
+    if core.execution.is_inside_command() || replication.is_held_open() {
+        return;
     }
-
-    /// Forgets what waits for a session that is gone.
-    pub(crate) fn forget_late(&mut self, id: SessionId) {
-        self.late.retain(|late| late.id != id);
+    core.execution.close_atomic_block();
+    // A node that has stepped down may have dropped the effects: its held messages must fail.
+    if !replication.effects.is_empty() || replication.phase() != Phase::Leading {
+        return;
     }
-
-    /// A transaction or a script may have ended. If it has left no effect, its messages wait for a batch that will not come: they
-    /// depend on what was executed before it, then. `own` is the session that is being worked on.
-    pub(crate) fn end_unit(&mut self, mut own: Option<&mut Session>) {
-        if self.is_amid_command || self.replication.is_held_open() {
-            return;
-        }
-        self.is_unit_open = false;
-        // Who has stopped leading may have dropped its effects: what is held for them is failed, never let go.
-        if !self.replication.effects.is_empty() || self.replication.phase() != Phase::Leading {
-            return;
-        }
-        let (filling, need) = (
-            self.keyspace.dirty.filling(),
-            self.keyspace.dirty.need_of_all(),
-        );
-        let committed = self.replication.committed();
-        for id in self.take_waiting_for(filling) {
-            let own = own.as_deref_mut().filter(|own| own.id == id);
-            let is_here = self.sessions.contains(id);
-            match own.or_else(|| self.sessions.get_mut(id)) {
-                Some(session) => {
-                    session.out.need_no_more_than(need, committed);
-                    session.wake();
-                    if need > committed {
-                        self.wait_for(need, id);
-                    }
+    let dirty = &core.shard.keyspace().dirty;
+    let (open_seq, required_seq) = (dirty.filling(), dirty.need_of_all());
+    let committed = replication.committed();
+    for id in core.clients.take_newest_waiters(open_seq) {
+        let running = running.as_deref_mut().filter(|session| session.id == id);
+        let exists = core.clients.sessions().contains(id);
+        match running.or_else(|| core.clients.sessions_mut().get_mut(id)) {
+            Some(session) => {
+                session.out.need_no_more_than(required_seq, committed);
+                session.wake();
+                if required_seq > committed {
+                    core.clients.await_commit(required_seq, id);
                 }
-                // It is being worked on, and comes here when it is settled.
-                None if is_here => {
-                    self.is_unit_open = true;
-                    self.wait_for(filling, id);
-                }
-                None => {}
             }
+            // It is running further up the stack, and returns here when its command ends.
+            None if exists => {
+                core.execution.open_atomic_block();
+                core.clients.await_commit(open_seq, id);
+            }
+            None => {}
         }
     }
+}
 
-    fn give(&mut self, session: &mut Session, message: &Message) {
-        if session.closing == Closing::Now {
-            return;
-        }
-        if session.out.len() >= output_limit(&self.config.output_limits, session).bytes_max() {
-            return close_for_output(session);
-        }
-        let need = match self.replication.phase() {
-            Phase::Following => 0,
-            // Effects may follow that are one with it.
-            Phase::Leading if self.is_unit_open => self.keyspace.dirty.filling(),
-            _ => self.keyspace.dirty.need_of_all(),
-        };
-        let committed = self.replication.committed();
-        let bytes_before = allocator::thread_bytes();
-        message.write_to(session);
-        let begins_waiting = session.out.finish_as(Piece::Push, need, committed);
-        if need > committed {
-            session.out.message_room.extend_since(bytes_before);
-        }
-        if begins_waiting {
-            self.wait_for(need, session.id);
-        }
+/// Writes a message to the session's reply queue, held behind the effects that it may reveal.
+fn enqueue(core: &mut Core, session: &mut Session, message: &Message) {
+    if session.closing == Closing::Now {
+        return;
+    }
+    if session.out.len() >= output_limit(&core.config.output_limits, session).bytes_max() {
+        return close_for_output(session);
+    }
+    let dirty = &core.shard.keyspace().dirty;
+    let required_seq = match core.shard.phase() {
+        Phase::Following => 0,
+        // The transaction or script may still write.
+        Phase::Leading if core.execution.is_atomic_block_open() => dirty.filling(),
+        _ => dirty.need_of_all(),
+    };
+    let committed = core.shard.committed();
+    let bytes_before = allocator::thread_bytes();
+    message.write_to(session);
+    let starts_waiting = session.out.finish_as(Piece::Push, required_seq, committed);
+    if required_seq > committed {
+        session.out.message_room.extend_since(bytes_before);
+    }
+    if starts_waiting {
+        core.clients.await_commit(required_seq, session.id);
     }
 }

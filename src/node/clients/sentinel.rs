@@ -6,6 +6,7 @@ use holdfast_net::{Address, Port};
 use crate::client::forwarding::frame::Piece;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::topology;
 
 /// Channels on which a Sentinel speaks.
 const SWITCH: &[u8] = b"+switch-master";
@@ -48,46 +49,49 @@ pub(crate) fn is_subscribed_elsewhere(session: &Session) -> bool {
     others || !subscriptions.patterns.is_empty() || !subscriptions.shard_channels.is_empty()
 }
 
-impl Core {
-    /// The name by which Sentinel's clients ask for this cluster.
-    pub(crate) fn master_name(&self) -> String {
-        let name = self.config.settings.text("sentinel-master-name");
-        String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
-    }
+/// The name by which Sentinel's clients ask for this cluster.
+pub(crate) fn master_name(core: &Core) -> String {
+    let name = core.config.settings.text("sentinel-master-name");
+    String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
+}
 
-    /// Tells subscribers of `+switch-master` if another node leads than before.
-    pub(crate) fn announce_leader(&mut self) {
-        for told in [Port::Plain, Port::Tls] {
-            self.announce_leader_at(told);
-        }
+/// Tells subscribers of `+switch-master` if another node leads than before.
+pub(crate) fn announce_leader(core: &mut Core) {
+    for told in [Port::Plain, Port::Tls] {
+        announce_leader_at(core, told);
     }
+}
 
-    fn announce_leader_at(&mut self, told: Port) {
-        let Some(address) = self.leader_address(told) else {
-            return;
-        };
-        let Some(earlier) = self.announced_leader.insert(told, address.clone()) else {
-            return;
-        };
-        if earlier == address {
-            return;
+fn announce_leader_at(core: &mut Core, told: Port) {
+    let Some(address) = topology::leader_address(core, told) else {
+        return;
+    };
+    let Some(earlier) = core
+        .process
+        .topology_mut()
+        .announced_leader
+        .insert(told, address.clone())
+    else {
+        return;
+    };
+    if earlier == address {
+        return;
+    }
+    let name = master_name(core);
+    let Address { host, port } = address;
+    let text = format!("{name} {} {} {host} {port}", earlier.host, earlier.port);
+    // It rests on nothing that was executed, and is told by nodes that do not lead, too.
+    for (id, message) in core.clients.pubsub().deliveries(SWITCH, text.as_bytes()) {
+        let hears = |session: &Session| topology::port_told(core, session) == told;
+        if !core.clients.sessions().get(id).is_some_and(hears) {
+            continue;
         }
-        let name = self.master_name();
-        let Address { host, port } = address;
-        let text = format!("{name} {} {} {host} {port}", earlier.host, earlier.port);
-        // It rests on nothing that was executed, and is told by nodes that do not lead, too.
-        for (id, message) in self.pubsub.deliveries(SWITCH, text.as_bytes()) {
-            let hears = |session: &Session| self.port_told(session) == told;
-            if !self.sessions.get(id).is_some_and(hears) {
-                continue;
-            }
-            if let Some(session) = self.sessions.get_mut(id) {
-                message.write_to(session);
-                session
-                    .out
-                    .finish_as(Piece::Push, 0, self.replication.committed());
-                session.wake();
-            }
+        if let Some(session) = core.clients.sessions_mut().get_mut(id) {
+            message.write_to(session);
+            session
+                .out
+                .finish_as(Piece::Push, 0, core.shard.committed());
+            session.wake();
         }
     }
 }

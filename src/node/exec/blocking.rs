@@ -8,20 +8,25 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::command::Group;
+use bytes::BytesMut;
+use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, OnTimeout};
-use holdfast_resp::Reply;
+use holdfast_resp::{Reply, encode_command};
 
-pub use crate::shard::blocked::BlockedKeys;
-use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
-
-use super::dispatch::{self, Refusal};
+use super::{call, completion, dispatch};
+use crate::client::forwarding::frame::Piece;
 use crate::client::forwarding::report::How;
+use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
-use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
+use crate::client::replicas::Grouping;
+use crate::client::session::{Blocked, BlockedCall, Closing, OwnedCommand, Session, SessionId};
+use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::forward::route;
+use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
+use crate::shard::{Shard, watch};
 
 /// How often a timed-out command rechecks the leader lease.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -34,25 +39,29 @@ pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: 
         timeout_ms: None,
         on_timeout: OnTimeout::Null,
     };
-    block(core, session, nothing, arguments);
+    block(&mut core.shard, session, nothing, arguments);
     if let Some(blocked) = &mut session.blocked {
         blocked.is_work = true;
     }
 }
 
 /// Blocks a session on the keys of `block`.
-pub(crate) fn block(core: &mut Core, session: &mut Session, block: Block, arguments: &[&[u8]]) {
+pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, arguments: &[&[u8]]) {
     if session.blocked.is_some() {
         return; // a retry found nothing, so the session keeps its place and deadline
     }
     for key in &block.keys {
-        core.keyspace.interest.register(session.database, key);
+        shard
+            .keyspace_mut()
+            .interest
+            .register(session.database, key);
     }
     let wakes_on = match arguments.first() {
         Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => WakesOn::ValueOrRemoval,
         _ => WakesOn::Value,
     };
-    core.blocked
+    shard
+        .blocked_mut()
         .add(session.id, session.database, &block.keys, wakes_on);
     let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
     let (command, original) = match block.command {
@@ -127,253 +136,327 @@ fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
     }
 }
 
-impl Core {
-    /// Fails watches and serves blocked clients for all changed keys, including keys that serving them changes.
-    pub(crate) fn after_touch(&mut self) {
-        // Advance the clock: a key that expired during the command must not be served.
-        self.tick();
-        while self.keyspace.interest.any_touched() {
-            for (place, touch) in self.keyspace.interest.take_touched() {
-                if touch != Touch::Wake {
-                    self.touch_watched(&place, touch);
-                    self.migrations.touch(&place);
-                }
-                self.serve_waiting(&place);
+/// Fails watches and serves blocked clients for all changed keys, including keys that serving them changes.
+pub(crate) fn serve_touched_keys(core: &mut Core) {
+    // Advance the clock: a key that expired during the command must not be served.
+    core.tick();
+    while core.shard.keyspace().interest.any_touched() {
+        for (place, touch) in core.shard.keyspace_mut().interest.take_touched() {
+            if touch != Touch::Wake {
+                watch::on_touch(&mut core.shard, &place, touch);
+                core.transfers.migrations_mut().touch(&place);
             }
-        }
-        self.flush_others();
-    }
-
-    /// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to its deletion are
-    /// retried.
-    fn serve_waiting(&mut self, place: &DatabaseKey) {
-        let (database, name) = place;
-        let key = self.keyspace.key(name);
-        let mut last = Ticket::default();
-        loop {
-            let state = match self.keyspace.stored(*database, key) {
-                Some(_) => KeyState::Exists,
-                None => KeyState::Missing,
-            };
-            let Some((ticket, id)) = self.blocked.next_after(last, place, state) else {
-                return;
-            };
-            last = ticket;
-            self.try_again(id, name);
+            serve_waiting(core, &place);
         }
     }
+    core.clients.wake_pending();
+}
 
-    /// Retries a blocked session's command because `key` has changed.
-    fn try_again(&mut self, id: SessionId, key: &[u8]) {
-        let Some(mut session) = self.sessions.take(id) else {
+/// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to its deletion are
+/// retried.
+fn serve_waiting(core: &mut Core, place: &DatabaseKey) {
+    let (database, name) = place;
+    let key = core.shard.keyspace().key(name);
+    let mut last = Ticket::default();
+    loop {
+        let state = match core.shard.keyspace().stored(*database, key) {
+            Some(_) => KeyState::Exists,
+            None => KeyState::Missing,
+        };
+        let Some((ticket, id)) = core.shard.blocked().next_after(last, place, state) else {
             return;
         };
-        // A closing session may remain to send its last replies. An element that it popped would be lost.
-        let is_ending = session.is_ending();
-        if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
-            self.try_again_with(&mut session, blocked, key);
-        }
-        self.sessions.put_back(session);
+        last = ticket;
+        try_again(core, id, name);
     }
+}
 
-    fn try_again_with(&mut self, session: &mut Session, blocked: Blocked, key: &[u8]) {
-        let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
-        let registry = Rc::clone(&self.registry);
-        let Found::Command(command) = registry.find(&arguments) else {
-            return;
-        };
-        if let Err(denied) = session.user.check(command, &arguments) {
-            if !self.is_key_ready(command, blocked.database, key) {
-                session.blocked = Some(blocked);
-                return;
-            }
-            self.log_denial(session, command, &arguments, denied);
-            dispatch::count_rejected(session, command);
-            self.refuse_blocked(session, &blocked, &Refusal::Denied(denied.text(command)));
-            return;
-        }
-        let woken_by = blocked.keys.iter().position(|known| **known == *key);
-        let caller = Caller {
-            may_block: true,
-            has_waited: true,
-            woken_by: woken_by.unwrap_or(0),
-            no_touch: session.no_touch,
-            in_script: false,
-            is_confined: false,
-        };
-        let selected = std::mem::replace(&mut session.database, blocked.database);
-        // Keep the session marked as blocked during the attempt, so that blocking again is a no-op.
-        session.blocked = Some(Blocked {
-            command: Vec::new(),
-            keys: Vec::new(),
-            ..blocked
-        });
-        let reply_before = session.out.reply.len();
-        self.replicas.unit_only_reads = false;
-        self.command_began = Instant::now();
-        let executed = dispatch::execute(self, session, command, &arguments, caller);
-        session.blocked_call.nanos += executed.nanos;
-        session.database = selected;
-        if session.out.reply.len() == reply_before {
+/// Retries a blocked session's command because `key` has changed.
+fn try_again(core: &mut Core, id: SessionId, key: &[u8]) {
+    let Some(mut session) = core.clients.sessions_mut().take(id) else {
+        return;
+    };
+    // A closing session may remain to send its last replies. An element that it popped would be lost.
+    let is_ending = session.is_ending();
+    if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
+        try_again_with(core, &mut session, blocked, key);
+    }
+    core.clients.sessions_mut().put_back(session);
+}
+
+fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) {
+    let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
+    let registry = Rc::clone(core.execution.registry());
+    let Found::Command(command) = registry.find(&arguments) else {
+        return;
+    };
+    if let Err(denied) = session.user.check(command, &arguments) {
+        if !is_key_ready(core, command, blocked.database, key) {
             session.blocked = Some(blocked);
-            self.settle_effects();
             return;
         }
-        session.blocked = None;
-        self.stop_waiting(session.id, &blocked);
-        let error = executed.error.map(|error| error.to_string());
-        self.record_blocked_call(session, &blocked, error.as_deref());
-        dispatch::silence(session, reply_before);
-        self.settle(session, executed.need);
+        acl::log_denial(core, session, command, &arguments, denied);
+        session.count_rejected(command);
+        refuse_blocked(
+            core,
+            session,
+            &blocked,
+            &Refusal::Denied(denied.text(command)),
+        );
+        return;
+    }
+    let woken_by = blocked.keys.iter().position(|known| **known == *key);
+    let caller = Caller {
+        may_block: true,
+        has_waited: true,
+        woken_by: woken_by.unwrap_or(0),
+        no_touch: session.no_touch,
+        in_script: false,
+        is_confined: false,
+    };
+    let selected = std::mem::replace(&mut session.database, blocked.database);
+    // Keep the session marked as blocked during the attempt, so that blocking again is a no-op.
+    session.blocked = Some(Blocked {
+        command: Vec::new(),
+        keys: Vec::new(),
+        ..blocked
+    });
+    let reply_before = session.out.reply.len();
+    core.clients.replicas_mut().set_grouping(Grouping::Atomic);
+    core.execution.start_timing(Instant::now());
+    let executed = call::execute(core, session, command, &arguments, caller);
+    session.blocked_call.nanos += executed.nanos;
+    session.database = selected;
+    if session.out.reply.len() == reply_before {
+        session.blocked = Some(blocked);
+        completion::propagate(core);
+        return;
+    }
+    session.blocked = None;
+    stop_waiting(core, session.id, &blocked);
+    let error = executed.error.map(|error| error.to_string());
+    record_blocked_call(core, session, &blocked, error.as_deref());
+    session.apply_reply_mode(reply_before);
+    completion::end_command(core, session, executed.required_seq);
+    session.wake();
+}
+
+/// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose group may be gone.
+fn is_key_ready(core: &Core, command: &Registered, database: DatabaseIndex, key: &[u8]) -> bool {
+    let stored = core
+        .shard
+        .keyspace()
+        .stored(database, core.shard.keyspace().key(key));
+    command.full_name == "xreadgroup"
+        || matches!(
+            (command.spec.group, stored.map(Entry::value)),
+            (Group::List, Some(ValueRef::List(_)))
+                | (Group::SortedSet, Some(ValueRef::SortedSet(_)))
+                | (Group::Stream, Some(ValueRef::Stream(_)))
+        )
+}
+
+/// Ends a wait with a refusal instead of running the command.
+fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
+    stop_waiting(core, session.id, blocked);
+    session.blocked_call = BlockedCall::default();
+    let reply_before = session.out.reply.len();
+    dispatch::write_refusal(core.process.stats_mut(), session, refusal);
+    session.apply_reply_mode(reply_before);
+    // The reply reveals the write that ended the wait.
+    completion::end_command(core, session, core.shard.keyspace().dirty.need_of_all());
+    session.wake();
+}
+
+/// Adds a command whose wait has ended to commandstats, the latency records and the slow log.
+fn record_blocked_call(
+    core: &mut Core,
+    session: &mut Session,
+    blocked: &Blocked,
+    error: Option<&str>,
+) {
+    let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
+    let sent = original.as_ref().unwrap_or(&blocked.command);
+    let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
+    let registry = Rc::clone(core.execution.registry());
+    let Found::Command(command) = registry.find(&arguments) else {
+        return;
+    };
+    if let Some(text) = error {
+        core.process.stats_mut().count_error_for(session, text);
+    }
+    let failed = error.is_some();
+    if blocked.is_work {
+        // The call itself was recorded when the work started.
+        let failures = &command.calls.failed;
+        failures.set(failures.get() + u64::from(failed));
+        return;
+    }
+    let how = How {
+        failed,
+        ..How::default()
+    };
+    call::count(core, session, command, &arguments, nanos, how);
+    if let Some(passed) = &session.passed {
+        passed.note_run(command, nanos, how, "");
+    }
+}
+
+fn stop_waiting(core: &mut Core, id: SessionId, blocked: &Blocked) {
+    for key in &blocked.keys {
+        core.shard
+            .keyspace_mut()
+            .interest
+            .release(blocked.database, key);
+    }
+    core.shard
+        .blocked_mut()
+        .remove(id, blocked.database, &blocked.keys);
+}
+
+/// Ends a session's wait with its command's timeout reply.
+pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
+    let Some(mut blocked) = session.blocked.take() else {
+        return;
+    };
+    if core.shard.replication().awaits_lease() {
+        // Another node may be the leader and have an element. Wait until the lease is renewed or lost.
+        blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
+        session.blocked = Some(blocked);
+        return;
+    }
+    stop_waiting(core, session.id, &blocked);
+    record_blocked_call(core, session, &blocked, None);
+    let reply_before = session.out.reply.len();
+    blocked.on_timeout.write(&mut session.out.reply);
+    // A timeout asserts that the keys stayed empty, so it depends on every executed write.
+    let need = core.shard.keyspace().dirty.need_of_all();
+    let need = dispatch::refuse_if_stale(core, session, reply_before, need);
+    session.apply_reply_mode(reply_before);
+    completion::end_command(core, session, need);
+}
+
+/// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).
+pub(crate) fn unblock_with_error(core: &mut Core, id: SessionId, text: &str) {
+    unblock(core, 0, id, Some(text), |reply| reply.error(text));
+}
+
+/// Ends a session's wait with a reply that depends on no batch.
+pub(crate) fn unblock_with(core: &mut Core, id: SessionId, write: impl FnOnce(&mut Reply)) {
+    unblock_needing(core, 0, id, write);
+}
+
+/// Ends a session's wait with a reply that depends on batch `need`.
+pub(crate) fn unblock_needing(
+    core: &mut Core,
+    need: u64,
+    id: SessionId,
+    write: impl FnOnce(&mut Reply),
+) {
+    unblock(core, need, id, None, write);
+}
+
+/// Ends a session's wait. `error` is the text of the reply if the command is to count as failed.
+fn unblock(
+    core: &mut Core,
+    need: u64,
+    id: SessionId,
+    error: Option<&str>,
+    write: impl FnOnce(&mut Reply),
+) {
+    let Some(mut session) = core.clients.sessions_mut().take(id) else {
+        return;
+    };
+    if let Some(blocked) = session.blocked.take() {
+        stop_waiting(core, id, &blocked);
+        record_blocked_call(core, &mut session, &blocked, error);
+        let reply_before = session.out.reply.len();
+        write(&mut session.out.reply);
+        session.apply_reply_mode(reply_before);
+        completion::end_command(core, &mut session, need);
         session.wake();
     }
+    core.clients.sessions_mut().put_back(session);
+}
 
-    /// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose group may be gone.
-    fn is_key_ready(&self, command: &Registered, database: DatabaseIndex, key: &[u8]) -> bool {
-        let stored = self.keyspace.stored(database, self.keyspace.key(key));
-        command.full_name == "xreadgroup"
-            || matches!(
-                (command.spec.group, stored.map(Entry::value)),
-                (Group::List, Some(ValueRef::List(_)))
-                    | (Group::SortedSet, Some(ValueRef::SortedSet(_)))
-                    | (Group::Stream, Some(ValueRef::Stream(_)))
-            )
-    }
+/// Ends a session's wait as if it had timed out (`CLIENT UNBLOCK … TIMEOUT`).
+pub(crate) fn unblock_as_timed_out(core: &mut Core, id: SessionId) {
+    let Some(mut session) = core.clients.sessions_mut().take(id) else {
+        return;
+    };
+    time_out(core, &mut session);
+    session.wake();
+    core.clients.sessions_mut().put_back(session);
+}
 
-    /// Ends a wait with a refusal instead of running the command.
-    fn refuse_blocked(&mut self, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
-        self.stop_waiting(session.id, blocked);
+/// Removes a session from the wait queues without a reply.
+pub(crate) fn forget_blocked(core: &mut Core, session: &mut Session) {
+    if let Some(blocked) = session.blocked.take() {
+        stop_waiting(core, session.id, &blocked);
         session.blocked_call = BlockedCall::default();
-        let reply_before = session.out.reply.len();
-        dispatch::refuse(self, session, refusal);
-        dispatch::silence(session, reply_before);
-        // The reply reveals the write that ended the wait.
-        self.settle(session, self.keyspace.dirty.need_of_all());
-        session.wake();
     }
+}
 
-    /// Adds a command whose wait has ended to commandstats, the latency records and the slow log.
-    fn record_blocked_call(
-        &mut self,
-        session: &mut Session,
-        blocked: &Blocked,
-        error: Option<&str>,
-    ) {
-        let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
-        let sent = original.as_ref().unwrap_or(&blocked.command);
-        let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
-        let registry = Rc::clone(&self.registry);
-        let Found::Command(command) = registry.find(&arguments) else {
-            return;
+/// Sessions that wait for what the next leader may bring: those of commands about this node go on waiting.
+fn blocked_by_data(core: &Core) -> Vec<SessionId> {
+    let waits = |id: &SessionId| {
+        let session = core.clients.sessions().get(*id);
+        let Some(blocked) = session.and_then(|session| session.blocked.as_ref()) else {
+            return false;
         };
-        if let Some(text) = error {
-            self.stats.count_error_for(session, text);
-        }
-        let failed = error.is_some();
-        if blocked.is_work {
-            // The call itself was recorded when the work started.
-            let failures = &command.calls.failed;
-            failures.set(failures.get() + u64::from(failed));
-            return;
-        }
-        let how = How {
-            failed,
-            ..How::default()
+        let words: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
+        // A change of the cluster goes on whoever leads, or is told that it does not.
+        let is_own = |command: &Registered| {
+            command.has(Flags::LOCAL) || command.has(Flags::OUTLASTS_LEADERSHIP)
         };
-        dispatch::note_run(self, session, command, &arguments, nanos, how);
-        if let Some(passed) = &session.passed {
-            passed.note_run(command, nanos, how, "");
+        let is_own = matches!(core.execution.registry().find(&words), Found::Command(command) if is_own(command));
+        !is_own
+            && !core.execution.scripts().runs_for(*id)
+            && !core.transfers.migrations().runs_for(*id)
+    };
+    let mut ids = core.clients.sessions().ids();
+    ids.retain(waits);
+    ids
+}
+
+/// Has the next leader execute the commands that wait here.
+pub(crate) fn move_all_to_leader(core: &mut Core) {
+    for id in blocked_by_data(core) {
+        move_to_leader(core, id);
+    }
+}
+
+/// Has the next leader execute the command with which this session waits.
+pub(crate) fn move_to_leader(core: &mut Core, id: SessionId) {
+    let Some(mut session) = core.clients.sessions_mut().take(id) else {
+        return;
+    };
+    let command = session.blocked.as_mut().map(Blocked::take_rest);
+    forget_blocked(core, &mut session);
+    match command {
+        Some(command) if session.is_forwarded() => {
+            let mut encoded = BytesMut::new();
+            encode_command(&command, &mut encoded);
+            session.out.reply.raw(&encoded);
+            session.out.finish_as(Piece::Changed, 0, 0);
+            session.out.finish_as(Piece::Moved, 0, 0);
+            session.closing = Closing::AfterReplies;
         }
-    }
-
-    fn stop_waiting(&mut self, id: SessionId, blocked: &Blocked) {
-        for key in &blocked.keys {
-            self.keyspace.interest.release(blocked.database, key);
+        Some(command) => {
+            let is_silent = route::take_silence(&mut session);
+            let upstream = session.upstream.get_or_insert_default();
+            upstream.retry(command, is_silent);
         }
-        self.blocked.remove(id, blocked.database, &blocked.keys);
+        None => {}
     }
+    session.wake();
+    core.clients.sessions_mut().put_back(session);
+}
 
-    /// Ends a session's wait with its command's timeout reply.
-    pub(crate) fn time_out(&mut self, session: &mut Session) {
-        let Some(mut blocked) = session.blocked.take() else {
-            return;
-        };
-        if self.replication.awaits_lease() {
-            // Another node may be the leader and have an element. Wait until the lease is renewed or lost.
-            blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
-            session.blocked = Some(blocked);
-            return;
-        }
-        self.stop_waiting(session.id, &blocked);
-        self.record_blocked_call(session, &blocked, None);
-        let reply_before = session.out.reply.len();
-        blocked.on_timeout.write(&mut session.out.reply);
-        // A timeout asserts that the keys stayed empty, so it depends on every executed write.
-        let need = self.keyspace.dirty.need_of_all();
-        let need = dispatch::refuse_if_stale(self, session, reply_before, need);
-        dispatch::silence(session, reply_before);
-        self.settle(session, need);
-    }
-
-    /// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).
-    pub(crate) fn unblock_with_error(&mut self, id: SessionId, text: &str) {
-        self.unblock(0, id, Some(text), |reply| reply.error(text));
-    }
-
-    /// Ends a session's wait with a reply that depends on no batch.
-    pub(crate) fn unblock_with(&mut self, id: SessionId, write: impl FnOnce(&mut Reply)) {
-        self.unblock_needing(0, id, write);
-    }
-
-    /// Ends a session's wait with a reply that depends on batch `need`.
-    pub(crate) fn unblock_needing(
-        &mut self,
-        need: u64,
-        id: SessionId,
-        write: impl FnOnce(&mut Reply),
-    ) {
-        self.unblock(need, id, None, write);
-    }
-
-    /// Ends a session's wait. `error` is the text of the reply if the command is to count as failed.
-    fn unblock(
-        &mut self,
-        need: u64,
-        id: SessionId,
-        error: Option<&str>,
-        write: impl FnOnce(&mut Reply),
-    ) {
-        let Some(mut session) = self.sessions.take(id) else {
-            return;
-        };
-        if let Some(blocked) = session.blocked.take() {
-            self.stop_waiting(id, &blocked);
-            self.record_blocked_call(&mut session, &blocked, error);
-            let reply_before = session.out.reply.len();
-            write(&mut session.out.reply);
-            dispatch::silence(&mut session, reply_before);
-            self.settle(&mut session, need);
-            session.wake();
-        }
-        self.sessions.put_back(session);
-    }
-
-    /// Ends a session's wait as if it had timed out (`CLIENT UNBLOCK … TIMEOUT`).
-    pub(crate) fn unblock_as_timed_out(&mut self, id: SessionId) {
-        let Some(mut session) = self.sessions.take(id) else {
-            return;
-        };
-        self.time_out(&mut session);
-        session.wake();
-        self.sessions.put_back(session);
-    }
-
-    /// Removes a session from the wait queues without a reply.
-    pub(crate) fn forget_blocked(&mut self, session: &mut Session) {
-        if let Some(blocked) = session.blocked.take() {
-            self.stop_waiting(session.id, &blocked);
-            session.blocked_call = BlockedCall::default();
-        }
+/// Ends the commands that wait for data with this error.
+pub(crate) fn fail_all(core: &mut Core, error: &str) {
+    for id in blocked_by_data(core) {
+        unblock_with_error(core, id, error);
     }
 }
 

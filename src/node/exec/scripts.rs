@@ -11,19 +11,22 @@ pub(crate) mod run;
 pub(crate) mod suspended;
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use holdfast_config::Config;
+use holdfast_engine::CommandError;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-#[doc(hidden)]
-pub use holdfast_lua::Kind;
 use holdfast_lua::{FunctionRegistry, Job, Limits, Outcome, Vm};
 
+use crate::client::registry::Registered;
+use crate::client::session::SessionId;
+use crate::node::core::Core;
 use run::ScriptFlags;
 use suspended::Suspended;
 
-use crate::client::session::SessionId;
-use crate::config::Config;
+use holdfast_lua::Kind;
 
 /// How many scripts EVAL caches for EVALSHA. The oldest is evicted, as in Redis 7.4.
 const EVALUATED_MAX: usize = 500;
@@ -185,4 +188,69 @@ pub(crate) const fn sandbox_limits(config: &Config) -> Limits {
         steps_max: config.scripts.steps_max,
         load_time_max: Duration::from_millis(config.function_load_timeout_ms),
     }
+}
+
+/// The flags of a script that is compiled or stored.
+pub(crate) fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
+    let of_loaded = |body: &Arc<[u8]>| ScriptFlags::of_script(body).ok();
+    let loaded = || {
+        core.shard
+            .keyspace()
+            .scripts
+            .script(sha)
+            .and_then(of_loaded)
+    };
+    core.execution.scripts().flags(sha).or_else(loaded)
+}
+
+/// Whether a command line may lead to writes by a script (`CLIENT PAUSE … WRITE`).
+pub(crate) fn may_write(core: &Core, command: &Registered, words: &[&[u8]]) -> bool {
+    let wanted = words.get(1).copied().unwrap_or_default();
+    let flags = match command.spec.name {
+        "eval" => ScriptFlags::of_script(wanted).ok(),
+        "evalsha" => ScriptSha::read(wanted).and_then(|sha| known_flags(core, &sha)),
+        "fcall" => core
+            .execution
+            .scripts()
+            .libraries
+            .function(wanted)
+            .and_then(|(_, info)| ScriptFlags::read(&info.flags).ok()),
+        _ => return false,
+    };
+    !flags.unwrap_or_default().no_writes
+}
+
+pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
+    let limits = sandbox_limits(&core.config);
+    core.execution
+        .scripts_mut()
+        .take(Kind::Function, limits)
+        .map_err(run::error)
+}
+
+/// Loads the libraries that log replay, a rollback or a snapshot has changed.
+pub(crate) fn sync_libraries(core: &mut Core) -> Result<(), CommandError> {
+    if core
+        .execution
+        .scripts()
+        .libraries
+        .is_synced(&core.shard.keyspace().scripts)
+    {
+        return Ok(());
+    }
+    with_vm(core, |core, vm| {
+        let store = &core.shard.keyspace().scripts;
+        core.execution.scripts_mut().libraries.sync(store, vm);
+        Ok(())
+    })
+}
+
+pub(crate) fn with_vm<R>(
+    core: &mut Core,
+    body: impl FnOnce(&mut Core, &mut Vm) -> Result<R, CommandError>,
+) -> Result<R, CommandError> {
+    let mut vm = take(core)?;
+    let result = body(core, &mut vm);
+    core.execution.scripts_mut().put_back(Kind::Function, vm);
+    result
 }

@@ -10,7 +10,8 @@ use crate::client::forwarding::upstream::What;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::dispatch::Flow;
+use crate::node::exec::{call, transaction};
 
 /// Queues a command here. The leader may object: it may be busy, or out of memory.
 pub(crate) fn queue(
@@ -19,7 +20,7 @@ pub(crate) fn queue(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    if command.has(Flags::LOCAL) || core.replication.leader_now().is_none() {
+    if command.has(Flags::LOCAL) || core.shard.replication().leader_now().is_none() {
         return None;
     }
     if let Some(flow) = reach(core, session) {
@@ -27,7 +28,7 @@ pub(crate) fn queue(
     }
     let reply_before = session.out.reply.len();
     if session.upstream.as_ref().is_some_and(|one| one.has_room()) {
-        dispatch::queue(core, session, command, arguments);
+        transaction::queue(core, session, command, arguments);
         Some(ask_consent(session, command, reply_before))
     } else {
         Some(Flow::Park)
@@ -54,7 +55,7 @@ pub(crate) fn select(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let (leader, _) = core.replication.leader_now()?;
+    let (leader, _) = core.shard.replication().leader_now()?;
     let upstream = session.upstream.get_or_insert_default();
     if upstream.is_linked()
         || upstream.pause_before(*leader).is_some()
@@ -73,8 +74,8 @@ fn answer(
     arguments: &[&[u8]],
 ) -> Flow {
     let reply_before = session.out.reply.len();
-    dispatch::call(core, session, command, arguments, Caller::default());
-    dispatch::end_caching_choice(session, command);
+    call::call(core, session, command, arguments, Caller::default());
+    session.end_caching_choice(command);
     ask_consent(session, command, reply_before)
 }
 

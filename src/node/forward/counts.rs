@@ -5,7 +5,6 @@
 
 use crate::client::forwarding::upstream::What;
 use crate::client::session::Session;
-use crate::commands::info::sections;
 use crate::node::exec::dispatch::Flow;
 
 /// Has INFO wait until the leader has answered, or the connection to it has ended. `None`: it may run.
@@ -14,7 +13,7 @@ pub(crate) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> 
     if upstream.owes() {
         return Some(Flow::Park);
     }
-    let is_wanted = sections::shows_leader_counts(arguments.get(1..)?);
+    let is_wanted = shows_leader_counts(arguments.get(1..)?);
     if !is_wanted || !upstream.is_linked() || upstream.counts_reply.is_some() {
         return None;
     }
@@ -22,4 +21,11 @@ pub(crate) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> 
     upstream.push(session, What::Counts, &[&[b"RAFT", b"COUNTS"]]);
     session.upstream = Some(upstream);
     Some(Flow::Park)
+}
+
+/// Whether INFO with these arguments includes a section with counters that only the leader keeps.
+fn shows_leader_counts(sections: &[&[u8]]) -> bool {
+    const NAMES: [&[u8]; 5] = [b"clients", b"stats", b"default", b"all", b"everything"];
+    let is_one = |section: &&[u8]| NAMES.iter().any(|name| name.eq_ignore_ascii_case(section));
+    sections.is_empty() || sections.iter().any(is_one)
 }

@@ -1,20 +1,17 @@
 //! Reads on a node that follows which show all that was acknowledged before them. `route` asks here.
 
-use std::time::{Duration, Instant};
-
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
-use super::GRACE;
 use super::route::reach;
+use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::upstream::What;
+use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
-use crate::client::session::{Session, SessionId};
+use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow, Refusal};
-
-/// Entries of which none has come for so long are not waited for.
-const STUCK_AFTER: Duration = Duration::from_secs(2);
+use crate::node::exec::dispatch::{self, Flow};
+use crate::shard::read_index;
 
 /// Commands about this node that show all that was acknowledged before: a backup, and what DEBUG tells of single values.
 pub(crate) fn shows_data(command: &Registered, arguments: &[&[u8]]) -> bool {
@@ -88,12 +85,12 @@ pub(crate) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
         .as_mut()
         .and_then(|upstream| upstream.log_end.take().filter(|_| upstream.awaits_log_end));
     match end {
-        Some(Ok(end)) if core.replication.applied_end() >= end => {
-            core.keyspace.hides_only = true;
+        Some(Ok(end)) if core.shard.replication().applied_end() >= end => {
+            core.shard.keyspace_mut().hides_only = true;
             return None;
         }
         Some(Ok(end)) => {
-            core.await_applied(end, session.id);
+            read_index::wait_for(&mut core.shard, end, session.id);
             if let Some(upstream) = &mut session.upstream {
                 upstream.log_end = Some(Ok(end));
             }
@@ -129,33 +126,15 @@ fn give_up_if_in_vain(core: &Core, session: &mut Session) {
     let Some(upstream) = &mut session.upstream else {
         return;
     };
-    if !matches!(upstream.log_end, Some(Ok(end)) if core.replication.applied_end() < end) {
+    if !matches!(upstream.log_end, Some(Ok(end)) if core.shard.replication().applied_end() < end) {
         return;
     }
-    let refusal = if core.replication.leaderless_for() >= GRACE {
+    let refusal = if core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX {
         Refusal::NoLeader
-    } else if core.is_stuck() {
+    } else if read_index::is_stalled(&core.shard) {
         Refusal::Loading
     } else {
         return;
     };
     upstream.log_end = Some(Err(format!("-{refusal}\r\n").into_bytes()));
-}
-
-impl Core {
-    /// Has a session woken once this node has executed so many entries.
-    fn await_applied(&mut self, end: u64, id: SessionId) {
-        let applied_end = self.replication.applied_end();
-        self.behind_since.take_if(|(at, _)| *at != applied_end);
-        self.behind_since
-            .get_or_insert((applied_end, Instant::now()));
-        self.applied_waiters.push((end, id));
-    }
-
-    /// Whether somebody has waited for entries of which none came: the disk may be full, or a snapshot on its way.
-    pub(crate) fn is_stuck(&self) -> bool {
-        self.behind_since.is_some_and(|(at, since)| {
-            at == self.replication.applied_end() && since.elapsed() >= STUCK_AFTER
-        })
-    }
 }

@@ -57,7 +57,7 @@ pub(crate) fn introduce_named(
 
 /// Has the leader get to know the other client, if it is one of this node.
 fn introduce(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<Flow> {
-    let mut other = core.sessions.take(named(arguments)?)?;
+    let mut other = core.clients.sessions_mut().take(named(arguments)?)?;
     let mut upstream = other.upstream.take().unwrap_or_default();
     let reached = reach_with(core, &other, &mut upstream);
     let is_known = !matches!(reached, Reached::Yes) || upstream.is_known();
@@ -67,11 +67,11 @@ fn introduce(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<
     }
     other.upstream = Some(upstream);
     other.wake();
-    core.sessions.put_back(other);
+    core.clients.sessions_mut().put_back(other);
     if is_known {
         return None; // or no leader is there, which the command will meet itself
     }
-    core.park(session.id);
+    core.clients.park(session.id);
     session.wake_in(LOOK_INTERVAL);
     Some(Flow::Park)
 }

@@ -8,23 +8,24 @@ use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
 use tokio::sync::oneshot;
 
-use super::GRACE;
+use super::accept::Introduction;
 use super::admission::{ping, queue, select};
-use super::counts;
 use super::read_index::{
     depends_on_time, has_written, read_at_log_end, read_own_writes, shows_data,
 };
-use super::redirect;
-use crate::client::forwarding::forwarded::Introduction;
+use super::{counts, redirect};
+use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::frame::Piece;
 use crate::client::forwarding::mirror::{self, Aftermath};
 use crate::client::forwarding::upstream::{Effect, Retry, Upstream, What};
+use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, OwnedCommand, Reads, ReplyMode, Session, Transaction};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow, Refusal};
+use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
+use crate::shard::{read_index, watch};
 
 /// Takes a command that is not to run here. `None`: the dispatcher goes on with it.
 pub(crate) fn route(
@@ -34,13 +35,13 @@ pub(crate) fn route(
     arguments: &[&[u8]],
 ) -> Option<Flow> {
     let owes = session.upstream.as_ref().is_some_and(|one| one.owes());
-    if core.replication.phase() == Phase::Leading {
+    if core.shard.phase() == Phase::Leading {
         return run_at_leader(core, session);
     }
     let is_queueing = session.transaction.is_some();
-    let is_queued = is_queueing && !dispatch::runs_inside_transaction(command);
+    let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
     let is_local = command.has(Flags::LOCAL) && !is_about_leader(core, session, command, arguments);
-    if session.passed.is_none() {
+    if !session.is_forwarded() {
         // A transaction is kept here until EXEC.
         match command.full_name {
             // The leader may still object to a command that was queued.
@@ -61,15 +62,15 @@ pub(crate) fn route(
     if is_local {
         return (owes && !session.is_retrying).then_some(Flow::Park);
     }
-    if session.passed.is_some() {
+    if session.is_forwarded() {
         return Some(decline(core, session));
     }
     match command.full_name {
         "exec" if !concerns_leader(core, session) => return None,
         "exec" if let Some(name) = changes_connection(core, session) => {
             session.transaction = None;
-            core.unwatch(session);
-            return Some(dispatch::refuse_as(core, session, &Refusal::Divided(name)));
+            watch::clear(&mut core.shard, session);
+            return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
         "watch" if session.transaction.is_some() => return None, // an error
         "sync" if session.syncs_functions_only => return read_at_log_end(core, session, owes),
@@ -99,25 +100,32 @@ fn read_here_or_pass(
         // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that. And the
         // leader tells a client that caches only of keys that it has seen it read.
         _ if is_observed => {}
-        (Reads::Stale, Run::Engine(Handler::Read(_))) if !core.replication.has_replayed_log() => {
-            let refusal = match core.replication.leader_now() {
+        (Reads::Stale, Run::Engine(Handler::Read(_)))
+            if !core.shard.replication().has_replayed_log() =>
+        {
+            let refusal = match core.shard.replication().leader_now() {
                 Some(_) => Refusal::Loading,
                 None => Refusal::NoLeader,
             };
             return Some(match owes {
                 true => Flow::Park,
-                false => dispatch::refuse_as(core, session, &refusal),
+                false => dispatch::refuse(core, session, &refusal),
             });
         }
         (Reads::Stale, Run::Engine(Handler::Read(_))) => {
-            core.keyspace.hides_only = true;
+            core.shard.keyspace_mut().hides_only = true;
             return owes.then_some(Flow::Park);
         }
         // What was passed on once is passed on again: here it would wait for the commands behind it.
         (Reads::Linearizable, Run::Engine(Handler::Read(_)))
             if !session.is_retrying
-                && !core.is_stuck()
-                && !depends_on_time(&core.keyspace, session.database, command, arguments) =>
+                && !read_index::is_stalled(&core.shard)
+                && !depends_on_time(
+                    core.shard.keyspace(),
+                    session.database,
+                    command,
+                    arguments,
+                ) =>
         {
             return read_at_log_end(core, session, owes);
         }
@@ -141,7 +149,7 @@ fn consult_leader(
     {
         return Some(flow);
     }
-    if session.is_retrying || session.passed.is_some() {
+    if session.is_retrying || session.is_forwarded() {
         return None;
     }
     match command.full_name {
@@ -184,7 +192,7 @@ fn is_about_leader(
         }
         // Without a leader there is still what runs here. A pause is one of the data: nobody changes them meanwhile.
         "monitor" | "client|pause" | "client|unpause" => {
-            return core.replication.leader_now().is_some();
+            return core.shard.replication().leader_now().is_some();
         }
         // These change the data, which only a leader may do.
         "debug" => {
@@ -212,7 +220,7 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
     };
     let is_local = |words: &OwnedCommand| {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        let Found::Command(command) = core.registry.find(&words) else {
+        let Found::Command(command) = core.execution.registry().find(&words) else {
             return false;
         };
         command.has(Flags::LOCAL) && !is_about_leader(core, session, command, &words)
@@ -220,8 +228,8 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
     let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
     let is_about_here =
         !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
-            || transaction.is_broken && core.replication.leader_now().is_none();
-    !is_about_here && !core.watches.has_failed(session.id)
+            || transaction.is_broken && core.shard.replication().leader_now().is_none();
+    !is_about_here && !core.shard.watches().has_failed(session.id)
 }
 
 /// A command of a transaction for the leader that is about the client's connection, which is with this node.
@@ -248,7 +256,7 @@ fn queued_in<'a>(
 ) -> impl Iterator<Item = &'a Registered> {
     transaction.commands.iter().filter_map(|words| {
         let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        match core.registry.find(&words) {
+        match core.execution.registry().find(&words) {
             Found::Command(found) => Some(found),
             _ => None,
         }
@@ -259,8 +267,10 @@ fn queued_in<'a>(
 /// command is not executed either.
 fn decline(core: &mut Core, session: &mut Session) -> Flow {
     // It may lack the majority for its first entry.
-    if core.replication.is_about_to_lead() && core.replication.leaderless_for() < GRACE {
-        core.park(session.id);
+    if core.shard.replication().is_about_to_lead()
+        && core.shard.replication().leaderless_for() < LEADER_WAIT_MAX
+    {
+        core.clients.park(session.id);
         return Flow::Park;
     }
     session.out.finish_as(Piece::Moved, 0, 0);
@@ -272,7 +282,7 @@ fn refuse(core: &mut Core, session: &mut Session) -> Flow {
     if let Some(upstream) = &mut session.upstream {
         upstream.waits_since = None;
     }
-    dispatch::refuse_as(core, session, &Refusal::NoLeader)
+    dispatch::refuse(core, session, &Refusal::NoLeader)
 }
 
 /// Finds the leader for a session, and begins to connect. `None` once commands may be pushed.
@@ -283,7 +293,7 @@ pub(crate) fn reach(core: &mut Core, session: &mut Session) -> Option<Flow> {
     match flow {
         Reached::Yes => None,
         Reached::Wait(pause) => {
-            core.park(session.id);
+            core.clients.park(session.id);
             if let Some(pause) = pause {
                 session.wake_in(pause);
             }
@@ -304,13 +314,13 @@ pub(crate) fn reach_with(core: &mut Core, session: &Session, upstream: &mut Upst
     if upstream.is_linked() {
         return Reached::Yes;
     }
-    let leader = core.replication.leader_now().map(|(id, _)| *id);
+    let leader = core.shard.replication().leader_now().map(|(id, _)| *id);
     let pause = leader.and_then(|leader| upstream.pause_before(leader));
     if let Some(leader) = leader
         && pause.is_none()
     {
         let (done, connecting) = oneshot::channel();
-        core.replication
+        core.shard
             .raft()
             .connect_client(leader, Introduction::of(session), |connected| {
                 // The session may have gone meanwhile.
@@ -320,7 +330,9 @@ pub(crate) fn reach_with(core: &mut Core, session: &Session, upstream: &mut Upst
         return Reached::Yes;
     }
     let waited = upstream.waits_since.get_or_insert_with(Instant::now);
-    if waited.elapsed() >= GRACE || core.replication.leaderless_for() >= GRACE {
+    if waited.elapsed() >= LEADER_WAIT_MAX
+        || core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX
+    {
         return Reached::No;
     }
     Reached::Wait(pause)
@@ -345,7 +357,7 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
         session.upstream = Some(upstream);
         return Flow::Park; // its own replies wake it
     }
-    let announces = dispatch::announces_subscriptions(command);
+    let announces = command.has(Flags::CHANGES_SUBSCRIPTIONS);
     let what = What::Command {
         effect: effect_of(command),
         may_wait: command.has(Flags::BLOCKING) || command.full_name == "wait",
@@ -354,7 +366,12 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
     match command.full_name {
         "exec" => {
             let transaction = session.transaction.take().unwrap_or_default();
-            let aftermath = Aftermath::of(core, session, &transaction);
+            let aftermath = Aftermath::of(
+                core.execution.registry(),
+                core.shard.keyspace().databases_count(),
+                session,
+                &transaction,
+            );
             // Whether it runs is not known yet: so it may begin to track, and does not end that.
             upstream.tracks |=
                 queued_in(core, &transaction).any(|queued| queued.full_name == "client|tracking");
@@ -389,7 +406,7 @@ fn note_passed(
     arguments: &[&[u8]],
 ) {
     upstream.has_written |= effect_of(command) != Effect::Reads;
-    upstream.has_chosen &= dispatch::keeps_caching_choice(command);
+    upstream.has_chosen &= command.has(Flags::KEEPS_CACHING_CHOICE);
     match command.full_name {
         "watch" => upstream.watch(),
         // Also for OFF, which may be refused.
@@ -397,13 +414,13 @@ fn note_passed(
         "client|caching" => upstream.has_chosen = true,
         "monitor" => {
             upstream.is_fed = true;
-            core.add_monitor(session); // which shows what is executed here
+            core.clients.add_monitor(session); // which shows what is executed here
         }
         "sync" | "psync" => {
             upstream.is_fed = true;
             upstream.replica = Some("wait_bgsave");
         }
-        _ if dispatch::announces_subscriptions(command) => {
+        _ if command.has(Flags::CHANGES_SUBSCRIPTIONS) => {
             upstream.is_subscribed = true;
             mirror::subscriptions(session, command.full_name, arguments);
         }
@@ -426,7 +443,7 @@ pub(crate) const fn take_silence(session: &mut Session) -> bool {
 /// What a command may have done when no reply to it came.
 fn effect_of(command: &Registered) -> Effect {
     let only_looks = command.has(Flags::READONLY)
-        || dispatch::announces_subscriptions(command)
+        || command.has(Flags::CHANGES_SUBSCRIPTIONS)
         || matches!(
             command.full_name,
             "watch"
@@ -508,7 +525,7 @@ fn retry_one(core: &mut Core, session: &mut Session, next: Retry) -> Option<Retr
     let open = session.transaction.take();
     session.transaction = transaction;
     if is_watched {
-        core.watches.fail(session.id);
+        core.shard.watches_mut().fail(session.id);
     }
     let mode = session.reply_mode;
     session.reply_mode = if is_silent {
@@ -532,52 +549,19 @@ fn retry_one(core: &mut Core, session: &mut Session, next: Retry) -> Option<Retr
     })
 }
 
-impl Core {
-    /// Wakes the sessions that wait for a leader, or for what became of their commands.
-    pub(crate) fn wake_passing(&mut self) {
-        for id in self.take_parked() {
-            self.flush_later(id);
-        }
-        for session in self.sessions.iter() {
-            if session.upstream.is_some() {
-                session.wake();
-            }
-        }
-        self.flush_others();
+/// Wakes those of them whose time may be over. Called some times a second.
+pub(crate) fn wake_waiting(core: &mut Core) {
+    core.clients.wake_parked_later();
+    for id in core.shard.read_index_waits_mut().take_all() {
+        core.clients.wake_later(id);
     }
-
-    /// Wakes those of them whose time may be over. Called some times a second.
-    pub(crate) fn wake_waiting(&mut self) {
-        for id in self.take_parked() {
-            self.flush_later(id);
+    // Who only listens at a leader that has fallen silent must hear that, too.
+    let is_silent = core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX;
+    let is_due = |one: &Upstream| one.owes() || is_silent && one.is_linked();
+    for session in core.clients.sessions().iter() {
+        if session.upstream.as_deref().is_some_and(is_due) {
+            session.wake();
         }
-        for (_, id) in std::mem::take(&mut self.applied_waiters) {
-            self.flush_later(id);
-        }
-        // Who only listens at a leader that has fallen silent must hear that, too.
-        let is_silent = self.replication.leaderless_for() >= GRACE;
-        let is_due = |one: &Upstream| one.owes() || is_silent && one.is_linked();
-        for session in self.sessions.iter() {
-            if session.upstream.as_deref().is_some_and(is_due) {
-                session.wake();
-            }
-        }
-        self.flush_others();
     }
-
-    /// Wakes those whose entries have been executed.
-    pub(crate) fn wake_applied(&mut self) {
-        if self.applied_waiters.is_empty() {
-            return;
-        }
-        let applied = self.replication.applied_end();
-        let sessions = &self.sessions;
-        self.applied_waiters.retain(|(end, id)| {
-            let waits = *end > applied;
-            if !waits && let Some(session) = sessions.get(*id) {
-                session.wake();
-            }
-            waits
-        });
-    }
+    core.clients.wake_pending();
 }

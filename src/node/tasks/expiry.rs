@@ -9,13 +9,16 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use holdfast_engine::Engine;
 use tokio::sync::Notify;
 
 use crate::client::keys;
 use crate::client::registry::Registered;
+use crate::client::replicas::Grouping;
 use crate::client::session::Session;
-use crate::commands::transactions;
+use crate::node::clients::push;
 use crate::node::core::{Core, Shared};
+use crate::node::exec::{blocking, completion, inspect};
 use crate::platform::latency::Event;
 
 /// For how long keys are removed before others are served.
@@ -34,131 +37,147 @@ const FIELDS_PER_SHARE: usize = 512;
 pub(crate) struct Expiry {
     /// More is due, and does not wait for the next tick.
     has_backlog: bool,
+    /// `DEBUG SET-ACTIVE-EXPIRE 0`: keys expire only when a command meets them.
+    pub(crate) is_disabled: bool,
     backlog_begins: Rc<Notify>,
 }
 
 /// Works backlogs off.
-pub(crate) async fn attend(shared: Shared) {
-    let backlog_begins = Rc::clone(&shared.borrow().expiry.backlog_begins);
+pub(crate) async fn run(shared: Shared) {
+    let backlog_begins = Rc::clone(&shared.borrow().process.expiry().backlog_begins);
     loop {
         backlog_begins.notified().await;
-        while shared.borrow().expiry.has_backlog {
+        while shared.borrow().process.expiry().has_backlog {
             tokio::time::sleep(REST).await;
-            shared.borrow_mut().expire_in_steps(STEP_COUNT, SLICE);
+            expire_in_steps(&mut shared.borrow_mut(), STEP_COUNT, SLICE);
         }
     }
 }
 
-impl Core {
-    /// Removes what is due, or begins to. Called by each tick.
-    pub(crate) fn expire_due(&mut self) {
-        self.expire_in_steps(STEP_COUNT, SLICE);
-        if self.expiry.has_backlog {
-            self.expiry.backlog_begins.notify_one();
+/// Removes what is due, or begins to. Called by each tick.
+pub(crate) fn expire_due(core: &mut Core) {
+    expire_in_steps(core, STEP_COUNT, SLICE);
+    if core.process.expiry().has_backlog {
+        core.process.expiry().backlog_begins.notify_one();
+    }
+}
+
+/// A connection has changed so many keys in its share of a turn: it does its part of a backlog.
+pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
+    if core.process.expiry().has_backlog && changes_count > 0 {
+        let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
+        expire_in_steps(
+            core,
+            count.saturating_mul(REMOVED_PER_CHANGE),
+            Duration::ZERO,
+        );
+    }
+}
+
+/// Whether a command would first have to remove more fields of a hash than others should wait for. Then some of them are removed, and
+/// its session waits until that is committed.
+#[inline]
+pub(crate) fn holds(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    words: &[&[u8]],
+) -> bool {
+    // Where this node may not write unasked, the command itself does what is right there.
+    if !core.shard.keyspace().may_have_due_fields(session.database)
+        || !core.may_write_in_background()
+    {
+        if !session.expiring.is_empty() {
+            session.expiring.clear();
+        }
+        return false;
+    }
+    if session.expiring.is_empty() {
+        // Once for all slices: a transaction may be long.
+        session.expiring = hashes_with_many_due(core, session, command, words);
+    }
+    while let Some(name) = session.expiring.pop_first() {
+        if has_many_due(core, session, &name) {
+            expire_for_waiter(core, session, &name);
+            session.expiring.insert(name);
+            return true;
         }
     }
+    false
+}
 
-    /// A connection has changed so many keys in its share of a turn: it does its part of a backlog.
-    pub(crate) fn expire_for_writer(&mut self, changes_count: u64) {
-        if self.expiry.has_backlog && changes_count > 0 {
-            let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
-            self.expire_in_steps(count.saturating_mul(REMOVED_PER_CHANGE), Duration::ZERO);
-        }
-    }
-
-    /// Whether a command would first have to remove more fields of a hash than others should wait for. Then some of them are removed, and
-    /// its session waits until that is committed.
-    #[inline]
-    pub(crate) fn must_wait_for_expiry(
-        &mut self,
-        session: &mut Session,
-        command: &Registered,
-        words: &[&[u8]],
-    ) -> bool {
-        // Where this node may not write unasked, the command itself does what is right there.
-        if !self.keyspace.may_have_due_fields(session.database) || !self.may_write_unasked() {
-            if !session.expiring.is_empty() {
-                session.expiring.clear();
-            }
-            return false;
-        }
-        if session.expiring.is_empty() {
-            // Once for all slices: a transaction may be long.
-            session.expiring = self.hashes_with_many_due(session, command, words);
-        }
-        while let Some(name) = session.expiring.pop_first() {
-            if self.has_many_due(session, &name) {
-                self.expire_for_waiter(session, &name);
-                session.expiring.insert(name);
-                return true;
-            }
-        }
-        false
-    }
-
-    fn hashes_with_many_due(
-        &self,
-        session: &Session,
-        command: &Registered,
-        words: &[&[u8]],
-    ) -> BTreeSet<Box<[u8]>> {
-        let mut found = BTreeSet::new();
-        transactions::any_about_to_run(self, session, command, words, |command, words| {
+fn hashes_with_many_due(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    words: &[&[u8]],
+) -> BTreeSet<Box<[u8]>> {
+    let mut found = BTreeSet::new();
+    inspect::any_about_to_run(
+        core.execution.registry(),
+        session,
+        command,
+        words,
+        |command, words| {
             let places = keys::accesses(command, words).into_iter();
             for &name in places.filter_map(|(at, _)| words.get(at)) {
-                if !found.contains(name) && self.has_many_due(session, name) {
+                if !found.contains(name) && has_many_due(core, session, name) {
                     found.insert(Box::from(name));
                 }
             }
             false
-        });
-        found
-    }
+        },
+    );
+    found
+}
 
-    fn has_many_due(&self, session: &Session, name: &[u8]) -> bool {
-        let key = self.keyspace.key(name);
-        self.keyspace
-            .has_more_due_fields_than(session.database, key, FIELDS_PER_SHARE)
-    }
+fn has_many_due(core: &Core, session: &Session, name: &[u8]) -> bool {
+    let key = core.shard.keyspace().key(name);
+    core.shard
+        .keyspace()
+        .has_more_due_fields_than(session.database, key, FIELDS_PER_SHARE)
+}
 
-    /// Removes a share of a hash's due fields, and parks the session.
-    #[cold]
-    fn expire_for_waiter(&mut self, session: &mut Session, name: &[u8]) {
-        let began = Instant::now();
-        self.replicas.unit_only_reads = true;
-        let (key, effects) = (self.keyspace.key(name), &mut self.replication.effects);
-        self.keyspace
-            .expire_fields(effects, session.database, key, FIELDS_PER_SHARE);
-        self.settle_effects();
-        self.after_touch();
-        self.deliver_late(session);
-        self.park(session.id);
-        self.stats.record_task_time(began.elapsed());
-    }
+/// Removes a share of a hash's due fields, and parks the session.
+#[cold]
+fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
+    let began = Instant::now();
+    core.clients.replicas_mut().set_grouping(Grouping::Separate);
+    let Engine { keyspace, effects } = core.shard.engine();
+    let key = keyspace.key(name);
+    keyspace.expire_fields(effects, session.database, key, FIELDS_PER_SHARE);
+    completion::propagate(core);
+    blocking::serve_touched_keys(core);
+    push::deliver_pending(core, session);
+    core.clients.park(session.id);
+    core.process.stats_mut().record_task_time(began.elapsed());
+}
 
-    /// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.
-    fn expire_in_steps(&mut self, step_count: usize, time: Duration) {
-        if !self.active_expiry || self.debug.cron_is_paused || !self.may_write_unasked() {
-            self.expiry.has_backlog = false;
-            return;
+/// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.
+fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
+    if core.process.expiry().is_disabled
+        || core.process.debug().cron_is_paused
+        || !core.may_write_in_background()
+    {
+        core.process.expiry_mut().has_backlog = false;
+        return;
+    }
+    let began = Instant::now();
+    core.tick();
+    core.clients.replicas_mut().set_grouping(Grouping::Separate);
+    let is_done = loop {
+        let Engine { keyspace, effects } = core.shard.engine();
+        let is_done = keyspace.expire_due(effects, step_count) < step_count;
+        completion::propagate(core);
+        if is_done || began.elapsed() >= time {
+            break is_done;
         }
-        let began = Instant::now();
-        self.tick();
-        self.replicas.unit_only_reads = true;
-        let is_done = loop {
-            let effects = &mut self.replication.effects;
-            let is_done = self.keyspace.expire_due(effects, step_count) < step_count;
-            self.settle_effects();
-            if is_done || began.elapsed() >= time {
-                break is_done;
-            }
-        };
-        // On a full disk the DELs take from the log's reserve: a slice a tick is enough of that.
-        self.expiry.has_backlog = !is_done && !self.replication.lacks_room();
-        self.after_touch();
-        let took = began.elapsed();
-        self.stats.expiry_took += took;
-        self.stats.record_task_time(took);
-        self.note_latency(Event::ExpireCycle, took);
-    }
+    };
+    // On a full disk the DELs take from the log's reserve: a slice a tick is enough of that.
+    core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().lacks_room();
+    blocking::serve_touched_keys(core);
+    let took = began.elapsed();
+    core.process.stats_mut().expiry_took += took;
+    core.process.stats_mut().record_task_time(took);
+    core.note_latency(Event::ExpireCycle, took);
 }

@@ -6,6 +6,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::client::session::WriterMark;
+
 /// Such clients are counted anew for each period of this length.
 const PERIOD: Duration = Duration::from_millis(50);
 /// Fewer clients than this do not keep the core busy for as long as a sync takes.
@@ -17,7 +19,7 @@ const COMMANDS_EACH_MIN: usize = 4;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Halves {
+pub(super) struct DoubleBuffer {
     period: Option<Instant>,
     period_count: usize,
     commands_count: usize,
@@ -27,18 +29,11 @@ pub(super) struct Halves {
     batch_count: usize,
 }
 
-/// In which period and batch a client was counted last.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counted {
-    period: Option<Instant>,
-    batch: u64,
-}
-
-impl Halves {
+impl DoubleBuffer {
     /// A client has added to `batch` with so many commands. Returns whether that holds half of them now.
     pub(super) fn add(
         &mut self,
-        client: &mut Counted,
+        client: &mut WriterMark,
         commands_count: usize,
         batch: u64,
         now: Instant,
@@ -71,7 +66,7 @@ impl Halves {
     }
 
     /// Whether there are two halves that take turns.
-    pub(super) fn take_turns(&self, now: Instant) -> bool {
+    pub(super) fn is_active(&self, now: Instant) -> bool {
         self.half_count.is_some() && self.period.is_some_and(|began| now < began + PERIOD)
     }
 }
@@ -82,8 +77,8 @@ mod tests {
 
     /// With which of so many clients a batch is closed, once they have all been seen twice with so many commands.
     fn closed_by(clients_count: usize, commands_count: usize) -> Option<usize> {
-        let (mut halves, began) = (Halves::default(), Instant::now());
-        let mut clients = vec![Counted::default(); clients_count];
+        let (mut halves, began) = (DoubleBuffer::default(), Instant::now());
+        let mut clients = vec![WriterMark::default(); clients_count];
         let mut round = |batch, now| {
             clients
                 .iter_mut()
@@ -91,9 +86,9 @@ mod tests {
         };
         assert_eq!((round(1, began), round(2, began)), (None, None));
         let closed_by = round(3, began + PERIOD).map(|position| position + 1);
-        assert_eq!(halves.take_turns(began + PERIOD), closed_by.is_some());
+        assert_eq!(halves.is_active(began + PERIOD), closed_by.is_some());
         assert!(!halves.is_filled(4), "the next batch is empty");
-        assert!(!halves.take_turns(began + 2 * PERIOD), "they have stopped");
+        assert!(!halves.is_active(began + 2 * PERIOD), "they have stopped");
         closed_by
     }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication};
-use crate::node::topology::fit_voters;
+use crate::shard::cluster::healthy_voters;
 
 /// A leader whose lease has been over for so long is fenced: with the 60 % of a lease that it may use, this is the whole one.
 const FENCE_AFTER: Duration = Duration::from_millis(240);
@@ -45,7 +45,7 @@ impl Replication {
     /// The other voters that could lead, the furthest first.
     pub(crate) fn successors(&self) -> Vec<u64> {
         let status = self.raft.status();
-        let mut fit: Vec<_> = fit_voters(&status).collect();
+        let mut fit: Vec<_> = healthy_voters(&status).collect();
         fit.sort_by_key(|peer| std::cmp::Reverse(peer.matched_index));
         fit.iter().map(|peer| peer.id).collect()
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_raft::{Node, Raft};
 use tokio::time::Instant;
 
-use crate::node::forward::GRACE;
+use crate::client::forwarding::LEADER_WAIT_MAX;
 
 /// See the module.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl Leader {
     /// The same, if it was heard of late.
     pub(super) fn present(&self, raft: &Raft) -> Option<&(u64, Node)> {
         let leader = self.other.as_ref()?;
-        (self.absent_for(raft) < GRACE).then_some(leader)
+        (self.absent_for(raft) < LEADER_WAIT_MAX).then_some(leader)
     }
 
     /// For how long no other leader has been known, or heard.

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_raft::EntryKind;
 use tracing::{error, warn};
 
 use super::{Change, Committed, Phase, Replication, ReplicationError};
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, LoadProgress};
-use holdfast_engine::lineage::{Lineage, Verdict};
 
 impl Replication {
     /// Puts the newest snapshot that can be read into the keyspace. Returns the entry behind it: the

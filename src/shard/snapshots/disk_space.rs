@@ -1,120 +1,90 @@
-//! Room on the disk for snapshots: what the log leaves to them, and what goes when it is full.
+//! Disk space for snapshots: how much the log must leave free, and what is deleted on a full disk.
 //!
-//! Why: only a snapshot makes the log shorter, and it takes room itself. A log that had taken the last of the disk would
-//! keep writes refused until somebody makes room. What always holds: the newest snapshot, and the log behind it, stay.
+//! Only a snapshot shortens the log, and it needs space itself. If the log filled the disk, writes
+//! would be refused until an operator freed some. The newest snapshot and the log after it are
+//! never deleted.
 
-use std::sync::atomic::Ordering;
+use std::path::Path;
 
 use tracing::warn;
 
-use crate::node::core::Core;
+use super::purge;
+use crate::shard::Shard;
 
-/// What a snapshot may need beyond the size that is expected of it, as a part of that, and in bytes.
+/// The margin on the expected size of a snapshot: this fraction of it, plus a fixed amount.
 const MARGIN_DIVISOR: u64 = 8;
 const MARGIN_BYTES: u64 = 1 << 20;
 
-/// How much data there is.
+/// The amount of data in the keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Amount {
+pub(crate) struct DataSize {
     pub(crate) memory_bytes: u64,
     pub(crate) keys_count: u64,
 }
 
-/// What the last snapshot took, to expect the next one by.
+/// The size of the last snapshot, from which the next one is estimated.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Measure {
-    /// Size of its file.
-    pub(crate) file_bytes: u64,
-    /// What it is made of; `None` for one of which that is not known yet.
-    pub(crate) amount: Option<Amount>,
+pub(super) struct SizeSample {
+    pub(super) file_bytes: u64,
+    /// The data that it holds. For a loaded snapshot this is measured later.
+    pub(super) data: Option<DataSize>,
 }
 
-impl Measure {
-    /// The size of a snapshot of so much data: it grows as keys and values do, and is smaller than what it is made of. Without
-    /// that bound, many small keys behind a few large ones would be expected to be as large.
-    fn expected_bytes(self, now: Amount) -> u64 {
-        let then = self.amount.unwrap_or(now);
-        let grown = |now: u64, then: u64| {
-            let grown = u128::from(self.file_bytes) * u128::from(now) / u128::from(then.max(1));
-            u64::try_from(grown).unwrap_or(u64::MAX)
+impl SizeSample {
+    /// The expected size of a snapshot of this data. It grows with keys and with memory, but not
+    /// beyond the memory: otherwise many small keys added to a few large ones would count as large.
+    fn expected_bytes(self, now: DataSize) -> u64 {
+        let then = self.data.unwrap_or(now);
+        let scaled = |now: u64, then: u64| {
+            let scaled = u128::from(self.file_bytes) * u128::from(now) / u128::from(then.max(1));
+            u64::try_from(scaled).unwrap_or(u64::MAX)
         };
-        let grown =
-            grown(now.memory_bytes, then.memory_bytes).max(grown(now.keys_count, then.keys_count));
-        self.file_bytes.max(grown.min(now.memory_bytes))
-    }
-}
-
-impl Core {
-    pub(crate) fn amount(&self) -> Amount {
-        Amount {
-            memory_bytes: crate::node::tasks::eviction::counted_bytes(self) as u64,
-            keys_count: self.keyspace.keys_count(),
-        }
-    }
-
-    /// Tells the log what snapshots will need, and lets go of older ones on a full disk. Called some times a second.
-    pub(crate) fn make_room_for_snapshots(&mut self) {
-        if self.replication.raft().is_disk_full() {
-            self.let_go_of_older_snapshots();
-        }
-        let now = self.amount();
-        let expected = match &mut self.snapshots.measure {
-            Some(measure) => {
-                measure.amount.get_or_insert(now);
-                measure.expected_bytes(now)
-            }
-            // A file is smaller than what it is made of.
-            None => now.memory_bytes,
-        };
-        let expected = expected + expected / MARGIN_DIVISOR + MARGIN_BYTES;
-        let needed = match &self.snapshots.underway {
-            None => expected,
-            // What the one in progress still needs, and the next one beyond what is let go of then.
-            Some(underway) => {
-                let written = underway.progress.bytes_written.load(Ordering::Relaxed);
-                let released = self.snapshots.measure.map_or(0, |last| last.file_bytes);
-                let next = expected.saturating_sub(released);
-                expected.saturating_sub(written).saturating_add(next)
-            }
-        };
-        self.replication.raft().leave_room_for_snapshot(needed);
-    }
-
-    /// Keeps the newest snapshot and the log behind it, which are all that a start needs.
-    pub(crate) fn let_go_of_older_snapshots(&mut self) {
-        let generations = &mut self.snapshots.generations;
-        if generations.len() < 2 {
-            return;
-        }
-        let older = generations.len() - 1;
-        generations.drain(..older);
-        if let Some(index) = generations.front().map(|newest| newest.index) {
-            warn!(
-                index,
-                "the disk is full: the newest snapshot and the log behind it stay, older ones go"
-            );
-            self.forget(index, Some(index));
-        }
+        let scaled = scaled(now.memory_bytes, then.memory_bytes)
+            .max(scaled(now.keys_count, then.keys_count));
+        self.file_bytes.max(scaled.min(now.memory_bytes))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Tells the log how much space to leave for snapshots. Called by the cron task.
+pub(crate) fn reserve(shard: &mut Shard, dir: &Path, now: DataSize) {
+    if shard.raft().is_disk_full() {
+        keep_newest_only(shard, dir);
+    }
+    let snapshots = &mut shard.snapshots;
+    let expected = match &mut snapshots.last_size {
+        Some(sample) => {
+            sample.data.get_or_insert(now);
+            sample.expected_bytes(now)
+        }
+        // A snapshot is smaller than the data in memory.
+        None => now.memory_bytes,
+    };
+    let expected = expected + expected / MARGIN_DIVISOR + MARGIN_BYTES;
+    let needed = match &snapshots.capture {
+        None => expected,
+        // The rest of the one in progress, plus the next one, less the one that is deleted by then.
+        Some(capture) => {
+            let released = snapshots.last_size.map_or(0, |last| last.file_bytes);
+            let rest = expected.saturating_sub(capture.bytes_written());
+            rest.saturating_add(expected.saturating_sub(released))
+        }
+    };
+    shard.raft().leave_room_for_snapshot(needed);
+}
 
-    #[test]
-    fn a_snapshot_is_expected_to_grow_with_the_data_and_not_to_shrink() {
-        let amount = |memory_bytes, keys_count| Amount {
-            memory_bytes,
-            keys_count,
-        };
-        let measure = Measure {
-            file_bytes: 1000,
-            amount: Some(amount(2000, 10)),
-        };
-        assert_eq!(measure.expected_bytes(amount(4000, 10)), 2000);
-        assert_eq!(measure.expected_bytes(amount(3500, 30)), 3000);
-        assert_eq!(measure.expected_bytes(amount(2500, 1_000_000)), 2500);
-        assert_eq!(measure.expected_bytes(amount(10, 1)), 1000);
+/// Deletes everything but the newest snapshot and the log after it, which are all that a restart
+/// needs.
+pub(super) fn keep_newest_only(shard: &mut Shard, dir: &Path) {
+    let generations = &mut shard.snapshots.generations;
+    if generations.len() < 2 {
+        return;
+    }
+    generations.drain(..generations.len() - 1);
+    if let Some(index) = generations.front().map(|newest| newest.index) {
+        warn!(
+            index,
+            "the disk is full: deleting all snapshots but the newest, and the log before it"
+        );
+        purge(shard, dir, index, Some(index));
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_config::ReplicationLimits;
 use holdfast_engine::captured::CapturedKeys;
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::digest::{self, Digest};
@@ -14,7 +15,7 @@ use holdfast_formats::rdb::Compression;
 use holdfast_raft::{Events, Options, Raft};
 use holdfast_resp::{Protocol, Reply};
 
-use crate::shard::replication::{Limits, Phase, Replication};
+use crate::shard::replication::{Phase, Replication};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::aux_fields::Beside;
 use crate::storage::snapshot::position::Sum;
@@ -45,7 +46,12 @@ impl Node {
         let mut options = Options::new(1, dir.path().to_owned(), LOG_ID);
         options.wal.segment_bytes = 1 << 20;
         let (raft, events) = Raft::start(options).expect("a new log");
-        let replication = Replication::new(raft, Limits::default(), dir.path().to_owned(), OWNER);
+        let replication = Replication::new(
+            raft,
+            ReplicationLimits::default(),
+            dir.path().to_owned(),
+            OWNER,
+        );
         let mut node = Self {
             dir,
             events,

@@ -116,7 +116,7 @@ fn a_round_trip_changes_nothing_and_keeps_what_is_dirty() {
         keyspace.dirty.need_of_all(),
         keyspace.changes_count,
     );
-    reload::round_trip(&mut keyspace, Compression::None).expect("own bytes");
+    image::round_trip(&mut keyspace, Compression::None).expect("own bytes");
     let after = (
         digest::of_keyspace(&keyspace),
         keyspace.dirty.need_of_all(),

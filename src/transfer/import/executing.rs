@@ -5,22 +5,22 @@
 
 use std::time::{Duration, Instant};
 
+use holdfast_engine::Caller;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::{Caller, Engine};
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
 use tracing::info;
 
-use super::running::Present;
-use super::scripts;
-use super::source::{self, Counts, Item, SourceError};
-use super::{BATCHES_WAITING_MAX, ImportError, POLL, REPORT_INTERVAL, differs};
-use crate::client::acl;
+use super::source::{self, Item, SourceError};
+use super::{BATCHES_WAITING_MAX, ImportError, POLL, REPORT_INTERVAL, differs, scripts};
+use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::run;
+use crate::node::exec::{blocking, completion};
 use crate::node::tasks::eviction;
+use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::replication::Phase;
 
 /// For how long items are executed before others have their turn.
@@ -76,20 +76,20 @@ async fn execute_all(
         while items.peek().is_some() {
             let is_held_up = {
                 let mut core = shared.borrow_mut();
-                if core.replication.phase() != Phase::Leading {
+                if core.shard.phase() != Phase::Leading {
                     return Err(ImportError::Stopped);
                 }
                 let turn = Instant::now();
-                while core.has_room_for_items()
+                while has_room_for_items(&core)
                     && turn.elapsed() < TURN_MAX
                     && let Some(item) = items.next()
                 {
                     core.tick();
-                    core.execute_item(&item, present, &mut tally)?;
+                    execute_item(&mut core, &item, present, &mut tally)?;
                     executed += 1;
                 }
-                core.transfers.items_count = executed;
-                !core.has_room_for_items()
+                core.transfers.jobs_mut().items_count = executed;
+                !has_room_for_items(&core)
             };
             if is_held_up {
                 tokio::time::sleep(POLL).await;
@@ -106,164 +106,157 @@ async fn execute_all(
     Ok(tally)
 }
 
-impl Core {
-    /// Whether writes may be executed now.
-    pub(super) fn has_room_for_items(&self) -> bool {
-        !self.replication.is_full()
-            && !self.replication.lacks_room()
-            && !self.must_keep_still()
-            && self.eviction.room != eviction::Room::Coming
-    }
+/// Whether writes may be executed now.
+pub(super) fn has_room_for_items(core: &Core) -> bool {
+    !core.shard.replication().is_full()
+        && !core.shard.replication().lacks_room()
+        && !core.is_quiesced()
+        && core.process.eviction().headroom() != eviction::Headroom::Coming
+}
 
-    fn execute_item(
-        &mut self,
-        item: &Item,
-        present: Present,
-        tally: &mut Tally,
-    ) -> Result<(), ImportError> {
-        if eviction::make_room(self) == eviction::Room::Lacking {
-            return Err(ImportError::Memory);
-        }
-        match item {
-            Item::Key { .. } => self.put_key(item, present, tally)?,
-            Item::Command {
-                database,
-                arguments,
-            } => {
-                let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
-                if scripts::is_call(&command) {
-                    scripts::run(self, DatabaseIndex(*database), &command)?;
-                } else {
-                    self.execute_imported(*database, &command)?;
-                }
-            }
-            Item::Library(code) => {
-                let loaded = run::record(self, &[b"FUNCTION", b"LOAD", b"REPLACE", code]);
-                loaded.map_err(failed("FUNCTION LOAD"))?;
-            }
-            Item::Script(body) => {
-                let loaded = run::record(self, &[b"SCRIPT", b"LOAD", body]);
-                loaded.map_err(failed("SCRIPT LOAD"))?;
-            }
-            // Whoever may name a file does not decide who may do what.
-            Item::User(..) if present != Present::Absent => tally.users_left += 1,
-            Item::User(name, rules) => {
-                acl::record_user(self, name, rules).map_err(failed("ACL SETUSER"))?;
-            }
-        }
-        self.after_touch();
-        self.settle_effects();
-        Ok(())
+fn execute_item(
+    core: &mut Core,
+    item: &Item,
+    present: Present,
+    tally: &mut Tally,
+) -> Result<(), ImportError> {
+    if eviction::make_room(core) == eviction::Headroom::Lacking {
+        return Err(ImportError::Memory);
     }
-
-    fn put_key(
-        &mut self,
-        item: &Item,
-        present: Present,
-        tally: &mut Tally,
-    ) -> Result<(), ImportError> {
-        let Item::Key {
+    match item {
+        Item::Key { .. } => put_key(core, item, present, tally)?,
+        Item::Command {
             database,
-            key,
-            payload,
-            expires_at_ms,
-            field_expires_at_ms,
-            idle_seconds,
-            frequency,
-            digest,
-        } = item
-        else {
-            return Ok(());
-        };
-        tally.keys += 1;
-        let now_ms = self.keyspace.now_ms();
-        let has_come = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-        if has_come(expires_at_ms) || has_come(field_expires_at_ms) {
-            tally.lapsed += 1;
+            arguments,
+        } => {
+            let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
+            if scripts::is_call(&command) {
+                scripts::run(core, DatabaseIndex(*database), &command)?;
+            } else {
+                execute_imported(core, *database, &command)?;
+            }
         }
-        let ttl = expires_at_ms.unwrap_or(0).to_string();
-        let use_of_it = match (idle_seconds, frequency) {
-            (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
-            (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
-            (None, None) => None,
-        };
-        let mut command = SmallVec::<[&[u8]; 8]>::from_slice(&[
-            b"RESTORE",
-            key,
-            ttl.as_bytes(),
-            payload,
-            b"ABSTTL",
-        ]);
-        if present == Present::Replaced {
-            command.push(b"REPLACE");
+        Item::Library(code) => {
+            let loaded = run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", code]);
+            loaded.map_err(failed("FUNCTION LOAD"))?;
         }
-        if let Some((name, value)) = &use_of_it {
-            command.extend([*name, value.as_bytes()]);
+        Item::Script(body) => {
+            let loaded = run::record(core, &[b"SCRIPT", b"LOAD", body]);
+            loaded.map_err(failed("SCRIPT LOAD"))?;
         }
-        self.execute_imported(*database, &command)?;
-        self.keyspace.go_back_to_ms(0);
-        let found = digest::of_name(&self.keyspace, DatabaseIndex(*database), key);
-        self.keyspace.set_now_ms(now_ms);
-        if found != Some(*digest) {
-            return Err(ImportError::Key(key.escape_ascii().to_string()));
+        // Whoever may name a file does not decide who may do what.
+        Item::User(..) if present != Present::Absent => tally.users_left += 1,
+        Item::User(name, rules) => {
+            acl::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
         }
-        tally.digest = tally.digest.plus(*digest);
-        Ok(())
     }
+    blocking::serve_touched_keys(core);
+    completion::propagate(core);
+    Ok(())
+}
 
-    /// Has `execute` run a command as if no time had passed since it was logged: a key whose deadline has come may get a later one
-    /// from a command that follows. Those that stay overdue expire when the import is over.
-    pub(super) fn at_its_time<T>(
-        &mut self,
-        database: DatabaseIndex,
-        command: &[&[u8]],
-        execute: impl FnOnce(&mut Self) -> T,
-    ) -> T {
-        let now_ms = self.keyspace.now_ms();
-        // What needs a time gets the latest at which its key was there.
-        let then_ms = key_in_time(command).map_or(0, |key| {
-            let stored = self.keyspace.stored(database, self.keyspace.key(key));
-            let deadline = stored.and_then(Entry::expires_at_ms);
-            deadline.map_or(now_ms, |deadline| deadline.saturating_sub(1))
-        });
-        self.keyspace.go_back_to_ms(then_ms);
-        let executed = execute(self);
-        self.keyspace.set_now_ms(now_ms);
-        executed
+fn put_key(
+    core: &mut Core,
+    item: &Item,
+    present: Present,
+    tally: &mut Tally,
+) -> Result<(), ImportError> {
+    let Item::Key {
+        database,
+        key,
+        payload,
+        expires_at_ms,
+        field_expires_at_ms,
+        idle_seconds,
+        frequency,
+        digest,
+    } = item
+    else {
+        return Ok(());
+    };
+    tally.keys += 1;
+    let now_ms = core.shard.keyspace().now_ms();
+    let has_come = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+    if has_come(expires_at_ms) || has_come(field_expires_at_ms) {
+        tally.lapsed += 1;
     }
-
-    fn execute_imported(&mut self, database: u32, command: &[&[u8]]) -> Result<(), ImportError> {
-        let database = DatabaseIndex(database);
-        self.at_its_time(database, command, |core| {
-            core.execute_now(database, command)
-        })
+    let ttl = expires_at_ms.unwrap_or(0).to_string();
+    let use_of_it = match (idle_seconds, frequency) {
+        (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
+        (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
+        (None, None) => None,
+    };
+    let mut command =
+        SmallVec::<[&[u8]; 8]>::from_slice(&[b"RESTORE", key, ttl.as_bytes(), payload, b"ABSTTL"]);
+    if present == Present::Replaced {
+        command.push(b"REPLACE");
     }
+    if let Some((name, value)) = &use_of_it {
+        command.extend([*name, value.as_bytes()]);
+    }
+    execute_imported(core, *database, &command)?;
+    core.shard.keyspace_mut().go_back_to_ms(0);
+    let found = digest::of_name(core.shard.keyspace(), DatabaseIndex(*database), key);
+    core.shard.keyspace_mut().set_now_ms(now_ms);
+    if found != Some(*digest) {
+        return Err(ImportError::Key(key.escape_ascii().to_string()));
+    }
+    tally.digest = tally.digest.plus(*digest);
+    Ok(())
+}
 
-    fn execute_now(
-        &mut self,
-        database: DatabaseIndex,
-        command: &[&[u8]],
-    ) -> Result<(), ImportError> {
-        let word =
-            |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
-        let found = self.engine_table.find(command);
-        let (handler, skip) = found.ok_or_else(|| ImportError::unknown(command))?;
-        let mut engine = Engine {
-            keyspace: &mut self.keyspace,
-            effects: &mut self.replication.effects,
-        };
-        let outcome = engine.execute(
-            handler,
-            command,
-            skip,
-            database,
-            Caller::default(),
-            &mut Reply::new(Protocol::Resp2),
-        );
-        match outcome.error {
-            None => Ok(()),
-            Some(source) => Err(failed(&format!("{} {}", word(0), word(1)))(source)),
-        }
+/// Has `execute` run a command as if no time had passed since it was logged: a key whose deadline has come may get a later one
+/// from a command that follows. Those that stay overdue expire when the import is over.
+pub(super) fn at_its_time<T>(
+    core: &mut Core,
+    database: DatabaseIndex,
+    command: &[&[u8]],
+    execute: impl FnOnce(&mut Core) -> T,
+) -> T {
+    let now_ms = core.shard.keyspace().now_ms();
+    // What needs a time gets the latest at which its key was there.
+    let then_ms = key_in_time(command).map_or(0, |key| {
+        let stored = core
+            .shard
+            .keyspace()
+            .stored(database, core.shard.keyspace().key(key));
+        let deadline = stored.and_then(Entry::expires_at_ms);
+        deadline.map_or(now_ms, |deadline| deadline.saturating_sub(1))
+    });
+    core.shard.keyspace_mut().go_back_to_ms(then_ms);
+    let executed = execute(core);
+    core.shard.keyspace_mut().set_now_ms(now_ms);
+    executed
+}
+
+fn execute_imported(core: &mut Core, database: u32, command: &[&[u8]]) -> Result<(), ImportError> {
+    let database = DatabaseIndex(database);
+    at_its_time(core, database, command, |core| {
+        execute_now(core, database, command)
+    })
+}
+
+fn execute_now(
+    core: &mut Core,
+    database: DatabaseIndex,
+    command: &[&[u8]],
+) -> Result<(), ImportError> {
+    let word = |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
+    let (mut engine, table) = core.shard.engine_with_replay_table();
+    let found = table.find(command);
+    let (handler, skip) = found.ok_or_else(|| ImportError::unknown(command))?;
+
+    let outcome = engine.execute(
+        handler,
+        command,
+        skip,
+        database,
+        Caller::default(),
+        &mut Reply::new(Protocol::Resp2),
+    );
+    match outcome.error {
+        None => Ok(()),
+        Some(source) => Err(failed(&format!("{} {}", word(0), word(1)))(source)),
     }
 }
 

@@ -3,51 +3,20 @@
 //! What always holds: it is said how it ended, in INFO and the log; what was executed before an error
 //! stays, as each key came as a whole.
 
-use std::path::PathBuf;
-
 use holdfast_engine::keyspace::DatabaseIndex;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 
 use super::executing::read_and_execute;
-use super::source::{self, Commands, Counts, SourceError};
+use super::source::{self, Commands, SourceError};
 use super::{BATCHES_WAITING_MAX, ImportError, until};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::reload;
+use crate::node::exec::{blocking, completion, reload};
+use crate::node::transfers::jobs::{Counts, ImportOptions, Imported, Present};
 use crate::shard::replication::Phase;
 
-/// What becomes of data that are there already.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Present {
-    /// There must be none.
-    #[default]
-    Absent,
-    /// They are removed first.
-    Flushed,
-    /// They stay; keys that arrive take the place of those of the same name.
-    Replaced,
-}
-
-/// What is to be imported.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
-    /// A file or a directory.
-    pub path: PathBuf,
-    /// What becomes of data that are there.
-    pub present: Present,
-}
-
-/// What was imported.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Imported {
-    /// From where.
-    pub path: PathBuf,
-    /// Keys, commands and digest, as they were read and found.
-    pub counts: Counts,
-}
-
 /// Imports while the node serves.
-pub async fn run(shared: Shared, wish: Wish) {
+pub(crate) async fn run(shared: Shared, wish: ImportOptions) {
     let result = import(&shared, &wish).await;
     let path = wish.path;
     let result = match result {
@@ -68,10 +37,10 @@ pub async fn run(shared: Shared, wish: Wish) {
             Err(error.to_string())
         }
     };
-    shared.borrow_mut().transfers.last_import = Some(result);
+    shared.borrow_mut().transfers.jobs_mut().last_import = Some(result);
 }
 
-fn settings(core: &Core, wish: &Wish) -> source::Settings {
+fn settings(core: &Core, wish: &ImportOptions) -> source::Settings {
     let commands = match wish.present {
         Present::Replaced => Commands::Refused,
         Present::Absent | Present::Flushed => Commands::Executed,
@@ -88,18 +57,20 @@ pub(super) async fn look_through(settings: source::Settings) -> Result<(), Impor
     Ok(())
 }
 
-async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
+async fn import(shared: &Shared, wish: &ImportOptions) -> Result<Counts, ImportError> {
     if wish.present == Present::Flushed {
         let settings = settings(&shared.borrow(), wish);
         look_through(settings).await?;
     }
     let settings = {
         let mut core = shared.borrow_mut();
-        if core.replication.phase() != Phase::Leading {
+        if core.shard.phase() != Phase::Leading {
             return Err(ImportError::Stopped);
         }
         match wish.present {
-            Present::Absent if !core.keyspace.is_empty() => return Err(ImportError::NotEmpty),
+            Present::Absent if !core.shard.keyspace().is_empty() => {
+                return Err(ImportError::NotEmpty);
+            }
             Present::Absent | Present::Replaced => {}
             Present::Flushed => {
                 let flushed = reload::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
@@ -107,16 +78,16 @@ async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
                     name: "FLUSHALL".to_owned(),
                     source,
                 })?;
-                core.after_touch();
-                core.settle_effects();
+                blocking::serve_touched_keys(&mut core);
+                completion::propagate(&mut core);
             }
         }
         // Who leads next begins without it.
-        core.keyspace.hides_only = wish.present != Present::Replaced;
+        core.shard.keyspace_mut().hides_only = wish.present != Present::Replaced;
         settings(&core, wish)
     };
     let executed = read_and_execute(shared, settings, wish.present).await;
-    shared.borrow_mut().keyspace.hides_only = false;
+    shared.borrow_mut().shard.keyspace_mut().hides_only = false;
     let (tally, counts) = executed?;
     if tally.users_left > 0 {
         let users = tally.users_left;
@@ -127,16 +98,18 @@ async fn import(shared: &Shared, wish: &Wish) -> Result<Counts, ImportError> {
     }
     let (need, term) = {
         let core = shared.borrow();
-        let need = core.replication.executed(&core.keyspace);
+        let need = core.shard.replication().executed(core.shard.keyspace());
         // What is in the batch that is being filled comes after all that is at a boundary.
-        (need + 1, core.replication.term())
+        (need + 1, core.shard.replication().term())
     };
     until(shared, |core| {
-        let is_idle = core.replication.uncommitted_bytes() == 0;
-        core.replication.committed_all(need) || is_idle || core.replication.term() != term
+        let is_idle = core.shard.replication().uncommitted_bytes() == 0;
+        core.shard.replication().committed_all(need)
+            || is_idle
+            || core.shard.replication().term() != term
     })
     .await;
-    if shared.borrow().replication.term() != term {
+    if shared.borrow().shard.replication().term() != term {
         return Err(ImportError::Stopped);
     }
     Ok(counts)

@@ -16,7 +16,7 @@ use crate::client::acl::users::User;
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::dispatch;
+use crate::node::exec::call;
 
 /// Whether a command runs a script or a function.
 pub(super) fn is_call(command: &[&[u8]]) -> bool {
@@ -28,8 +28,8 @@ pub(super) fn is_call(command: &[&[u8]]) -> bool {
 /// A session without a client, which may do everything.
 pub(super) fn own_session(core: &mut Core) -> Result<Session, ImportError> {
     let (stream, _nobody) = UnixStream::pair().map_err(ImportError::Session)?;
-    let user = Rc::new(User::unrestricted(&core.registry));
-    let id = core.sessions.next_id();
+    let user = Rc::new(User::unrestricted(core.execution.registry()));
+    let id = core.clients.sessions_mut().next_id();
     let mut session = Session::new(id, Rc::new(Stream::Unix(stream)), user);
     session.is_authenticated = true;
     Ok(session)
@@ -45,7 +45,7 @@ pub(super) fn run(
     database: DatabaseIndex,
     command: &[&[u8]],
 ) -> Result<(), ImportError> {
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let name = || String::from_utf8_lossy(command.first().copied().unwrap_or_default());
     let found = match registry.find(command) {
         Found::Command(found) if found.spec.arity.accepts(command.len()) => found,
@@ -53,7 +53,7 @@ pub(super) fn run(
     };
     let mut session = own_session(core)?;
     session.database = database;
-    dispatch::call(core, &mut session, found, command, Caller::default());
+    call::call(core, &mut session, found, command, Caller::default());
     let reply = session.out.reply.joined();
     if reply.starts_with(b"-NOSCRIPT") {
         let sha = String::from_utf8_lossy(command.get(1).copied().unwrap_or_default());

@@ -23,6 +23,7 @@ use tracing::{info, warn};
 
 use super::modules::{Absent, Arriving, KEY_METADATA, tell_skipped};
 use crate::node::core::Core;
+use crate::node::transfers::jobs::Counts;
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// Items are handed over in batches of about this size.
@@ -51,9 +52,9 @@ impl Settings {
     pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
         Self {
             path: path.to_owned(),
-            encodings: core.keyspace.encodings,
-            databases_count: core.keyspace.databases_count(),
-            now_ms: core.keyspace.now_ms(),
+            encodings: core.shard.keyspace().encodings,
+            databases_count: core.shard.keyspace().databases_count(),
+            now_ms: core.shard.keyspace().now_ms(),
             commands,
             absent: match core.config.transfers.skips_modules {
                 true => Absent::Skipped,
@@ -107,23 +108,6 @@ pub enum Item {
         /// Its words.
         arguments: Vec<Vec<u8>>,
     },
-}
-
-/// What was read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// Keys of images.
-    pub keys: u64,
-    /// Keys of images that had expired.
-    pub expired: u64,
-    /// Values of modules that are not here, and what modules keep beside keys: left out by wish.
-    pub skipped: u64,
-    /// Commands.
-    pub commands: u64,
-    /// The digest of the keys of images.
-    pub digest: Digest,
-    /// In which a primary's stream goes on behind its image, until it selects another.
-    pub stream_database: i64,
 }
 
 /// Why the files cannot be read.

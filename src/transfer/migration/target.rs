@@ -2,52 +2,17 @@
 //! then their replies. It runs on a thread of its own, and each step has the client's timeout.
 
 use std::net::{TcpStream, ToSocketAddrs};
-use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::BytesMut;
 use holdfast_engine::CommandError;
 use holdfast_formats::rdb::Compression;
 use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::{DecimalText, encode_command};
-use rustls::ClientConfig;
 
-use super::{Name, Order};
+use crate::node::transfers::migrations::{Existing, Name, Order, Target};
 
 /// Commands are given to the socket in pieces of this size.
 const WRITE_BYTES: usize = 64 * 1024;
-
-/// As whom to log in.
-#[derive(Debug)]
-pub(crate) struct Login {
-    /// `None` for the default user.
-    pub(crate) user: Option<Box<[u8]>>,
-    pub(crate) password: Box<[u8]>,
-}
-
-/// What becomes of keys that the target has already.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Existing {
-    /// They stay, and so does what was to take their place.
-    Kept,
-    /// They are overwritten.
-    Replaced,
-}
-
-/// Where the keys go.
-#[derive(Debug)]
-pub(crate) struct Target {
-    pub(crate) host: String,
-    /// `None` for what is no number.
-    pub(crate) port: Option<i64>,
-    pub(crate) database: i64,
-    /// How long each step may take.
-    pub(crate) timeout: Duration,
-    pub(crate) login: Option<Login>,
-    pub(crate) existing: Existing,
-    /// What TLS is spoken with; `None` for a plain connection.
-    pub(crate) tls: Option<Arc<ClientConfig>>,
-}
 
 /// What became of an order.
 #[derive(Debug, Default)]

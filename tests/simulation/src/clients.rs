@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use holdfast::simulation::Received;
+use holdfast::server::simulation::Received;
 
 use crate::chance::Chance;
 use crate::history::{Act, Answer, Operation};

@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast::replication::Phase;
-use holdfast::simulation::{self as server, Node, Received, Taken};
+use holdfast::server::simulation::{self as server, Node, Received, Taken};
+use holdfast::shard::replication::Phase;
 use holdfast_raft::simulation::{self as raft_node, Promise};
 use holdfast_raft::{
     Belonging, ClusterId, Event, Events, Failure, Listed, Options, PeerClocks, PeerOptions, Raft,

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use clap::Parser;
-use holdfast::allocator::Counting;
+use holdfast::platform::allocator::Counting;
 use holdfast_simulation::faults::{self, Counts};
 use holdfast_simulation::{Report, Run, Scenario, run};
 use holdfast_wal::mutants;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast::simulation::{Batch, batch_of};
+use holdfast::server::simulation::{Batch, batch_of};
 use holdfast_raft::{EntryKind, Event};
 
 /// A value, and the positions at which it came and went.

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast::replication::Phase;
-use holdfast::simulation::Node;
+use holdfast::server::simulation::Node;
+use holdfast::shard::replication::Phase;
 
 use crate::machine::{Command, Machine};
 use crate::network::Network;

@@ -7,7 +7,7 @@ mod staged;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast::simulation::Node;
+use holdfast::server::simulation::Node;
 use holdfast_raft::{Change, EntryKind, Event, Listed, Membership};
 use holdfast_wal::mutants::{self, Mutant};
 

@@ -6,35 +6,33 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use holdfast_resp::{CommandParser, Limits, Progress};
 
-use super::{Effect, Fate, Link, Retry, Upstream, What, show};
+use super::{Effect, Fate, Host, KnownLeader, Link, Retry, Upstream, What, show};
+use crate::client::forwarding::LEADER_WAIT_MAX;
+use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{Closing, OwnedCommand, Session, Transaction};
-use crate::node::core::{Core, UNKNOWN_OUTCOME};
-use crate::node::exec::dispatch::Refusal;
-use crate::node::forward::GRACE;
-use crate::shard::replication::Phase;
 
 /// How long a leader whose time is over is given to say what became of the last commands.
 const LAST_WORD_MAX: Duration = Duration::from_millis(200);
 
 /// Ends a session's connection to the leader: it is to be another client there. Nothing is owed, as the dispatcher lets
 /// commands about the connection wait until then.
-pub(crate) fn leave(core: &mut Core, session: &mut Session) {
+pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.forget_link(core, session);
+        upstream.forget_link(host, session);
     }
 }
 
 impl Upstream {
     /// Whether another node leads, be it this one, and this connection is of no use any more.
-    pub(super) fn is_superseded(&mut self, core: &Core) -> bool {
-        let current = core.replication.leader_now().map(|(id, _)| *id);
-        if !self.is_linked() || current == Some(self.leader) {
+    pub(super) fn is_superseded(&mut self, host: &impl Host) -> bool {
+        let leader = host.leader();
+        if !self.is_linked() || leader == KnownLeader::Other(self.leader) {
             self.superseded_since = None;
             return false;
         }
-        if current.is_none() && core.replication.phase() != Phase::Leading {
-            return core.replication.leaderless_for() >= GRACE;
+        if let KnownLeader::NoneFor(time) = leader {
+            return time >= LEADER_WAIT_MAX;
         }
         // It may still be about to say what became of the last commands.
         let since = *self.superseded_since.get_or_insert_with(Instant::now);
@@ -43,7 +41,7 @@ impl Upstream {
     }
 
     /// The commands were certainly not executed: another leader is to.
-    pub(super) fn give_back(&mut self, core: &mut Core, session: &mut Session) {
+    pub(super) fn give_back(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut at = 0;
         let mut retries = VecDeque::new();
         for owed in std::mem::take(&mut self.owed) {
@@ -61,7 +59,7 @@ impl Upstream {
                     };
                     let transaction = (effect == Effect::Executes).then(|| {
                         let queued = commands.split_off(commands.len().min(1)); // behind MULTI
-                        transaction_of(&core.registry, queued, owed.is_broken)
+                        transaction_of(host.registry(), queued, owed.is_broken)
                     });
                     retries.push_back(Retry::Command {
                         words,
@@ -82,16 +80,18 @@ impl Upstream {
         self.retries = retries;
         // A command may have waited at the other end for as long as it likes: its time begins anew. It does not where one
         // node after the other sends it away.
-        let was_settled = self.opened.is_some_and(|opened| opened.elapsed() >= GRACE);
+        let was_settled = self
+            .opened
+            .is_some_and(|opened| opened.elapsed() >= LEADER_WAIT_MAX);
         let before = self.waits_since.filter(|_| !was_settled);
         let is_command = |retry: &Retry| matches!(retry, Retry::Command { .. });
         let some_wait = self.retries.iter().any(is_command);
         self.waits_since = some_wait.then(|| before.unwrap_or_else(Instant::now));
-        self.forget_link(core, session);
+        self.forget_link(host, session);
     }
 
     /// Nobody will say what became of the commands.
-    pub(crate) fn break_off(&mut self, core: &mut Core, session: &mut Session) {
+    pub(crate) fn break_off(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut end = 0;
         let mut is_unknown = false;
         if self
@@ -115,7 +115,7 @@ impl Upstream {
                     } else {
                         Refusal::NoLeader.to_string()
                     };
-                    core.stats.count_error(&text);
+                    host.count_error(&text);
                     if !is_silent {
                         session.out.reply.error(&text);
                         session.out.finish(0, 0);
@@ -133,10 +133,10 @@ impl Upstream {
             session.closing = Closing::AfterReplies;
         }
         self.waits_since = None;
-        self.forget_link(core, session);
+        self.forget_link(host, session);
     }
 
-    fn forget_link(&mut self, core: &mut Core, session: &mut Session) {
+    fn forget_link(&mut self, host: &mut impl Host, session: &mut Session) {
         self.link = Link::None;
         self.commands = BytesMut::new();
         self.sent = 0;
@@ -148,7 +148,7 @@ impl Upstream {
         self.superseded_since = None;
         if std::mem::take(&mut self.watches) {
             // Nobody looked at the keys meanwhile: the transaction must not run.
-            core.watches.fail(session.id);
+            host.fail_watches(session.id);
         }
         let is_subscribed = std::mem::take(&mut self.is_subscribed);
         let listens = is_subscribed && !session.subscriptions.is_empty();
@@ -164,7 +164,7 @@ impl Upstream {
         matches!(self.link, Link::Connecting(_))
             && self
                 .waits_since
-                .is_some_and(|since| since.elapsed() >= GRACE)
+                .is_some_and(|since| since.elapsed() >= LEADER_WAIT_MAX)
     }
 }
 

@@ -11,38 +11,41 @@ use tracing::debug;
 
 use super::disconnect::read_commands;
 use super::{
-    End, Fate, Incoming, Link, NIL_BYTES, Owed, READ_BYTES, UNTAKEN_BYTES_MAX, Upstream, What, show,
+    End, Fate, Host, Incoming, Link, NIL_BYTES, Owed, READ_BYTES, UNTAKEN_BYTES_MAX, Upstream,
+    What, show,
 };
 use crate::client::forwarding::frame::{HEAD_BYTES, Piece, read_head};
-use crate::client::forwarding::report;
 use crate::client::session::{Closing, Session};
-use crate::node::core::Core;
 
 /// Buffers larger than this are given back once they are empty.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
 /// Moves a session's commands and replies. Returns whether commands that waited may go on.
-pub(crate) fn drive(core: &mut Core, session: &mut Session, context: &mut Context<'_>) -> bool {
+pub(crate) fn drive(
+    host: &mut impl Host,
+    session: &mut Session,
+    context: &mut Context<'_>,
+) -> bool {
     let Some(mut upstream) = session.upstream.take() else {
         return false;
     };
     let before = (upstream.owed.len(), upstream.has_room());
     let was_linked = upstream.is_linked();
-    match upstream.exchange(core, session, context) {
-        Ok(()) if upstream.is_superseded(core) || upstream.has_waited_too_long() => {
+    match upstream.exchange(host, session, context) {
+        Ok(()) if upstream.is_superseded(host) || upstream.has_waited_too_long() => {
             if upstream.sent == 0 && !upstream.has_waited_too_long() {
-                upstream.give_back(core, session);
+                upstream.give_back(host, session);
             } else {
-                upstream.break_off(core, session);
+                upstream.break_off(host, session);
             }
         }
         Ok(()) => {}
         // It was killed, and hears no more.
         Err(_) if session.closing == Closing::Now => {}
-        Err(End::Broken) => upstream.break_off(core, session),
+        Err(End::Broken) => upstream.break_off(host, session),
         Err(end) => {
             upstream.note_failed(end);
-            upstream.give_back(core, session);
+            upstream.give_back(host, session);
         }
     }
     let after = (upstream.owed.len(), upstream.has_room());
@@ -54,7 +57,7 @@ pub(crate) fn drive(core: &mut Core, session: &mut Session, context: &mut Contex
 impl Upstream {
     fn exchange(
         &mut self,
-        core: &mut Core,
+        host: &mut impl Host,
         session: &mut Session,
         context: &mut Context<'_>,
     ) -> Result<(), End> {
@@ -75,7 +78,7 @@ impl Upstream {
             return Ok(());
         }
         self.send(context)?;
-        self.receive(core, session, context)
+        self.receive(host, session, context)
     }
 
     fn send(&mut self, context: &mut Context<'_>) -> Result<(), End> {
@@ -101,11 +104,11 @@ impl Upstream {
 
     fn receive(
         &mut self,
-        core: &mut Core,
+        host: &mut impl Host,
         session: &mut Session,
         context: &mut Context<'_>,
     ) -> Result<(), End> {
-        self.take_in(core, session)?;
+        self.take_in(host, session)?;
         while session.out.len() < UNTAKEN_BYTES_MAX {
             let Link::Open(stream) = &self.link else {
                 return Ok(());
@@ -116,7 +119,7 @@ impl Upstream {
             self.input.reserve(READ_BYTES);
             match stream.try_read(&mut self.input) {
                 Ok(0) => return Err(End::Broken),
-                Ok(_) => self.take_in(core, session)?,
+                Ok(_) => self.take_in(host, session)?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => return Err(End::Broken),
             }
@@ -130,7 +133,7 @@ impl Upstream {
     }
 
     /// Gives the client what has come.
-    fn take_in(&mut self, core: &mut Core, session: &mut Session) -> Result<(), End> {
+    fn take_in(&mut self, host: &mut impl Host, session: &mut Session) -> Result<(), End> {
         loop {
             let Some(incoming) = &mut self.incoming else {
                 let Some((piece, left)) = read_head(&self.input).map_err(|_| End::Broken)? else {
@@ -180,7 +183,7 @@ impl Upstream {
                     self.is_waiting = true;
                     self.waits_since = None; // it has found its leader
                 }
-                Piece::Report => self.take_report(core, session),
+                Piece::Report => self.take_report(host, session),
                 Piece::Push => {
                     self.replica = self.replica.map(|_| "online");
                     // Empty, unless it was kept.
@@ -204,7 +207,7 @@ impl Upstream {
     }
 
     /// Counts what the leader says that it ran for the client's command, and not what only prepared it.
-    fn take_report(&mut self, core: &mut Core, session: &Session) {
+    fn take_report(&mut self, host: &mut impl Host, session: &Session) {
         let report = std::mem::take(&mut self.kept);
         let Some(owed) = self.owed.front() else {
             return;
@@ -218,7 +221,7 @@ impl Upstream {
                 commands.drain(..usize::from(is_transaction)); // MULTI
                 commands
             };
-            report::take(core, session, &report, words);
+            host.count_report(session, &report, words);
         }
     }
 

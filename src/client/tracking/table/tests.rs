@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use super::*;
-use crate::node::clients::tracking::{Choice, Mode};
+use crate::client::tracking::options::{Choice, Mode};
 
 const READER: SessionId = SessionId(1);
 const OTHER: SessionId = SessionId(2);

@@ -7,21 +7,23 @@ use std::time::{Duration, Instant};
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::{Header, HeaderError};
-use holdfast_engine::{Caller, CommandError, Engine};
+use holdfast_engine::{Caller, CommandError};
 use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
 use holdfast_resp::Reply;
 use smallvec::SmallVec;
 
-use super::suspended::Suspended;
+use super::suspended::{self, Suspended};
 use crate::client::acl::log::DenialContext;
+use crate::client::refusal::PRIMARY_DOWN;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{Session, SessionId};
+use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
-use crate::node::exec::{blocking, dispatch};
+use crate::node::exec::{blocking, call};
 use crate::node::tasks::eviction;
+use crate::node::topology;
 use crate::platform::allocator;
 use crate::shard::replication::Phase;
-use crate::transfer::import::primary::PRIMARY_DOWN;
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const TOO_LARGE: &str =
@@ -131,13 +133,13 @@ pub(crate) fn start(
     start: Start<'_>,
 ) -> Result<(), CommandError> {
     session.need = session.need.max(start.need);
-    let is_out_of_memory = eviction::make_room(core) == eviction::Room::Lacking;
+    let is_out_of_memory = eviction::make_room(core) == eviction::Headroom::Lacking;
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
-        core.scripts.put_back(start.kind, start.vm);
+        core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error(Outcome::failed(text)));
     }
     if let Some(cacher) = &session.tracking {
-        core.declare_keys(cacher, start.command);
+        tracking::declare_keys(core, cacher, start.command);
     }
     let mut running = Running {
         kind: start.kind,
@@ -145,11 +147,11 @@ pub(crate) fn start(
         session: session.for_script(),
         need: start.need,
         wrote: false,
-        started: core.command_began,
+        started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
         allows_oom: start.flags.allow_oom,
         is_out_of_memory,
-        effects_bytes_before: core.replication.effects.bytes(),
+        effects_bytes_before: core.shard.replication().effects.bytes(),
         grown_bytes: 0,
     };
     let mut vm = start.vm;
@@ -157,7 +159,7 @@ pub(crate) fn start(
         name: start.name,
         arguments: start.words,
         protocol: session.out.reply.protocol(),
-        slice_ends: core.command_began + busy_threshold(core),
+        slice_ends: core.execution.command_began() + busy_threshold(core),
     };
     vm.start(start.job, invocation);
     let step = advance(core, &mut vm, &mut running);
@@ -166,13 +168,13 @@ pub(crate) fn start(
             session.need = session.need.max(running.need);
             let outcome = vm.outcome();
             let result = finish(session, &vm, outcome);
-            core.scripts.put_back(running.kind, vm);
+            core.execution.scripts_mut().put_back(running.kind, vm);
             result
         }
         Step::Suspended => {
             blocking::block_for_work(core, session, start.command);
             let suspended = Suspended::new(vm, running, start.name, start.command);
-            core.suspend(suspended);
+            suspended::suspend(core, suspended);
             Ok(())
         }
     }
@@ -190,7 +192,7 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
         return Err("ERR Can not execute a script with write flag using *_ro command.");
     }
     if !flags.no_writes {
-        core.check_writable()?;
+        topology::check_writable(core)?;
     }
     if is_out_of_memory && !flags.allow_oom && !flags.no_writes {
         return Err(OUT_OF_MEMORY);
@@ -253,7 +255,7 @@ impl Running {
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
         let mut reply = vm.command_reply();
-        let registry = Rc::clone(&core.registry);
+        let registry = Rc::clone(core.execution.registry());
         match self.admit(core, &registry, arguments) {
             Ok(command) => {
                 self.wrote |= command.has(Flags::WRITE);
@@ -265,17 +267,19 @@ impl Running {
                 // Otherwise the previous command's end time is close enough, which saves a clock
                 // read.
                 if vm.take_has_computed() {
-                    core.command_began = Instant::now();
+                    core.execution.start_timing(Instant::now());
                 }
                 let bytes_before = allocated_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let need = dispatch::call(core, &mut self.session, command, arguments, caller);
+                let need = call::call(core, &mut self.session, command, arguments, caller);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.need = self.need.max(need);
                 self.grown_bytes += allocated_besides(&reply).wrapping_sub(bytes_before);
             }
             Err(text) => {
-                core.stats.count_error_for(&self.session, text);
+                core.process
+                    .stats_mut()
+                    .count_error_for(&self.session, text);
                 reply.error(text);
             }
         }
@@ -310,11 +314,12 @@ impl Running {
         if !command.spec.arity.accepts(arguments.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
-        if command.has(Flags::NO_SCRIPT) && !core.scripts.denies_nothing {
+        if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().denies_nothing {
             return Err("ERR This Redis command is not allowed from script");
         }
         if let Err(denied) = self.session.user.check(command, arguments) {
-            core.log_denial_in(
+            acl::log_denial_in(
+                core,
                 DenialContext::Script,
                 &self.session,
                 command,
@@ -328,7 +333,7 @@ impl Running {
             return Err("ERR Write commands are not allowed from read-only scripts.");
         }
         if writes && !self.wrote {
-            core.check_writable()?;
+            topology::check_writable(core)?;
         }
         if core.hides_stale_data() && !command.has(Flags::STALE) {
             return Err("ERR Can not execute the command on a stale replica");
@@ -338,7 +343,7 @@ impl Running {
             return Err(OUT_OF_MEMORY);
         }
         self.check_size(core, command, arguments)?;
-        if core.replication.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
+        if core.shard.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
             return Err("CLUSTERDOWN this node does not lead any more");
         }
         Ok(())
@@ -352,7 +357,7 @@ impl Running {
         command: &Registered,
         arguments: &[&[u8]],
     ) -> Result<(), &'static str> {
-        let (limits, effects) = (&core.config.scripts, &core.replication.effects);
+        let (limits, effects) = (&core.config.scripts, &core.shard.replication().effects);
         let mut grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
         if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
             let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
@@ -375,7 +380,7 @@ impl Running {
         let words = vm.command();
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
         let arguments = as_meant(core, &mut named);
-        let permission = match core.registry.find(arguments) {
+        let permission = match core.execution.registry().find(arguments) {
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
@@ -393,13 +398,11 @@ fn allocated_besides(reply: &Reply) -> isize {
 /// # Errors
 /// The effect failed.
 pub(crate) fn record(core: &mut Core, command: &[&[u8]]) -> Result<u64, CommandError> {
-    let Some((handler, skip)) = core.engine_table.find(command) else {
+    let (mut engine, table) = core.shard.engine_with_replay_table();
+    let Some((handler, skip)) = table.find(command) else {
         return Err(CommandError::Syntax);
     };
-    let mut engine = Engine {
-        keyspace: &mut core.keyspace,
-        effects: &mut core.replication.effects,
-    };
+
     let mut reply = Reply::default();
     let database = DatabaseIndex::default();
     let caller = Caller::default();

@@ -13,9 +13,9 @@ use holdfast_net::Stream;
 
 use super::run::{self, Running, Step, advance};
 use crate::client::session::{OwnedCommand, Session};
-use crate::commands::transactions::{self, Rest};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::dispatch;
+use crate::node::exec::transaction::{self, Rest};
+use crate::node::exec::{blocking, completion, dispatch};
 
 /// How long a suspended script runs before the sockets are served again.
 const SLICE: Duration = Duration::from_millis(5);
@@ -63,83 +63,81 @@ impl Suspended {
     }
 }
 
-impl Core {
-    /// Parks a script until its next time slice.
-    pub(super) fn suspend(&mut self, suspended: Suspended) {
-        self.replication.hold_open();
-        self.scripts.suspended = Some(suspended);
-        if let Some(waker) = self.scripts.waker.take() {
-            waker.wake();
-        }
+/// Parks a script until its next time slice.
+pub(super) fn suspend(core: &mut Core, suspended: Suspended) {
+    core.shard.replication_mut().hold_open();
+    core.execution.scripts_mut().suspended = Some(suspended);
+    if let Some(waker) = core.execution.scripts_mut().waker.take() {
+        waker.wake();
     }
+}
 
-    /// Runs the suspended script for one slice. Returns whether a script is still suspended.
-    fn go_on(&mut self) -> bool {
-        let Some(mut suspended) = self.scripts.suspended.take() else {
-            return false;
-        };
-        suspended.vm.set_slice_end(Instant::now() + SLICE);
-        match advance(self, &mut suspended.vm, &mut suspended.running) {
-            Step::Suspended => self.scripts.suspended = Some(suspended),
-            Step::Done => self.end_suspended(suspended),
-        }
-        self.scripts.is_busy()
+/// Runs the suspended script for one slice. Returns whether a script is still suspended.
+fn run_slice(core: &mut Core) -> bool {
+    let Some(mut suspended) = core.execution.scripts_mut().suspended.take() else {
+        return false;
+    };
+    suspended.vm.set_slice_end(Instant::now() + SLICE);
+    match advance(core, &mut suspended.vm, &mut suspended.running) {
+        Step::Suspended => core.execution.scripts_mut().suspended = Some(suspended),
+        Step::Done => end_suspended(core, suspended),
     }
+    core.execution.scripts().is_busy()
+}
 
-    fn end_suspended(&mut self, suspended: Suspended) {
-        self.replication.let_close();
-        self.tick();
-        self.command_began = Instant::now();
-        let Suspended {
-            vm,
-            running,
-            rest,
-            stream,
-            ..
-        } = suspended;
-        let user = Rc::clone(&running.session.user);
-        let present = self.sessions.take(running.caller);
-        let is_present = present.is_some();
-        let mut session =
-            present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
-        self.forget_blocked(&mut session);
-        let reply_before = session.out.reply.len();
-        if let Some(rest) = &rest {
-            session.out.reply.raw(&rest.partial);
-        }
-        let outcome = vm.outcome();
-        if let Err(error) = run::finish(&mut session, &vm, outcome) {
-            session.out.reply.error(error.to_string());
-            self.stats.count_error_of(&error);
-        }
-        self.scripts.put_back(running.kind, vm);
-        session.need = 0;
-        let mut need = running.need;
-        if let Some(mut rest) = rest {
-            rest.need = rest.need.max(need);
-            transactions::go_on(self, &mut session, rest, reply_before);
-            need = std::mem::take(&mut session.need);
-        }
-        if is_present {
-            let need = dispatch::refuse_if_stale(self, &mut session, reply_before, need);
-            dispatch::finish(self, &mut session, reply_before, need);
-            session.wake();
-            self.sessions.put_back(session);
-        } else {
-            self.settle_effects();
-        }
-        if self.keyspace.interest.any_touched() && !self.scripts.is_busy() {
-            self.after_touch();
-        }
-        self.wake_closer();
+fn end_suspended(core: &mut Core, suspended: Suspended) {
+    core.shard.replication_mut().let_close();
+    core.tick();
+    core.execution.start_timing(Instant::now());
+    let Suspended {
+        vm,
+        running,
+        rest,
+        stream,
+        ..
+    } = suspended;
+    let user = Rc::clone(&running.session.user);
+    let present = core.clients.sessions_mut().take(running.caller);
+    let is_present = present.is_some();
+    let mut session =
+        present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
+    blocking::forget_blocked(core, &mut session);
+    let reply_before = session.out.reply.len();
+    if let Some(rest) = &rest {
+        session.out.reply.raw(&rest.partial);
     }
+    let outcome = vm.outcome();
+    if let Err(error) = run::finish(&mut session, &vm, outcome) {
+        session.out.reply.error(error.to_string());
+        core.process.stats_mut().count_error_of(&error);
+    }
+    core.execution.scripts_mut().put_back(running.kind, vm);
+    session.need = 0;
+    let mut need = running.need;
+    if let Some(mut rest) = rest {
+        rest.need = rest.need.max(need);
+        transaction::go_on(core, &mut session, rest, reply_before);
+        need = std::mem::take(&mut session.need);
+    }
+    if is_present {
+        let need = dispatch::refuse_if_stale(core, &mut session, reply_before, need);
+        dispatch::finish(core, &mut session, reply_before, need);
+        session.wake();
+        core.clients.sessions_mut().put_back(session);
+    } else {
+        completion::propagate(core);
+    }
+    if core.shard.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
+        blocking::serve_touched_keys(core);
+    }
+    core.shard.group_commit_mut().schedule();
+}
 
-    /// Kills the suspended script, because the keyspace it ran on was replaced.
-    pub(crate) fn drop_suspended(&mut self) {
-        while let Some(suspended) = &self.scripts.suspended {
-            suspended.kill();
-            self.go_on();
-        }
+/// Kills the suspended script, because the keyspace it ran on was replaced.
+pub(crate) fn discard(core: &mut Core) {
+    while let Some(suspended) = &core.execution.scripts().suspended {
+        suspended.kill();
+        run_slice(core);
     }
 }
 
@@ -157,17 +155,17 @@ pub(crate) async fn go_on(shared: Shared) {
 /// Runs the suspended script for one slice. Returns whether it needs another.
 fn goes_on(shared: &Shared) -> bool {
     let mut core = shared.borrow_mut();
-    !core.is_draining && core.go_on()
+    !core.process.is_draining() && run_slice(&mut core)
 }
 
 /// Waits until a script is suspended.
 async fn wait_for_one(shared: &Shared) {
     std::future::poll_fn(|context: &mut Context<'_>| {
         let mut core = shared.borrow_mut();
-        if !core.is_draining && core.scripts.is_busy() {
+        if !core.process.is_draining() && core.execution.scripts().is_busy() {
             return Poll::Ready(());
         }
-        core.scripts.waker = Some(context.waker().clone());
+        core.execution.scripts_mut().waker = Some(context.waker().clone());
         Poll::Pending
     })
     .await;

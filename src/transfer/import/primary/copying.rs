@@ -16,19 +16,21 @@ use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use super::LinkState;
 use super::link::{self, News, Position, Settings};
 use super::stream::Unit;
 use crate::client::registry::{Found, Registered, Run};
+use crate::client::replicas::Grouping;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::dispatch;
+use crate::node::exec::{blocking, call, completion};
+use crate::node::transfers::jobs::Present;
+use crate::node::transfers::primary::LinkState;
 use crate::storage::marker::Mark;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
-use crate::transfer::import::executing::{TURN_MAX, read_and_execute};
-use crate::transfer::import::running::{Present, look_through};
+use crate::transfer::import::executing::{self, TURN_MAX, read_and_execute};
+use crate::transfer::import::running::look_through;
 use crate::transfer::import::source::{self, Commands};
-use crate::transfer::import::{BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
+use crate::transfer::import::{self, BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
 
 /// The pause before a broken link is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -66,7 +68,7 @@ pub(super) async fn copy(shared: &Shared) -> Result<(), ImportError> {
 }
 
 fn holds_data(core: &Core) -> bool {
-    !core.keyspace.is_empty() || core.keyspace.scripts.libraries().len() > 0
+    !core.shard.keyspace().is_empty() || core.shard.keyspace().scripts.libraries().len() > 0
 }
 
 /// Read for each connection: CONFIG SET may have mended a password.
@@ -152,7 +154,8 @@ impl Copier<'_> {
     }
 
     fn show(&self, link: LinkState, error: Option<String>) {
-        let primary = &mut self.shared.borrow_mut().primary;
+        let mut core = self.shared.borrow_mut();
+        let primary = core.transfers.primary_mut();
         if error.is_some() && error != primary.error {
             warn!(error, "no link to the primary; it is tried each second");
         }
@@ -162,10 +165,10 @@ impl Copier<'_> {
     /// All before `offset` has been executed.
     fn reach(&mut self, offset: u64) {
         let mut core = self.shared.borrow_mut();
-        core.primary.heard_at = Some(Instant::now());
-        let need = match core.replication.effects.is_empty() {
-            true => core.replication.executed(&core.keyspace),
-            false => core.keyspace.dirty.filling(),
+        core.transfers.primary_mut().heard_at = Some(Instant::now());
+        let need = match core.shard.replication().effects.is_empty() {
+            true => core.shard.replication().executed(core.shard.keyspace()),
+            false => core.shard.keyspace().dirty.filling(),
         };
         self.uncommitted.pop_back_if(|(batch, _)| *batch == need);
         self.uncommitted.push_back((need, offset));
@@ -176,12 +179,12 @@ impl Copier<'_> {
 
     fn note_commits(&mut self, durable: &AtomicU64) {
         let mut core = self.shared.borrow_mut();
-        let committed = core.replication.committed();
+        let committed = core.shard.committed();
         while let Some((_, offset)) = self
             .uncommitted
             .pop_front_if(|(batch, _)| *batch <= committed)
         {
-            core.primary.offset = offset;
+            core.transfers.primary_mut().offset = offset;
             durable.store(offset, Ordering::Release);
         }
     }
@@ -197,8 +200,8 @@ impl Copier<'_> {
         kept.and_then(|()| Mark::COPY.set(dir))
             .map_err(ImportError::Mark)?;
         // From here on REPLICAOF is refused, so this is not dropped before its end.
-        self.shared.borrow_mut().importing = true;
-        self.shared.borrow_mut().close_replicas();
+        self.shared.borrow_mut().transfers.start_loading_import();
+        self.shared.borrow_mut().clients.close_replicas();
         Mark::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
         self.load().await
     }
@@ -219,7 +222,9 @@ impl Copier<'_> {
         let (_, counts) =
             read_and_execute(self.shared, self.settings_for(&image), Present::Flushed).await?;
         until(self.shared, |core| {
-            core.replication.is_all_committed(&core.keyspace)
+            core.shard
+                .replication()
+                .is_all_committed(core.shard.keyspace())
         })
         .await;
         Mark::UNFINISHED
@@ -233,7 +238,7 @@ impl Copier<'_> {
             skipped = counts.skipped,
             "the primary's data are loaded"
         );
-        self.shared.borrow_mut().end_import();
+        import::end_import(&mut self.shared.borrow_mut());
         self.execute_own(&["SELECT", &counts.stream_database.to_string()])
             .await
     }
@@ -250,7 +255,7 @@ impl Copier<'_> {
             until(self.shared, takes_units).await;
             let core = &mut *self.shared.borrow_mut();
             let began = Instant::now();
-            core.command_began = began;
+            core.execution.start_timing(began);
             core.tick();
             while takes_units(core)
                 && began.elapsed() < TURN_MAX
@@ -277,11 +282,11 @@ fn give_own_names(core: &Core, units: &mut [Unit]) {
 }
 
 fn takes_units(core: &Core) -> bool {
-    core.replication.may_serve() && core.has_room_for_items()
+    core.shard.replication().may_serve() && executing::has_room_for_items(core)
 }
 
 fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(), ImportError> {
-    let registry = Rc::clone(&core.registry);
+    let registry = Rc::clone(core.execution.registry());
     let mut commands = Vec::with_capacity(unit.len());
     for command in unit {
         let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
@@ -294,12 +299,12 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
             _ => return Err(ImportError::unknown(&words)),
         }
     }
-    core.replicas.unit_only_reads = false;
-    core.is_amid_command = true;
+    core.clients.replicas_mut().set_grouping(Grouping::Atomic);
+    let nesting = core.execution.enter_command();
     let executed = commands.iter().try_for_each(|(command, words)| {
         session.out.reply.truncate(0);
-        core.at_its_time(session.database, words, |core| {
-            dispatch::call(core, session, command, words, Caller::default())
+        executing::at_its_time(core, session.database, words, |core| {
+            call::call(core, session, command, words, Caller::default())
         });
         match session.out.reply.joined() {
             [b'-', text @ ..] => Err(ImportError::Diverged {
@@ -309,10 +314,10 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
             _ => Ok(()),
         }
     });
-    core.is_amid_command = false;
-    core.settle_effects();
-    core.after_touch();
-    core.flush_others();
+    core.execution.leave_command(nesting);
+    completion::propagate(core);
+    blocking::serve_touched_keys(core);
+    core.clients.wake_pending();
     executed
 }
 

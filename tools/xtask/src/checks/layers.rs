@@ -13,6 +13,14 @@ type Layers = (&'static str, &'static [&'static str]);
 
 /// Add a row to enforce the order in another crate.
 const CRATES: &[Layers] = &[
+    // The server. `compat` holds the public paths of release 0.1.0.
+    (
+        "src",
+        &[
+            "platform", "storage", "client", "shard", "node", "transfer", "commands", "server",
+            "compat",
+        ],
+    ),
     // The doctor.
     (
         "tools/doctor/src",

@@ -1,0 +1,75 @@
+//! The state of CLIENT PAUSE: which commands are held, until when, and which sessions wait.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use crate::client::session::SessionId;
+
+/// Which commands a pause holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PauseScope {
+    /// Commands that write or publish.
+    Writes,
+    /// Every command.
+    All,
+}
+
+/// A pause of client commands.
+#[derive(Debug, Default)]
+pub struct Pause {
+    active: Option<(PauseScope, Instant)>,
+    waiting: BTreeSet<SessionId>,
+}
+
+impl Pause {
+    /// Whether writes are paused. Expiry and eviction pause with them.
+    pub fn is_active(&self) -> bool {
+        self.active.is_some()
+    }
+
+    /// Starts a pause. Overlapping pauses combine into the longer time and the wider scope.
+    pub(crate) fn start(&mut self, scope: PauseScope, until: Instant) {
+        self.active = Some(match self.active {
+            Some((other, other_until)) => (scope.max(other), until.max(other_until)),
+            None => (scope, until),
+        });
+    }
+
+    pub(crate) const fn end(&mut self) {
+        self.active = None;
+    }
+
+    /// Whether the time of the pause is over and it has not been ended yet.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.active
+            .is_some_and(|(_, until)| Instant::now() >= until)
+    }
+
+    /// Whether the pause holds a command that only a pause of at least `scope` would hold. If so,
+    /// the session is registered as waiting.
+    pub(crate) fn holds(&mut self, scope: PauseScope, id: SessionId) -> bool {
+        let is_held = !self.is_overdue() && self.active.is_some_and(|(active, _)| active >= scope);
+        if is_held {
+            self.waiting.insert(id);
+        } else {
+            self.waiting.remove(&id);
+        }
+        is_held
+    }
+
+    pub(crate) fn is_waiting(&self, id: SessionId) -> bool {
+        self.waiting.contains(&id)
+    }
+
+    pub(crate) fn waiting_count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn take_waiting(&mut self) -> BTreeSet<SessionId> {
+        std::mem::take(&mut self.waiting)
+    }
+
+    pub(super) fn forget(&mut self, id: SessionId) {
+        self.waiting.remove(&id);
+    }
+}

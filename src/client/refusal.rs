@@ -1,0 +1,118 @@
+//! The errors with which the server answers a command instead of running it.
+
+use holdfast_engine::CommandError;
+use thiserror::Error;
+
+/// What a client is told whose write was executed and whose outcome this node will not learn.
+pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN the outcome of this command is not known: this node lost its leadership before the commit";
+
+/// What writers are told.
+pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
+
+/// What readers are told who must not see old data.
+pub(crate) const PRIMARY_DOWN: &str =
+    "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
+
+/// How much of an unknown command its error repeats.
+const SHOWN_BYTES_MAX: usize = 128;
+
+/// Why a command was not run. `Display` is the text on the wire.
+#[derive(Debug, Error)]
+#[expect(missing_docs, reason = "the text of each variant says what it is")]
+pub enum Refusal {
+    #[error("ERR unknown command '{name}', with args beginning with: {args}")]
+    UnknownCommand { name: String, args: String },
+    #[error("ERR unknown subcommand '{subcommand}'. Try {container} HELP.")]
+    UnknownSubcommand {
+        subcommand: String,
+        container: String,
+    },
+    #[error("ERR wrong number of arguments for '{0}' command")]
+    Arity(&'static str),
+    #[error("NOAUTH Authentication required.")]
+    NotAuthenticated,
+    #[error("{0}")]
+    Denied(String),
+    #[error("LOADING Redis is loading the dataset in memory")]
+    Loading,
+    #[error("CLUSTERDOWN this node does not lead, and no leader is known")]
+    NoLeader,
+    #[error(
+        "EXECABORT Transaction discarded: this node follows, and '{0}' is about the connection with it, other commands are for the leader"
+    )]
+    Divided(&'static str),
+    #[error("{0}")]
+    Busy(CommandError),
+    #[error("OOM command not allowed when used memory > 'maxmemory'.")]
+    OutOfMemory,
+    #[error("{0}")]
+    NotWritable(&'static str),
+    #[error("{PRIMARY_DOWN}")]
+    PrimaryDown,
+    #[error(
+        "ERR Can't execute '{0}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+    )]
+    SubscriberMode(&'static str),
+    #[error("ERR Replica can't interact with the keyspace")]
+    IsReplica,
+    #[error("ERR Command not allowed inside a transaction")]
+    NotInTransaction,
+    #[error(
+        "ERR {0} command not allowed. If the {1} option is set to \"local\", you can run it from a local connection, \
+         otherwise you need to set this option in the configuration file, and then restart the server."
+    )]
+    Protected(&'static str, &'static str),
+    #[error(
+        "ERR the transaction holds more than {0} bytes of commands (holdfast-transaction-bytes-max)"
+    )]
+    TransactionTooLarge(usize),
+    #[error("EXECABORT Transaction discarded because of: {}", without_code(.0))]
+    ExecRefused(Box<Refusal>),
+}
+
+impl Refusal {
+    /// Refuses DEBUG or MODULE, which one option enables together.
+    pub(crate) fn protected(name: &str) -> Self {
+        let shown = if name == "debug" { "DEBUG" } else { "MODULE" };
+        Self::Protected(shown, "enable-debug-command")
+    }
+
+    pub(crate) fn unknown_command(arguments: &[&[u8]]) -> Self {
+        let name = arguments.first().copied().unwrap_or_default();
+        let mut args = String::new();
+        for argument in arguments.iter().skip(1) {
+            if args.len() >= SHOWN_BYTES_MAX {
+                break;
+            }
+            // Redis shows them as C strings.
+            let argument = argument.split(|byte| *byte == 0).next().unwrap_or_default();
+            let shown = argument
+                .get(..SHOWN_BYTES_MAX - args.len())
+                .unwrap_or(argument);
+            args.push_str(&format!("'{}' ", String::from_utf8_lossy(shown)));
+        }
+        Self::UnknownCommand {
+            name: shortened(name, SHOWN_BYTES_MAX),
+            args,
+        }
+    }
+
+    pub(crate) fn unknown_subcommand(container: &str, arguments: &[&[u8]]) -> Self {
+        Self::UnknownSubcommand {
+            subcommand: shortened(
+                arguments.get(1).copied().unwrap_or_default(),
+                SHOWN_BYTES_MAX,
+            ),
+            container: container.to_ascii_uppercase(),
+        }
+    }
+}
+
+fn without_code(refusal: &Refusal) -> String {
+    let text = refusal.to_string();
+    text.strip_prefix("ERR ").unwrap_or(&text).to_owned()
+}
+
+fn shortened(text: &[u8], bytes_max: usize) -> String {
+    String::from_utf8_lossy(text.get(..bytes_max).unwrap_or(text)).into_owned()
+}

@@ -1,0 +1,206 @@
+//! The paths under which release 0.1.0 exported its items. They keep working, hidden from the
+//! documentation. Code in this repository uses the current paths.
+
+pub use holdfast_net::{self as net, tls};
+
+pub mod config {
+    pub use holdfast_config::{LagLimits as Laggards, StartupFlags as ForThisStart, *};
+
+    pub mod start {
+        pub use holdfast_config::start::{Start, StartError};
+
+        pub use crate::server::command_line::parse as start;
+    }
+}
+
+pub mod acl {
+    pub use crate::client::acl::check::Denied;
+    pub use crate::client::acl::users::{User, Users};
+}
+
+pub mod allocator {
+    pub use crate::platform::allocator::{
+        Counting, peak_bytes, resident_bytes, start_purging, used_bytes,
+    };
+}
+
+pub mod blocked {
+    pub use crate::shard::blocked::BlockedKeys;
+}
+
+pub mod client_memory {
+    pub use holdfast_config::ClientsBound;
+}
+
+pub mod clock {
+    pub use crate::platform::clock::wall_ms;
+    pub use crate::shard::clock::LeaderClock;
+}
+
+pub mod cluster {
+    pub use crate::shard::cluster::check_payload;
+}
+
+pub mod connection {
+    pub use crate::node::clients::connection::Connection;
+}
+
+pub mod core {
+    pub use crate::node::core::{Core, Shared};
+    pub use crate::node::process::Shutdown;
+    pub use crate::shard::consistency::ConsistencyCheck as Compared;
+}
+
+pub mod dispatch {
+    pub use crate::client::refusal::Refusal;
+    pub use crate::node::exec::dispatch::Flow;
+}
+
+pub mod export {
+    pub use crate::storage::export::losses::Losses;
+    pub use crate::storage::export::{ExportError, Exported};
+    pub use holdfast_config::{ExportOptions as Wish, ExportTarget as Target};
+}
+
+pub mod hand_over {
+    pub use crate::shard::leadership::{LeadershipTransfer as HandOver, TransferStage as Stage};
+}
+
+pub mod identity {
+    pub use crate::platform::random::{random_hex, random_u64};
+    pub use crate::storage::identity::{Identity, IdentityError, Owner};
+}
+
+pub mod import {
+    pub use crate::node::transfers::jobs::{Counts, ImportOptions as Wish, Imported, Present};
+    pub use crate::transfer::import::source::{Item, SourceError};
+    pub use crate::transfer::import::{ImportError, is_unfinished};
+}
+
+pub mod latency {
+    pub use crate::platform::latency::{Event, History, LatencyMonitor, Sample, Summary};
+
+    pub mod histogram {
+        pub use crate::platform::latency::histogram::Histogram;
+    }
+}
+
+pub mod loading {
+    pub use crate::shard::loading::{Fraction as Share, Loading};
+}
+
+pub mod logging {
+    pub use crate::platform::logging::{flush, set_up};
+    pub use holdfast_config::LevelControl;
+}
+
+pub mod migration {
+    pub use crate::node::transfers::migrations::Migrations;
+}
+
+pub mod outgoing {
+    pub use crate::client::reply_queue::Outgoing;
+}
+
+pub mod output_limits {
+    pub use holdfast_config::{OutputLimit, OutputLimits};
+}
+
+pub mod pubsub {
+    pub use crate::client::pubsub::{ChannelKind, Message, PubSub, notification};
+}
+
+pub mod rates {
+    pub use crate::platform::rates::{Rates, Traffic};
+}
+
+pub mod reaper {
+    pub use crate::platform::lazy_free::Reaper;
+}
+
+pub mod registry {
+    pub use crate::client::registry::{Calls, Found, NameHasher, Registered, Registry, Run};
+}
+
+pub mod replication {
+    pub use crate::shard::replication::{
+        BatchReadError, Change, Phase, Replication, ReplicationError,
+    };
+    pub use holdfast_config::ReplicationLimits as Limits;
+}
+
+pub mod scripting {
+    pub use crate::node::exec::scripts::Scripts;
+    pub use holdfast_lua::Kind;
+}
+
+pub mod sensitive {
+    pub use crate::client::redaction::{REDACTED, is_secret};
+}
+
+pub mod session {
+    pub use crate::client::session::{
+        Blocked, Closing, Needs, OwnedCommand, Reads, ReplyMode, Session, SessionId, Subscriptions,
+        Transaction, Watched,
+    };
+}
+
+pub mod sessions {
+    pub use crate::client::sessions::{IdHasher, Sessions};
+}
+
+#[cfg(feature = "simulation")]
+pub mod simulation {
+    pub use crate::server::simulation::{
+        Batch, Node, Received, SNAPSHOT_FILES, Taken, batch_of, newest_snapshot,
+    };
+    pub use crate::shard::cluster::check_payload;
+}
+
+pub mod snapshot {
+    pub use crate::shard::snapshots::Snapshots;
+    pub use crate::storage::snapshot::{InstallError, read, write};
+
+    pub mod files {
+        pub use crate::storage::snapshot::files::{
+            Generation, adopt, list, place_of, remove_temporaries, restore_first_name,
+        };
+    }
+
+    pub mod place {
+        pub use crate::storage::snapshot::position::{Place, Sum};
+    }
+
+    pub mod reading {
+        pub use crate::storage::snapshot::reader::{LoadProgress, Occasion, load};
+    }
+
+    pub mod reload {
+        pub use crate::node::exec::reload::Present;
+        pub use crate::storage::snapshot::image::{keep, open, round_trip};
+    }
+
+    pub mod saving {
+        pub use crate::shard::snapshots::{Purpose, SaveStats as SaveFacts, Snapshots};
+    }
+
+    pub mod writing {
+        pub use crate::storage::snapshot::writer::{Published, SaveError};
+    }
+}
+
+pub mod stats {
+    pub use crate::client::stats::{Slowlog, SlowlogEntry, Stats};
+}
+
+pub mod transfers {
+    pub use crate::node::transfers::jobs::{Job as Errand, Jobs as Transfers};
+}
+
+pub mod waiting {
+    pub use crate::shard::sync_waits::SyncWaits;
+}
+
+pub mod watch {
+    pub use crate::shard::watch::Watches;
+}

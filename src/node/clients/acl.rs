@@ -1,0 +1,205 @@
+//! Keeps the users in step with the log, and logs changes to them. The rules are in `client::acl`.
+
+use holdfast_engine::CommandError;
+use tracing::error;
+
+use crate::client::acl::DEFAULT_USER;
+use crate::client::acl::check::Denied;
+use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
+use crate::client::acl::log::{Denial, DenialContext};
+use crate::client::acl::permissions::split_rules;
+use crate::client::acl::users::must_close;
+use crate::client::describe::describe;
+use crate::client::registry::Registered;
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
+use crate::node::exec::scripts::run;
+use crate::shard::cluster;
+use crate::shard::replication::Phase;
+
+/// Updates the user table if the stored rules have changed or loading has finished.
+pub(crate) fn sync_users(core: &mut Core) {
+    if core.clients.users().is_loading && core.shard.phase() != Phase::Loading {
+        core.clients.users_mut().is_loading = false;
+        refresh_users(core, None);
+    } else if !core
+        .clients
+        .users()
+        .is_current(&core.shard.keyspace().users)
+    {
+        refresh_users(core, None);
+    }
+}
+
+/// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel that is no
+/// longer allowed. `running` is the session that is executing a command; it gets its reply first.
+pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
+    core.clients
+        .users_mut()
+        .write_marker(&core.shard.keyspace().users, &core.config.dir);
+    let changed = core.clients.users_mut().sync(
+        &core.shard.keyspace().users,
+        core.execution.registry(),
+        &core.config,
+    );
+    if changed.is_empty() {
+        return;
+    }
+    if cluster::is_open_to_peers(&core.config)
+        && !core.clients.users().default_user().is_passwordless()
+    {
+        error!("ALARM: {}", cluster::OPEN_TO_PEERS);
+    }
+    for session in core.clients.sessions_mut().iter_mut() {
+        if must_close(session, &changed) {
+            session.close_now();
+        }
+    }
+    if let Some(session) = running
+        && must_close(session, &changed)
+    {
+        session.closing = Closing::AfterReplies;
+    }
+}
+
+/// Logs a command that was denied at the top level or while being queued by MULTI.
+pub(crate) fn log_denial(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    denied: Denied,
+) {
+    let context = if session.transaction.is_some() {
+        DenialContext::Multi
+    } else {
+        DenialContext::Toplevel
+    };
+    log_denial_in(core, context, session, command, arguments, denied);
+}
+
+/// Logs a command that was denied in the given context.
+pub(crate) fn log_denial_in(
+    core: &mut Core,
+    context: DenialContext,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    denied: Denied,
+) {
+    let denial = Denial {
+        reason: denied.reason(),
+        context,
+        object: denied.object(command, arguments).into(),
+        user: session.user.name.clone(),
+    };
+    add_denial(core, session, denial);
+}
+
+/// Logs a failed authentication.
+pub(crate) fn log_auth_failure(core: &mut Core, session: &Session, user: &[u8], command: &[u8]) {
+    let denial = Denial {
+        reason: "auth",
+        context: DenialContext::Toplevel,
+        object: command.into(),
+        user: user.into(),
+    };
+    add_denial(core, session, denial);
+}
+
+fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
+    let client = describe(session).trim_end().to_owned();
+    let now_ms = crate::platform::clock::wall_ms();
+    let length_max = core.config.acl.log_length_max;
+    core.clients
+        .users_mut()
+        .log
+        .add(denial, client, now_ms, length_max);
+}
+
+/// Writes the configured users that are not in the Raft log yet to it.
+///
+/// # Errors
+/// The engine rejects a change.
+pub(crate) fn record_configured_users(core: &mut Core) -> Result<(), CommandError> {
+    let configured = std::mem::take(&mut core.clients.users_mut().configured);
+    let result = record_new_definitions(core, &configured);
+    core.clients.users_mut().configured = configured;
+    result
+}
+
+fn record_new_definitions(
+    core: &mut Core,
+    configured: &ConfiguredUsers,
+) -> Result<(), CommandError> {
+    if let Some((digest, definitions)) = &configured.file
+        && !core.shard.keyspace().users.has_seeded(digest.as_bytes())
+    {
+        replace_all(core, definitions, digest)?;
+    }
+    for (digest, definition) in &configured.lines {
+        if !core.shard.keyspace().users.has_seeded(digest.as_bytes()) {
+            record_user(core, &definition.name, &definition.rules)?;
+            record_config_digest(core, digest)?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces all users with these and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects a change.
+pub(crate) fn replace_all(
+    core: &mut Core,
+    definitions: &[UserDefinition],
+    digest: &str,
+) -> Result<(), CommandError> {
+    let is_defined = |name: &[u8]| definitions.iter().any(|known| *known.name == *name);
+    let deleted: Vec<Box<[u8]>> = core
+        .shard
+        .keyspace()
+        .users
+        .iter()
+        .filter(|(name, _)| !is_defined(name))
+        .map(|(name, _)| name.into())
+        .collect();
+    for name in deleted {
+        record_removal(core, &name)?;
+    }
+    for definition in definitions {
+        record_user(core, &definition.name, &definition.rules)?;
+    }
+    if !is_defined(DEFAULT_USER) {
+        // As in Redis, a file without a default user gives it all permissions and no password.
+        record_user(core, DEFAULT_USER, b"on nopass ~* &* +@all")?;
+    }
+    record_config_digest(core, digest)
+}
+
+/// Replaces a user's rules and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
+    let words = split_rules(rules);
+    let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
+    command.extend(words.iter().map(Vec::as_slice));
+    run::record(core, &command).map(|_| ())
+}
+
+/// Deletes a user and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
+    run::record(core, &[b"ACL", b"DELUSER", name]).map(|_| ())
+}
+
+/// Records in the Raft log that the configured users with this digest have been applied.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_config_digest(core: &mut Core, digest: &str) -> Result<(), CommandError> {
+    run::record(core, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
+}

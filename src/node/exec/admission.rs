@@ -1,0 +1,165 @@
+//! The checks that a command must pass before it runs or is queued. They are made in Redis's
+//! order, so that a command with several faults gets the same error as there.
+
+use holdfast_engine::CommandError;
+use holdfast_engine::command::Flags;
+
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::{NO_COMMAND, Needs, Session};
+use crate::node::clients::acl;
+use crate::node::core::Core;
+use crate::node::tasks::eviction::{self, Headroom};
+use crate::node::topology;
+use crate::shard::loading;
+use crate::shard::replication::Phase;
+
+/// Looks a command up and checks it.
+///
+/// # Errors
+/// The reason why the command cannot run.
+pub(super) fn admit<'r>(
+    core: &mut Core,
+    session: &mut Session,
+    registry: &'r Registry,
+    arguments: &[&[u8]],
+) -> Result<&'r Registered, Refusal> {
+    let found = match registry.find(arguments) {
+        Found::Command(command) => Ok(command),
+        Found::UnknownCommand => Err(Refusal::unknown_command(arguments)),
+        Found::UnknownSubcommand(container) => {
+            Err(Refusal::unknown_subcommand(container.spec.name, arguments))
+        }
+    };
+    let command = found.inspect_err(|_| session.last_command = NO_COMMAND)?;
+    // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
+    session.last_command = command.full_name;
+    check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))?;
+    Ok(command)
+}
+
+fn check(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Refusal> {
+    if !command.spec.arity.accepts(arguments.len()) {
+        return Err(Refusal::Arity(command.full_name));
+    }
+    check_permissions(core, session, command, arguments)?;
+    // A forwarded transaction's commands were admitted one by one when its client queued them.
+    let was_admitted = session.is_forwarded()
+        && session.transaction.is_some()
+        && !command.has(Flags::RUNS_TRANSACTION);
+    if !was_admitted {
+        check_node_state(core, session, command)?;
+    }
+    check_phase(core, command)?;
+    check_session_mode(session, command)
+}
+
+#[inline]
+fn check_permissions(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Refusal> {
+    if !session.is_known() && !command.has(Flags::NO_AUTH) {
+        // While the users are still being loaded, it is unknown whether a password is needed.
+        return Err(if core.clients.users().is_loading {
+            Refusal::Loading
+        } else {
+            Refusal::NotAuthenticated
+        });
+    }
+    if command.has(Flags::PROTECTED) && !core.config.debug_command.allows(&session.stream) {
+        return Err(Refusal::protected(command.spec.name));
+    }
+    if let Err(denied) = session.user.check(command, arguments)
+        && !(session.is_forwarded() && command.has(Flags::SENT_BY_FOLLOWER))
+    {
+        acl::log_denial(core, session, command, arguments, denied);
+        return Err(Refusal::Denied(denied.text(command)));
+    }
+    Ok(())
+}
+
+/// Checks that the node is in a state to run the command, whatever its arguments are.
+///
+/// # Errors
+/// The node is out of memory, read-only, loading, or busy with a script.
+pub(crate) fn check_node_state(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+) -> Result<(), Refusal> {
+    // As in Redis, any command may trigger eviction.
+    let headroom = eviction::make_room(core);
+    let needs = match &session.transaction {
+        Some(transaction) if command.has(Flags::RUNS_TRANSACTION) => transaction.needs,
+        _ => Needs::of(command),
+    };
+    if needs.memory && headroom == Headroom::Lacking {
+        return Err(Refusal::OutOfMemory);
+    }
+    if needs.writing {
+        topology::check_writable(core).map_err(Refusal::NotWritable)?;
+    }
+    if needs.fresh_data && core.hides_stale_data() {
+        return Err(Refusal::PrimaryDown);
+    }
+    if needs.whole_data && core.transfers.is_loading_import() {
+        return Err(Refusal::Loading);
+    }
+    // Refusing a forwarded SELECT would run the commands behind it on the wrong database.
+    if let Some(kind) = core.execution.scripts().busy_kind()
+        && !command.has(Flags::ALLOW_BUSY)
+        && !(session.is_forwarded() && command.has(Flags::SETS_UP_SESSION))
+    {
+        return Err(Refusal::Busy(CommandError::Busy(kind.name())));
+    }
+    Ok(())
+}
+
+/// Checks that the node's role lets it serve or forward the command.
+fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
+    match core.shard.phase() {
+        Phase::Leading | Phase::Following => Ok(()),
+        Phase::Loading if command.has(Flags::LOADING) => Ok(()),
+        Phase::Loading if !loading::awaits_quorum(&core.shard, &core.config) => {
+            Err(Refusal::Loading)
+        }
+        Phase::Loading if command.has(Flags::LOCAL.with(Flags::FAST)) => Ok(()),
+        Phase::Frozen if command.has(Flags::LOCAL) || command.has(Flags::ALLOW_LEADERLESS) => {
+            Ok(())
+        }
+        Phase::Loading | Phase::Frozen => Err(Refusal::NoLeader),
+    }
+}
+
+/// Checks the limits on replicas, monitors, subscribers and open transactions.
+#[inline]
+fn check_session_mode(session: &Session, command: &Registered) -> Result<(), Refusal> {
+    let uses_data = || {
+        [Flags::WRITE, Flags::READONLY, Flags::MAY_REPLICATE]
+            .into_iter()
+            .any(|flag| command.has(flag))
+    };
+    if session.replica.is_some() && !command.has(Flags::ALLOW_REPLICA)
+        || session.is_monitor && uses_data()
+    {
+        return Err(Refusal::IsReplica);
+    }
+    if session.is_in_subscriber_mode()
+        && !command.has(Flags::CHANGES_SUBSCRIPTIONS)
+        && !command.has(Flags::ALLOW_SUBSCRIBED)
+    {
+        return Err(Refusal::SubscriberMode(command.full_name));
+    }
+    if session.transaction.is_some() && command.has(Flags::NO_MULTI) {
+        return Err(Refusal::NotInTransaction);
+    }
+    Ok(())
+}

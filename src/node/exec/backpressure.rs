@@ -1,0 +1,106 @@
+//! The reasons why an admitted command has to wait. It stays in its connection's input, and is
+//! dispatched again when the session is woken. Other sessions are served meanwhile.
+
+use holdfast_engine::command::Flags;
+
+use super::{dispatch, inspect};
+use crate::client::keys;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::clients::pause;
+use crate::node::core::Core;
+use crate::node::tasks::eviction::Headroom;
+use crate::node::tasks::expiry;
+
+/// Whether the command must wait before it is forwarded, queued or executed.
+#[inline]
+pub(super) fn holds_before_routing(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    if pause::holds(core, session, command, arguments)
+        || migration_holds(core, session, command, arguments)
+    {
+        return true;
+    }
+    let is_held = lacks_capacity(core, session, command, arguments);
+    if is_held {
+        core.clients.park(session.id);
+    }
+    is_held
+}
+
+/// Whether the command must wait before it is executed on this node.
+#[inline]
+pub(super) fn holds_before_execution(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    // A command that cannot run twice must not start without the lease.
+    if !command.has(Flags::LOCAL)
+        && !dispatch::is_repeatable(&core.shard, command)
+        && core.shard.replication().awaits_lease()
+    {
+        core.clients.park(session.id);
+        return true;
+    }
+    expiry::holds(core, session, command, arguments)
+}
+
+/// Whether the command may change a key that MIGRATE is sending.
+fn migration_holds(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    let migrations = core.transfers.migrations();
+    if migrations.is_idle() {
+        return false;
+    }
+    let may_change = |command: &Registered, arguments: &[&[u8]]| {
+        inspect::writes_or_publishes(core, command, arguments)
+            && keys::accesses(command, arguments)
+                .into_iter()
+                .filter_map(|(at, _)| arguments.get(at))
+                .any(|key| migrations.has(key))
+    };
+    let is_held = inspect::any_about_to_run(
+        core.execution.registry(),
+        session,
+        command,
+        arguments,
+        may_change,
+    );
+    if is_held {
+        core.transfers.migrations_mut().add_waiting(session.id);
+    }
+    is_held
+}
+
+/// Whether a leadership transfer, eviction, or the limit on uncommitted effects holds the command.
+fn lacks_capacity(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    let leadership = core.shard.leadership();
+    if leadership.holds_commands() && !command.has(Flags::LOCAL) {
+        return true;
+    }
+    if core.process.eviction().headroom() == Headroom::Coming
+        && inspect::may_use_memory(core, session, command, arguments)
+    {
+        return true;
+    }
+    // As in Redis, writes wait during the whole of a FAILOVER.
+    let holds_writes = core.shard.replication().is_full() || leadership.is_transferring();
+    holds_writes
+        && (command.has(Flags::RUNS_TRANSACTION)
+            || session.transaction.is_none() && inspect::may_write(core, command, arguments))
+}

@@ -1,0 +1,239 @@
+//! Runs a command's handler, and records the call for MONITOR and the statistics. Dispatch, EXEC,
+//! scripts and unblocked commands all execute through here.
+
+use std::time::Instant;
+
+use holdfast_engine::command::{Flags, UnnamedKeys};
+use holdfast_engine::{Args, Caller, CommandError};
+
+use super::blocking;
+use crate::client::forwarding::report::How;
+use crate::client::registry::{HandlerIndex, Registered, Run};
+use crate::client::replicas::Grouping;
+use crate::client::session::{ReplyMode, Session};
+use crate::node::clients::{monitor, push, tracking};
+use crate::node::core::Core;
+use crate::platform::latency::Event;
+
+/// The result of one attempt to execute a command.
+#[derive(Debug)]
+pub(crate) struct Executed {
+    /// The batch that the reply depends on.
+    pub(crate) required_seq: u64,
+    /// How long the attempt took.
+    pub(crate) nanos: u64,
+    /// The error that it replied with.
+    pub(crate) error: Option<CommandError>,
+}
+
+/// Executes and records a command. Returns the batch that its reply depends on.
+pub(crate) fn call(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    caller: Caller,
+) -> u64 {
+    let executed = execute(core, session, command, arguments, caller);
+    record(core, session, command, arguments, &executed);
+    executed.required_seq
+}
+
+/// Executes a command that is not part of a transaction or a script.
+#[inline]
+pub(super) fn execute_top_level(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Executed {
+    let caller = Caller {
+        may_block: true,
+        no_touch: session.no_touch,
+        ..Caller::default()
+    };
+    core.clients
+        .replicas_mut()
+        .set_grouping(if command.has(Flags::READONLY) {
+            Grouping::Separate
+        } else {
+            Grouping::Atomic
+        });
+    // A server command is not muted: it may turn replies on, or push a message.
+    let is_muted = matches!(session.reply_mode, ReplyMode::Off | ReplyMode::Skip)
+        && matches!(command.run, Run::Engine(_));
+    let muted = is_muted.then(|| session.out.reply.mute());
+    let executed = execute(core, session, command, arguments, caller);
+    if let Some(muted) = muted {
+        session.out.reply.unmute(&muted);
+    }
+    executed
+}
+
+/// Runs a command's handler without recording the call: a command may need several attempts, but
+/// counts once.
+pub(crate) fn execute(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    caller: Caller,
+) -> Executed {
+    let began = core.execution.command_began();
+    let is_in_atomic_block = !caller.may_block;
+    if is_in_atomic_block {
+        core.execution.open_atomic_block();
+    }
+    let (required_seq, error) = match command.run {
+        Run::Engine(handler) => {
+            let caller = Caller {
+                is_confined: is_confined(core, session, command, arguments),
+                ..caller
+            };
+            let outcome = core.shard.engine().execute(
+                handler,
+                arguments,
+                command.name_words,
+                session.database,
+                caller,
+                &mut session.out.reply,
+            );
+            if let Some(block) = outcome.block {
+                blocking::block(&mut core.shard, session, *block, arguments);
+            }
+            (outcome.need, outcome.error)
+        }
+        Run::Server(index) => {
+            session.may_block = caller.may_block;
+            run_server_handler(core, session, index, command, arguments)
+        }
+    };
+    if is_in_atomic_block && !core.shard.keyspace().notices.is_empty() {
+        // These precede whatever the next command of the block publishes.
+        push::publish_notifications(core);
+    }
+    if core.shard.keyspace().changed.any() {
+        tracking::note_changed_keys(core, Some(session.id));
+    }
+    if let Some(options) = &session.tracking {
+        tracking::remember_read(core, session, options, command, arguments);
+    }
+    let ended = Instant::now();
+    core.execution.start_timing(ended);
+    let nanos = ended.saturating_duration_since(began).as_nanos();
+    Executed {
+        required_seq,
+        nanos: u64::try_from(nanos).unwrap_or(u64::MAX),
+        error,
+    }
+}
+
+fn run_server_handler(
+    core: &mut Core,
+    session: &mut Session,
+    index: HandlerIndex,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> (u64, Option<CommandError>) {
+    // MONITOR shows a script before the commands that it calls, and also if it fails to start.
+    if command.has(Flags::RUNS_SCRIPT) && !core.clients.monitors().is_empty() {
+        monitor::show(core, session, arguments);
+    }
+    session.need = 0;
+    let reply_start = session.out.reply.len();
+    let mut args = Args::new(arguments, command.name_words);
+    let handler = core.execution.handler(index);
+    let nesting = core.execution.enter_command();
+    let result = handler(core, session, &mut args);
+    core.execution.leave_command(nesting);
+    if let Err(error) = &result {
+        session.out.reply.truncate(reply_start);
+        session.out.reply.error(error.to_string());
+    }
+    let observed_seq = core.shard.keyspace().observed.take_need();
+    (
+        std::mem::take(&mut session.need).max(observed_seq),
+        result.err(),
+    )
+}
+
+/// Shows an executed command to monitors and adds it to the statistics. A command that has blocked
+/// is added when its wait ends.
+#[inline]
+pub(super) fn record(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    executed: &Executed,
+) {
+    // After the execution, so that the line is held until the command's effects commit.
+    if !core.clients.monitors().is_empty() {
+        monitor::feed(core, session, command, arguments);
+    }
+    if session.blocked.as_ref().is_some_and(|wait| !wait.is_work) {
+        session.blocked_call.nanos = executed.nanos;
+        return;
+    }
+    let error = executed.error.as_ref();
+    let how = How {
+        in_script: session.is_script,
+        failed: error.is_some(),
+        ..How::default()
+    };
+    let error = error.and_then(|error| core.process.stats_mut().count_error_of(error));
+    count(core, session, command, arguments, executed.nanos, how);
+    if let Some(passed) = &session.passed {
+        passed.note_run(command, executed.nanos, how, &error.unwrap_or_default());
+    }
+}
+
+/// Counts a call, whether it ran here or on the leader for a client of this node.
+pub(crate) fn count(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    nanos: u64,
+    how: How,
+) {
+    let micros = nanos / 1000;
+    let calls = &command.calls;
+    if core.config.latency_tracking {
+        calls.durations.note(nanos);
+    }
+    let event = if command.has(Flags::FAST) {
+        Event::FastCommand
+    } else {
+        Event::Command
+    };
+    let threshold_ms = core.config.latency_threshold_ms;
+    core.process.latency_mut().note(event, micros, threshold_ms);
+    calls.count.set(calls.count.get() + 1);
+    calls.micros.set(calls.micros.get() + micros);
+    if how.failed {
+        calls.failed.set(calls.failed.get() + 1);
+    }
+    core.process
+        .stats_mut()
+        .record_command(command, micros, arguments, session);
+}
+
+/// Whether the user lacks permission for a key that the command may use without naming it.
+fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
+    if session.user.is_unrestricted() {
+        return false;
+    }
+    match command.spec.unnamed_keys {
+        UnnamedKeys::None => false,
+        UnnamedKeys::ReadsAny => !session
+            .user
+            .permissions()
+            .reads_all_keys(command, arguments),
+        UnnamedKeys::Linked(find) => {
+            let linked = find(core.shard.keyspace(), session.database, arguments);
+            let permissions = session.user.permissions();
+            !linked.is_empty() && !permissions.allows_linked_keys(command, arguments, &linked)
+        }
+    }
+}

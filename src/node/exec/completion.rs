@@ -1,0 +1,96 @@
+//! The end of a command: its reply is held until the batch that it depends on has committed, and
+//! its side effects are propagated.
+//!
+//! Every path that executes a command ends in [`end_command`], or in [`propagate`] if no client
+//! waits for a reply. Replies leave only through the session's reply queue.
+
+use crate::client::forwarding::frame::Piece;
+use crate::client::session::Session;
+use crate::node::clients::{push, replicas, tracking};
+use crate::node::core::Core;
+use crate::shard::group_commit;
+use crate::shard::replication::Phase;
+
+/// Queues the session's reply behind the commit of batch `required_seq`, and propagates what the
+/// command caused.
+pub(crate) fn end_command(core: &mut Core, session: &mut Session, required_seq: u64) {
+    hold_reply(core, session, required_seq);
+    if core.execution.is_atomic_block_open() {
+        push::end_atomic_block(core, Some(session));
+    }
+    propagate(core);
+    push::deliver_pending(core, session);
+}
+
+#[inline]
+fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
+    let required_seq = match core.shard.phase() {
+        // Any reply reveals what its user may do, so it also depends on the last ACL change.
+        Phase::Leading => required_seq.max(core.shard.keyspace().dirty.need_of_users()),
+        // A follower executes committed entries only.
+        Phase::Following => 0,
+        _ => required_seq,
+    };
+    let committed = core.shard.committed();
+    let is_blocked = session.blocked.is_some();
+    let starts_waiting = match &session.passed {
+        None if is_blocked => session.out.finish_as(Piece::Waits, required_seq, committed),
+        None => session.out.finish(required_seq, committed),
+        Some(passed) => {
+            let kind = if is_blocked {
+                Piece::Waits
+            } else {
+                Piece::Reply
+            };
+            let report = passed.take_report();
+            session
+                .out
+                .finish_reported(&report, kind, required_seq, committed)
+        }
+    };
+    if starts_waiting {
+        core.clients.await_commit(required_seq, session.id);
+    }
+}
+
+/// Passes new effects on to Redis replicas, subscribers, tracking clients and the group commit.
+/// Inside EXEC or a script it does nothing: the enclosing command propagates when it ends.
+pub(crate) fn propagate(core: &mut Core) {
+    if core.execution.is_inside_command() {
+        return;
+    }
+    if core.execution.is_atomic_block_open() {
+        push::end_atomic_block(core, None);
+    }
+    replicas::feed(core);
+    if !core.shard.keyspace().discarded.is_empty() {
+        let discarded = std::mem::take(&mut core.shard.keyspace_mut().discarded);
+        core.process.lazy_free_mut().free(discarded);
+    }
+    if !core.shard.keyspace().notices.is_empty() {
+        push::publish_notifications(core);
+    }
+    if core.shard.keyspace().changed.any() {
+        tracking::note_changed_keys(core, None);
+    }
+    if core.clients.tracking().has_due() {
+        tracking::send_invalidations(core);
+    }
+    if !core.shard.replication().effects.is_empty() {
+        group_commit::on_effects(&mut core.shard);
+    }
+}
+
+/// Sends the replies whose batches have committed, and resumes writers that were parked.
+pub(crate) fn release_committed(core: &mut Core) {
+    let replication = core.shard.replication();
+    if !replication.may_serve() {
+        return;
+    }
+    let traffic = &mut core.process.stats_mut().traffic;
+    core.clients
+        .release_replies(replication.committed(), core.config.held_bytes_max, traffic);
+    if !replication.is_full() {
+        core.clients.wake_parked();
+    }
+}

@@ -1,0 +1,65 @@
+//! What a command line may do, judged before it runs. The answers include the script that it
+//! calls and the commands that EXEC would run.
+
+use holdfast_engine::command::Flags;
+
+use super::scripts;
+use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::Session;
+use crate::node::core::Core;
+
+/// Whether a command may change keys, itself or through a script.
+pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    command.has(Flags::WRITE) || scripts::may_write(core, command, arguments)
+}
+
+/// Whether a command may change keys or publish a message.
+pub(crate) fn writes_or_publishes(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    command.has(Flags::MAY_REPLICATE) || may_write(core, command, arguments)
+}
+
+/// Whether a command may make the data grow.
+pub(crate) fn may_use_memory(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    command.has(Flags::DENY_OOM)
+        || scripts::may_write(core, command, arguments)
+        || command.has(Flags::RUNS_TRANSACTION) && transaction_writes(core, session)
+}
+
+/// Whether a command that the session has queued may write or publish.
+pub(crate) fn transaction_writes(core: &Core, session: &Session) -> bool {
+    any_queued(core.execution.registry(), session, |command, arguments| {
+        writes_or_publishes(core, command, arguments)
+    })
+}
+
+/// Whether `test` holds for a command that this command line is about to run: the command itself,
+/// or for EXEC the queued ones. A command that will only be queued runs nothing.
+pub(crate) fn any_about_to_run(
+    registry: &Registry,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
+) -> bool {
+    match &session.transaction {
+        None => test(command, arguments),
+        Some(_) => command.has(Flags::RUNS_TRANSACTION) && any_queued(registry, session, test),
+    }
+}
+
+fn any_queued(
+    registry: &Registry,
+    session: &Session,
+    mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
+) -> bool {
+    let mut queued = session.transaction.iter().flat_map(|multi| &multi.commands);
+    queued.any(|line| {
+        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        matches!(registry.find(&arguments), Found::Command(command) if test(command, &arguments))
+    })
+}

@@ -1,0 +1,107 @@
+//! [`Execution`]: the commands that this node can run, and the state of the one that is running.
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use holdfast_engine::command::Command;
+use holdfast_engine::{Args, CommandError};
+
+use crate::client::registry::{HandlerIndex, Registry};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::scripts::Scripts;
+
+/// Runs a command that needs more than the keyspace. It writes its reply to the session.
+pub type ServerHandler = fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;
+
+/// The command table, the script engines, and the nesting of the running command.
+#[derive(Debug)]
+pub(crate) struct Execution {
+    registry: Rc<Registry>,
+    /// The handlers of the server's commands, by [`HandlerIndex`].
+    handlers: Vec<ServerHandler>,
+    scripts: Scripts,
+    command_began: Instant,
+    is_inside_command: bool,
+    is_atomic_block_open: bool,
+}
+
+impl Execution {
+    /// Registers the engine's commands and these families of server commands.
+    pub(crate) fn new(families: &[&'static [Command<ServerHandler>]]) -> Self {
+        let (registry, handlers) = Registry::with_server_commands(families);
+        Self {
+            registry: Rc::new(registry),
+            handlers,
+            scripts: Scripts::default(),
+            command_began: Instant::now(),
+            is_inside_command: false,
+            is_atomic_block_open: false,
+        }
+    }
+
+    /// Every command, by name. Clone it to keep a command while the core is borrowed mutably.
+    pub(crate) const fn registry(&self) -> &Rc<Registry> {
+        &self.registry
+    }
+
+    pub(crate) fn handler(&self, index: HandlerIndex) -> ServerHandler {
+        self.handlers[index.get()]
+    }
+
+    /// When the running command began. This is when the previous one ended, so that a command in
+    /// a pipeline costs one clock read.
+    pub(crate) const fn command_began(&self) -> Instant {
+        self.command_began
+    }
+
+    /// Starts the time of the next command. Needed wherever it does not directly follow another.
+    pub(crate) const fn start_timing(&mut self, now: Instant) {
+        self.command_began = now;
+    }
+
+    /// Whether a server command such as EXEC or EVAL is running. The effects of everything that it
+    /// calls are atomic: no batch is sealed, no replica is fed and no key is evicted meanwhile.
+    pub(crate) const fn is_inside_command(&self) -> bool {
+        self.is_inside_command
+    }
+
+    /// Enters a server command. Pass the result to [`Self::leave_command`].
+    pub(crate) const fn enter_command(&mut self) -> Nesting {
+        Nesting {
+            was_inside: std::mem::replace(&mut self.is_inside_command, true),
+        }
+    }
+
+    pub(crate) const fn leave_command(&mut self, nesting: Nesting) {
+        self.is_inside_command = nesting.was_inside;
+    }
+
+    /// Whether a transaction or a script has run a command and has not been completed yet.
+    pub(crate) const fn is_atomic_block_open(&self) -> bool {
+        self.is_atomic_block_open
+    }
+
+    pub(crate) const fn open_atomic_block(&mut self) {
+        self.is_atomic_block_open = true;
+    }
+
+    pub(crate) const fn close_atomic_block(&mut self) {
+        self.is_atomic_block_open = false;
+    }
+
+    pub(crate) const fn scripts(&self) -> &Scripts {
+        &self.scripts
+    }
+
+    pub(crate) const fn scripts_mut(&mut self) -> &mut Scripts {
+        &mut self.scripts
+    }
+}
+
+/// The state to restore when a server command ends.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Nesting {
+    was_inside: bool,
+}

@@ -1,0 +1,141 @@
+//! The leader's side of forwarding: makes a session for each client that a follower introduces.
+
+use std::future::poll_fn;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use holdfast_net::Stream;
+use holdfast_raft::ClientLink;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tracing::{debug, warn};
+
+use crate::client::forwarding::forwarded::Passed;
+use crate::client::forwarding::frame::{Piece, head};
+use crate::client::session::{Session, SessionId};
+use crate::client::sessions::TOO_MANY_CLIENTS;
+use crate::node::clients::connection::Connection;
+use crate::node::core::Shared;
+use crate::shard::replication::Phase;
+
+/// How long a follower may take to close the connection of a refused client.
+const REFUSAL_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// What a node says of a client whose commands it passes on. Never a password: the node has checked it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    id: u64,
+    address: String,
+    user: Vec<u8>,
+    name: Vec<u8>,
+    library: (Vec<u8>, Vec<u8>),
+}
+
+impl Introduction {
+    /// What is said of this session.
+    pub(crate) fn of(session: &Session) -> Bytes {
+        let introduction = Self {
+            id: session.id.0,
+            address: session.address(),
+            user: session.user.name.to_vec(),
+            name: session.name.to_vec(),
+            library: (session.library.0.to_vec(), session.library.1.to_vec()),
+        };
+        serde_json::to_vec(&introduction)
+            .expect("numbers and strings always have a text")
+            .into()
+    }
+}
+
+/// Serves the clients that other nodes pass on.
+pub(crate) async fn welcome_all(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
+    while let Some(link) = links.recv().await {
+        let from = link.from;
+        if let Err(error) = welcome(&shared, link) {
+            warn!(node = from, %error, "a client that was passed on cannot be served");
+        }
+    }
+}
+
+fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
+    let introduction: Introduction = serde_json::from_slice(&link.introduction)?;
+    let stream = Rc::new(Stream::of_peer(link.stream)?);
+    let mut core = shared.borrow_mut();
+    core.process.stats_mut().connections += 1;
+    // A node that does not lead sends the client on. A client that reconnects replaces its earlier session.
+    if core.clients.sessions().len() >= core.config.clients_max
+        && core.shard.phase() == Phase::Leading
+        && !core.clients.sessions().contains(SessionId(introduction.id))
+    {
+        core.process.stats_mut().connections_rejected += 1;
+        tokio::task::spawn_local(tokio::time::timeout(REFUSAL_WAIT_MAX, refuse(stream)));
+        return Ok(());
+    }
+    let id = match core
+        .clients
+        .sessions_mut()
+        .get_mut(SessionId(introduction.id))
+    {
+        None => SessionId(introduction.id),
+        // Its node has lost an earlier connection of the client's, which has not been noticed here yet.
+        Some(earlier) => {
+            earlier.close_now();
+            core.clients.sessions_mut().next_id()
+        }
+    };
+    debug!(
+        node = link.from,
+        id = id.0,
+        "serving a client of another node"
+    );
+    let found = core
+        .clients
+        .users()
+        .named(&introduction.user)
+        .map(Rc::clone);
+    let is_known = found.is_some();
+    let user = found.unwrap_or_else(|| Rc::clone(core.clients.users().default_user()));
+    let mut session = Session::new(id, Rc::clone(&stream), user);
+    // The other node has seen the password; a user that is gone meanwhile may do nothing.
+    session.is_authenticated = is_known;
+    session.name = introduction.name.into();
+    session.library = (introduction.library.0.into(), introduction.library.1.into());
+    session.be_passed(Passed::new(introduction.address));
+    core.clients.sessions_mut().add(session);
+    drop(core);
+    let connection = Connection::with_input(Rc::clone(shared), id, stream, link.early);
+    tokio::task::spawn_local(connection);
+    Ok(())
+}
+
+/// Tells the follower that its client is beyond the leader's `maxclients`.
+///
+/// Input is discarded until the follower closes the connection. Closing with unread input would reset it, and the follower
+/// would report the outcome of the client's write as unknown.
+async fn refuse(stream: Rc<Stream>) -> io::Result<()> {
+    let frame = [
+        &head(Piece::Killed, TOO_MANY_CLIENTS.len()),
+        TOO_MANY_CLIENTS,
+    ]
+    .concat();
+    let mut unsent = frame.as_slice();
+    while !unsent.is_empty() {
+        poll_fn(|context| stream.poll_writable(context)).await?;
+        match stream.try_write(unsent) {
+            Ok(count) => unsent = unsent.get(count..).unwrap_or_default(),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
+    loop {
+        tokio::task::yield_now().await;
+        poll_fn(|context| stream.poll_readable(context)).await?;
+        match stream.try_read(&mut BytesMut::with_capacity(16 << 10)) {
+            Ok(0) => return Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+}

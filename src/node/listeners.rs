@@ -1,0 +1,146 @@
+//! The TCP sockets that the node listens on. CONFIG SET of `port`, `tls-port` or `bind` replaces
+//! them, and `server::accept` accepts connections from them.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use holdfast_config::Config;
+use holdfast_net::Port;
+use holdfast_net::bind::{BindError, listen_on_all};
+use rustix::net::Shutdown;
+use tokio::net::{TcpListener, UnixListener};
+use tokio::sync::mpsc::UnboundedSender;
+use tracing::{info, warn};
+
+/// A socket that clients connect to.
+#[derive(Debug)]
+pub(crate) enum Listener {
+    Tcp(Rc<TcpListener>),
+    Unix(UnixListener),
+    /// For clients that speak TLS.
+    Tls(Rc<TcpListener>),
+}
+
+/// All sockets of one port.
+#[derive(Debug)]
+pub(crate) struct Listeners {
+    pub(crate) port: Port,
+    pub(crate) sockets: Vec<Listener>,
+}
+
+impl Listeners {
+    fn tcp(&self) -> Vec<Rc<TcpListener>> {
+        let tcp = |listener: &Listener| match listener {
+            Listener::Tcp(socket) | Listener::Tls(socket) => Some(Rc::clone(socket)),
+            Listener::Unix(_) => None,
+        };
+        self.sockets.iter().filter_map(tcp).collect()
+    }
+}
+
+/// Where clients can connect now.
+#[derive(Debug)]
+pub(crate) struct Listening {
+    /// To those who accept.
+    changes: UnboundedSender<Listeners>,
+    sockets: BTreeMap<Port, Vec<Rc<TcpListener>>>,
+}
+
+impl Listening {
+    /// No sockets yet. Each set that is added is sent to `changes`, for the task that accepts.
+    pub(crate) const fn new(changes: UnboundedSender<Listeners>) -> Self {
+        Self {
+            changes,
+            sockets: BTreeMap::new(),
+        }
+    }
+
+    /// Listens where `changed` says, if that is not where `now` says. If that fails, nothing has changed.
+    ///
+    /// # Errors
+    /// The option that cannot be followed, and why.
+    pub(crate) fn move_to(
+        &mut self,
+        changed: &Config,
+        now: &Config,
+    ) -> Result<(), (&'static str, BindError)> {
+        let is_moved = |port: &Port| changed.port_number(*port) != now.port_number(*port);
+        // Two sockets cannot listen at one address, be it that the one listens at all addresses.
+        let is_rebound = |port: &Port| !is_moved(port) && changed.bind != now.bind;
+        let ports = [Port::Plain, Port::Tls];
+        let rebound: Vec<_> = ports.into_iter().filter(is_rebound).collect();
+        for socket in self.sockets_of(&rebound) {
+            log_failure(
+                "stop listening",
+                rustix::net::shutdown(socket, Shutdown::Both),
+            );
+        }
+        let listen = |port: Port| {
+            let option = if is_moved(&port) {
+                port.option()
+            } else {
+                "bind"
+            };
+            listen(changed, port).map_err(|error| (option, error))
+        };
+        let elsewhere = ports
+            .into_iter()
+            .filter(|port| is_moved(port) || is_rebound(port));
+        match elsewhere.map(listen).collect::<Result<Vec<_>, _>>() {
+            Ok(listeners) => {
+                listeners.into_iter().for_each(|it| self.accept_at(it));
+                Ok(())
+            }
+            Err(error) => {
+                for socket in self.sockets_of(&rebound) {
+                    let backlog = i32::try_from(now.tcp_backlog).unwrap_or(i32::MAX);
+                    log_failure("listen again", rustix::net::listen(socket, backlog));
+                }
+                Err(error)
+            }
+        }
+    }
+
+    fn sockets_of(&self, ports: &[Port]) -> impl Iterator<Item = &Rc<TcpListener>> {
+        ports
+            .iter()
+            .filter_map(|port| self.sockets.get(port))
+            .flatten()
+    }
+
+    pub(crate) fn accept_at(&mut self, listeners: Listeners) {
+        self.sockets.insert(listeners.port, listeners.tcp());
+        // Whoever accepts is there as long as commands run.
+        drop(self.changes.send(listeners));
+    }
+}
+
+fn log_failure(action: &str, result: rustix::io::Result<()>) {
+    if let Err(error) = result {
+        warn!(%error, "a socket does not {action}");
+    }
+}
+
+/// Listens on the addresses of `bind` at a port.
+pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, BindError> {
+    let number = config.port_number(port);
+    let bound = match number {
+        0 => Vec::new(),
+        _ => listen_on_all(&config.bind, number, config.tcp_backlog)?,
+    };
+    let mut sockets = Vec::new();
+    for socket in bound {
+        let address = format!("port {number}");
+        let socket = TcpListener::from_std(socket);
+        let socket = Rc::new(socket.map_err(|source| BindError { address, source })?);
+        sockets.push(match port {
+            Port::Plain => Listener::Tcp(socket),
+            Port::Tls => Listener::Tls(socket),
+        });
+    }
+    if port == Port::Plain || number != 0 {
+        let with_tls = port == Port::Tls;
+        info!(port = number, with_tls, dir = %config.dir.display(), "listening");
+    }
+    Ok(Listeners { port, sockets })
+}

@@ -1,0 +1,177 @@
+//! [`Process`]: the state that belongs to this process and is not replicated.
+
+use std::time::Instant;
+
+use holdfast_config::{Config, LastSnapshot};
+
+use crate::client::stats::Stats;
+use crate::node::listeners::Listening;
+use crate::node::tasks::eviction::Eviction;
+use crate::node::tasks::expiry::Expiry;
+use crate::node::topology::TopologyCache;
+use crate::platform::latency::LatencyMonitor;
+use crate::platform::lazy_free::Reaper;
+use crate::platform::{allocator, random};
+
+/// Statistics, background work and the life cycle of the process.
+#[derive(Debug)]
+pub(crate) struct Process {
+    /// Forty hexadecimal digits that name this run.
+    run_id: String,
+    /// The memory in use before the first key.
+    startup_bytes: usize,
+    stats: Stats,
+    latency: LatencyMonitor,
+    lazy_free: Reaper,
+    eviction: Eviction,
+    expiry: Expiry,
+    debug: DebugSwitches,
+    topology: TopologyCache,
+    /// The client sockets, once the node listens.
+    listening: Option<Listening>,
+    shutdown: Option<Shutdown>,
+    saves_at_exit: bool,
+    is_draining: bool,
+}
+
+/// Why the process exits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shutdown {
+    /// The exit status.
+    pub exit_code: i32,
+    /// The reason for the last line of the server log.
+    pub reason: String,
+}
+
+/// Background work that the DEBUG command has switched off.
+#[derive(Debug, Default)]
+pub struct DebugSwitches {
+    /// `DEBUG PAUSE-CRON 1`: the cron task does nothing but check the lease.
+    pub cron_is_paused: bool,
+}
+
+impl Process {
+    /// Starts the lazy-free thread and the statistics.
+    pub(crate) fn start(config: &Config) -> Self {
+        Self {
+            run_id: random::random_hex(),
+            lazy_free: Reaper::start(),
+            stats: Stats::new(config),
+            latency: LatencyMonitor::default(),
+            eviction: Eviction::default(),
+            expiry: Expiry::default(),
+            debug: DebugSwitches::default(),
+            topology: TopologyCache::default(),
+            listening: None,
+            shutdown: None,
+            saves_at_exit: false,
+            is_draining: false,
+            startup_bytes: allocator::used_bytes(),
+        }
+    }
+
+    pub(crate) fn run_id(&self) -> &str {
+        &self.run_id
+    }
+
+    pub(crate) const fn startup_bytes(&self) -> usize {
+        self.startup_bytes
+    }
+
+    pub(crate) fn uptime_seconds(&self) -> u64 {
+        Instant::now().duration_since(self.stats.since).as_secs()
+    }
+
+    /// Asks the process to exit. The first request wins.
+    pub(crate) fn request_shutdown(&mut self, exit_code: i32, reason: &str) {
+        self.shutdown.get_or_insert_with(|| Shutdown {
+            exit_code,
+            reason: reason.to_owned(),
+        });
+    }
+
+    /// Asks the process to exit successfully. A final snapshot that fails does not stop it.
+    pub(crate) fn request_clean_shutdown(&mut self, snapshot: LastSnapshot, reason: &str) {
+        self.saves_at_exit = snapshot != LastSnapshot::None;
+        self.request_shutdown(0, reason);
+    }
+
+    /// The request to exit, once there is one.
+    pub(crate) const fn shutdown(&self) -> Option<&Shutdown> {
+        self.shutdown.as_ref()
+    }
+
+    /// Whether a snapshot is to be taken before the process exits.
+    pub(crate) const fn saves_at_exit(&self) -> bool {
+        self.saves_at_exit
+    }
+
+    /// Stops executing commands, so that all executed ones can be answered before the exit.
+    pub(crate) const fn start_draining(&mut self) {
+        self.is_draining = true;
+    }
+
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.is_draining
+    }
+
+    pub(crate) const fn stats(&self) -> &Stats {
+        &self.stats
+    }
+
+    pub(crate) const fn stats_mut(&mut self) -> &mut Stats {
+        &mut self.stats
+    }
+
+    pub(crate) const fn latency(&self) -> &LatencyMonitor {
+        &self.latency
+    }
+
+    pub(crate) const fn latency_mut(&mut self) -> &mut LatencyMonitor {
+        &mut self.latency
+    }
+
+    pub(crate) const fn lazy_free(&self) -> &Reaper {
+        &self.lazy_free
+    }
+
+    pub(crate) const fn lazy_free_mut(&mut self) -> &mut Reaper {
+        &mut self.lazy_free
+    }
+
+    pub(crate) const fn eviction(&self) -> &Eviction {
+        &self.eviction
+    }
+
+    pub(crate) const fn eviction_mut(&mut self) -> &mut Eviction {
+        &mut self.eviction
+    }
+
+    pub(crate) const fn expiry(&self) -> &Expiry {
+        &self.expiry
+    }
+
+    pub(crate) const fn expiry_mut(&mut self) -> &mut Expiry {
+        &mut self.expiry
+    }
+
+    pub(crate) const fn debug(&self) -> &DebugSwitches {
+        &self.debug
+    }
+
+    pub(crate) const fn debug_mut(&mut self) -> &mut DebugSwitches {
+        &mut self.debug
+    }
+
+    pub(crate) const fn listening_mut(&mut self) -> &mut Option<Listening> {
+        &mut self.listening
+    }
+
+    pub(crate) const fn topology(&self) -> &TopologyCache {
+        &self.topology
+    }
+
+    pub(crate) const fn topology_mut(&mut self) -> &mut TopologyCache {
+        &mut self.topology
+    }
+}

@@ -1,0 +1,198 @@
+//! The tasks behind FAILOVER and the RAFT commands: one transfers leadership, the other answers
+//! the sessions that wait for a transfer or a membership change.
+//!
+//! A transfer fails no command. New commands wait, every executed one is committed and answered,
+//! the successor takes over, and the waiting commands are forwarded to it.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::CommandError;
+use holdfast_raft::{Change, ChangeError};
+use holdfast_resp::Reply;
+use tokio::sync::oneshot;
+use tracing::{info, warn};
+
+use super::commit;
+use crate::client::session::SessionId;
+use crate::node::core::{Core, Shared};
+use crate::node::exec::blocking;
+use crate::shard::Shard;
+use crate::shard::leadership::{self, TransferRequest, TransferStage};
+use crate::shard::replication::Phase;
+
+/// How long commands may wait for the earlier ones to commit.
+const DRAIN_MAX: Duration = Duration::from_secs(2);
+/// How long this node waits to learn that it is no longer the leader.
+const STEP_DOWN_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The pause before the voters are asked again when none of them could take over.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+const ABORTED: &str = "the transfer was aborted";
+
+/// Carries out leadership transfers, one at a time, until the process exits.
+pub(crate) async fn run_transfers(shared: Shared) {
+    let mut requests = shared.borrow_mut().shard.leadership_mut().take_requests();
+    while let Some(request) = requests.recv().await {
+        let outcome = transfer(&shared, request).await;
+        match &outcome {
+            Ok(()) => info!("leadership was transferred"),
+            Err(error) => warn!(%error, "the leadership transfer failed"),
+        }
+        let core = &mut *shared.borrow_mut();
+        core.shard.leadership_mut().finish();
+        match request.requester {
+            Some(id) if request.moves_requester && outcome.is_ok() => {
+                blocking::move_to_leader(core, id);
+            }
+            requester => core.shard.leadership().report(requester, outcome),
+        }
+        core.clients.wake_parked_and_forwarding();
+    }
+}
+
+/// Transfers leadership before the process exits, if there is a successor.
+pub(crate) async fn transfer_before_exit(shared: &Shared) {
+    // A FAILOVER may be waiting for a node that never answers.
+    shared.borrow_mut().shard.leadership_mut().abort();
+    poll_until(shared, |shard| !shard.leadership().is_transferring()).await;
+    {
+        let shard = &mut shared.borrow_mut().shard;
+        if shard.phase() != Phase::Leading || shard.replication().successors().is_empty() {
+            return;
+        }
+        // A command that does not commit in time would go unanswered either way.
+        let request = TransferRequest {
+            is_forced: true,
+            ..TransferRequest::default()
+        };
+        leadership::request_transfer(shard, request);
+    }
+    poll_until(shared, |shard| !shard.leadership().is_transferring()).await;
+}
+
+async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), ChangeError> {
+    let began = Instant::now();
+    let to = tokio::select! {
+        prepared = prepare(shared, request, began) => prepared?,
+        () = poll_until(shared, |shard| shard.leadership().is_aborted()) => {
+            return Err(refused(ABORTED));
+        }
+    };
+    advance(shared, TransferStage::Told)?;
+    change(shared, Change::Transfer { to }).await?;
+    // The step-down arrives as an event in log order. Nothing may run here before it.
+    let told = Instant::now();
+    poll_until(shared, |shard| {
+        shard.phase() != Phase::Leading || told.elapsed() >= STEP_DOWN_MAX
+    })
+    .await;
+    info!(to, took = ?began.elapsed(), "another node is the leader");
+    Ok(())
+}
+
+/// The steps that can still be aborted. Returns the successor.
+async fn prepare(
+    shared: &Shared,
+    request: TransferRequest,
+    began: Instant,
+) -> Result<u64, ChangeError> {
+    let to = find_successor(shared, request, began).await?;
+    advance(shared, TransferStage::Draining)?;
+    let drain_max = request.timeout.unwrap_or(began.elapsed() + DRAIN_MAX);
+    while !drain(&mut shared.borrow_mut()) {
+        if began.elapsed() >= drain_max {
+            if request.is_forced {
+                break;
+            }
+            return Err(refused("the pending writes did not commit in time"));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(to)
+}
+
+/// The first voter that could take over now. Only a request with a timeout waits for one.
+async fn find_successor(
+    shared: &Shared,
+    request: TransferRequest,
+    began: Instant,
+) -> Result<u64, ChangeError> {
+    loop {
+        let candidates = match request.to {
+            Some(to) => vec![to],
+            None => shared.borrow().shard.replication().successors(),
+        };
+        let mut failure = refused("no other voter is reachable and has free disk space");
+        for to in candidates {
+            match change(shared, Change::TryTransfer { to }).await {
+                Err(error @ ChangeError::NotReady(..)) => failure = error,
+                tried => return tried.map(|()| to),
+            }
+        }
+        let is_leading = shared.borrow().shard.phase() == Phase::Leading;
+        if !is_leading || began.elapsed() >= request.timeout.unwrap_or_default() {
+            return Err(failure);
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Seals the open batch. Returns whether every executed command is committed and released.
+fn drain(core: &mut Core) -> bool {
+    commit::seal(core);
+    let mut sessions = core.clients.sessions().iter();
+    core.shard.replication().uncommitted_bytes() == 0
+        && !core.execution.scripts().is_busy()
+        && !sessions.any(|session| session.out.is_holding())
+}
+
+fn advance(shared: &Shared, stage: TransferStage) -> Result<(), ChangeError> {
+    let has_advanced = shared.borrow_mut().shard.leadership_mut().advance(stage);
+    has_advanced.then_some(()).ok_or_else(|| refused(ABORTED))
+}
+
+async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
+    let (sender, outcome) = oneshot::channel();
+    let report = move |changed| drop(sender.send(changed));
+    shared.borrow().shard.raft().change(change, report);
+    let outcome = outcome.await;
+    outcome.unwrap_or_else(|_| Err(refused("this node is shutting down")))
+}
+
+async fn poll_until(shared: &Shared, is_done: impl Fn(&Shard) -> bool) {
+    while !is_done(&shared.borrow().shard) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn refused(reason: &str) -> ChangeError {
+    ChangeError::Refused(reason.to_owned())
+}
+
+/// Answers the sessions that wait for a RAFT command, until the process exits.
+pub(crate) async fn run_answers(shared: Shared) {
+    let mut outcomes = shared.borrow_mut().shard.leadership_mut().take_outcomes();
+    while let Some((id, outcome)) = outcomes.recv().await {
+        let core = &mut *shared.borrow_mut();
+        answer(core, id, outcome);
+        core.clients.wake_pending();
+    }
+}
+
+fn answer(core: &mut Core, id: SessionId, outcome: Result<(), ChangeError>) {
+    // CLIENT UNBLOCK may have ended the wait.
+    if !core.clients.sessions().is_blocked_in(id, "raft") {
+        return;
+    }
+    let raft_error = |text: &str| CommandError::Raft(text.into()).to_string();
+    let text = match outcome {
+        Ok(()) => return blocking::unblock_with(core, id, Reply::ok),
+        Err(error @ ChangeError::Unknown) => format!("UNKNOWN {error}"),
+        Err(ChangeError::NotLeader) => raft_error(
+            "this node is no longer the leader; RAFT STATUS shows whether the change was made",
+        ),
+        Err(error) => raft_error(&error.to_string()),
+    };
+    blocking::unblock_with_error(core, id, &text);
+}

@@ -1,0 +1,158 @@
+//! The group commit task: seals the effects of one event-loop iteration into one batch, which is
+//! one log entry and one fsync. `shard::group_commit` holds the policy.
+
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use holdfast_raft::Events;
+
+use super::snapshot;
+use crate::client::session::Session;
+use crate::node::clients::{replicas, tracking};
+use crate::node::core::{Core, Shared};
+use crate::shard::group_commit::{self, IdleStrategy, PollOutcome};
+
+/// How long the first write of a batch waits for others: about the time of one fsync.
+const LINGER_MAX: Duration = Duration::from_micros(500);
+/// An incomplete group of writers is awaited while its writes arrive at most this far apart.
+const WRITER_GAP_MAX: Duration = Duration::from_micros(100);
+/// How long the command thread busy-polls for a commit before it sleeps.
+const BUSY_POLL_MAX: Duration = Duration::from_micros(700);
+/// The length of a timed wait: about two fsyncs of a fast disk. This is also the longest that a
+/// read waits for a disk that hangs.
+const TIMED_WAIT_MAX: Duration = Duration::from_micros(300);
+
+/// Seals batches until the process exits. The first effect of a batch schedules this task behind
+/// all connections that are ready.
+pub(crate) async fn run(shared: Shared) {
+    loop {
+        poll_fn(|context| {
+            let mut core = shared.borrow_mut();
+            if core
+                .shard
+                .group_commit_mut()
+                .register_sealer(context.waker())
+            {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+        linger(&shared).await;
+        seal(&mut shared.borrow_mut());
+    }
+}
+
+/// Seals the open batch and proposes it to Raft.
+pub(crate) fn seal(core: &mut Core) {
+    assert!(
+        !core.execution.is_inside_command(),
+        "a batch is sealed only between commands"
+    );
+    core.shard.group_commit_mut().unschedule();
+    replicas::feed(core);
+    tracking::send_broadcasts(core);
+    core.shard.seal_batch();
+    let waiters_count = core.clients.commit_waiters_count();
+    let commands_total = core.process.stats().commands;
+    group_commit::choose_idle_strategy(&mut core.shard, waiters_count, commands_total);
+    snapshot::start_if_requested(core);
+}
+
+/// Ends a connection's time slice, in which it ran `commands_count` commands.
+pub(crate) fn end_time_slice(core: &mut Core, session: &mut Session, commands_count: usize) {
+    let now = core.execution.command_began();
+    if group_commit::end_time_slice(&mut core.shard, session, commands_count, now) {
+        replicas::feed(core);
+        group_commit::seal_early(&mut core.shard);
+    }
+}
+
+/// Keeps the batch open while each poll of the sockets adds to it.
+async fn linger(shared: &Shared) {
+    let began = Instant::now();
+    let (mut seen_bytes, mut grew) = (0, began);
+    while began.elapsed() < LINGER_MAX {
+        let open_bytes = growable_batch_bytes(&shared.borrow());
+        match open_bytes {
+            Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, Instant::now()),
+            Some(_)
+                if grew.elapsed() < WRITER_GAP_MAX
+                    && group_commit::awaits_writers(&shared.borrow().shard) =>
+            {
+                std::thread::yield_now();
+            }
+            _ => return,
+        }
+        // The runtime polls the sockets before it resumes this task.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// The size of the open batch, if it could be sealed now and some client could still add to it.
+fn growable_batch_bytes(core: &Core) -> Option<usize> {
+    let replication = core.shard.replication();
+    let may_grow = core.clients.commit_waiters_count() < core.clients.sessions().len();
+    (may_grow && replication.may_close()).then(|| replication.effects.bytes())
+}
+
+/// Waits until Raft has events, following the idle strategy of each sealed batch.
+pub(crate) async fn await_events(shared: &Shared, events: &Events) {
+    let idle_begins = shared.borrow().shard.group_commit().idle_begins();
+    let take_strategy = || {
+        shared
+            .borrow_mut()
+            .shard
+            .group_commit_mut()
+            .take_idle_strategy()
+    };
+    // Busy-poll between the two groups of writers. A wake-up would move this thread to the
+    // waker's CPU even when another CPU is idle.
+    let is_double_buffering = shared.borrow().shard.group_commit().is_double_buffering();
+    if is_double_buffering && group_commit::should_busy_poll(&mut shared.borrow_mut().shard) {
+        busy_poll(shared, events).await;
+    }
+    loop {
+        tokio::select! {
+            biased;
+            () = events.ready() => {
+                // The commit may be among the events, so a wait that has not started is dropped.
+                take_strategy();
+                return;
+            }
+            () = idle_begins.notified() => {}
+        }
+        match take_strategy() {
+            Some(IdleStrategy::BusyPoll) => busy_poll(shared, events).await,
+            Some(IdleStrategy::TimedWait) => events.nap(TIMED_WAIT_MAX),
+            None => {}
+        }
+    }
+}
+
+/// Serves the sockets without sleeping until Raft has events, for [`BUSY_POLL_MAX`] at most.
+async fn busy_poll(shared: &Shared, events: &Events) {
+    let began = Instant::now();
+    let outcome = loop {
+        if events.is_ready() {
+            break PollOutcome::Committed;
+        }
+        if began.elapsed() >= BUSY_POLL_MAX {
+            break PollOutcome::TimedOut;
+        }
+        if !is_worth_polling(&shared.borrow()) {
+            return;
+        }
+        std::thread::yield_now();
+        tokio::task::yield_now().await;
+    };
+    let mut core = shared.borrow_mut();
+    core.shard.group_commit_mut().record_busy_poll(outcome);
+}
+
+fn is_worth_polling(core: &Core) -> bool {
+    group_commit::are_few(core.clients.commit_waiters_count())
+        || core.shard.group_commit().is_double_buffering()
+}

@@ -1,0 +1,191 @@
+//! The task that applies Raft's events in log order: commits, elections, rollbacks and snapshots
+//! from the leader. It releases the replies whose batches have committed.
+//!
+//! When this node stops leading, every client with an uncommitted write is told that the outcome
+//! is unknown, and every other client is left in a state that the next leader can continue from.
+
+use holdfast_raft::{Event, Events};
+use tracing::{error, info};
+
+use super::{commit, eviction, load, snapshot};
+use crate::client::Clients;
+use crate::client::session::Closing;
+use crate::node::clients::{acl, pause, replicas, sentinel, tracking};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::scripts::suspended;
+use crate::node::exec::{blocking, completion};
+use crate::node::process::Process;
+use crate::shard::leadership::TransferStage;
+use crate::shard::replication::{Change, Phase, ReplicationError};
+use crate::shard::snapshots::capture;
+use crate::shard::{clock, read_index};
+use crate::storage::snapshot::files::Generation;
+
+/// Loads the snapshot, if there is one, and then applies events until the process exits.
+pub(crate) async fn run(shared: Shared, mut events: Events, generation: Option<Generation>) {
+    if let Some(generation) = generation
+        && !load::at_startup(&shared, generation).await
+    {
+        return;
+    }
+    let mut ready = Vec::new();
+    loop {
+        commit::await_events(&shared, &events).await;
+        events.drain(&mut ready);
+        if let Err(error) = apply_in_order(&shared, &mut ready).await {
+            return fail(&mut shared.borrow_mut().process, &error);
+        }
+    }
+}
+
+/// Exits the process after an error that leaves this node unable to lead or to follow.
+pub(crate) fn fail(process: &mut Process, error: &ReplicationError) {
+    error!(%error, "replication failed; this node must exit");
+    process.request_shutdown(1, "replication failed");
+}
+
+/// Applies the events. A snapshot among them is installed at its position in the sequence.
+async fn apply_in_order(shared: &Shared, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
+    let is_install = |event: &Event| matches!(event, Event::Install { .. });
+    while let Some(at) = events.iter().position(is_install) {
+        let later = events.split_off(at + 1);
+        let install = events.pop();
+        apply(&mut shared.borrow_mut(), events)?;
+        if let Some(Event::Install {
+            position,
+            path,
+            ticket,
+        }) = install
+        {
+            load::from_leader(shared, position.index, path, ticket).await;
+        }
+        *events = later;
+    }
+    apply(&mut shared.borrow_mut(), events)
+}
+
+fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
+    for event in events.drain(..) {
+        let names_leader = matches!(event, Event::LeaderKnown { .. });
+        let change = core.shard.apply(event)?;
+        on_change(core, change)?;
+        if names_leader {
+            on_leader_known(core);
+        }
+    }
+    acl::sync_users(core);
+    read_index::wake_caught_up(&mut core.shard, |id| core.clients.wake(id));
+    completion::release_committed(core);
+    if !core.shard.keyspace().discarded.is_empty() {
+        completion::propagate(core);
+    }
+    replicas::feed(core);
+    if !core.shard.replication().effects.is_empty() {
+        core.shard.group_commit_mut().schedule();
+    }
+    snapshot::start_if_requested(core);
+    Ok(())
+}
+
+/// Fences or resumes this leader according to its lease. Called by the cron task.
+pub(crate) fn check_lease(core: &mut Core) -> Result<(), ReplicationError> {
+    // During a transfer the lease is given up on purpose, and commands wait for the outcome.
+    if core.shard.leadership().stage() == Some(TransferStage::Told) {
+        return Ok(());
+    }
+    match core.shard.check_lease() {
+        None => Ok(()),
+        change => on_change(core, change),
+    }
+}
+
+fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationError> {
+    match change {
+        None | Some(Change::Committed) => capture::fix_position(&mut core.shard),
+        Some(Change::Leading) => start_leading(core),
+        Some(Change::Frozen) => step_down(core)?,
+        Some(Change::RolledBack) => {
+            capture::abort_if_uncommitted(&mut core.shard);
+            suspended::discard(core);
+            fail_held_replies(&mut core.clients);
+        }
+    }
+    Ok(())
+}
+
+fn on_leader_known(core: &mut Core) {
+    if core.shard.replication().leader_now().is_some() {
+        // CLIENT PAUSE does not outlive the leadership in which it was issued.
+        pause::end(core);
+    }
+    core.clients.wake_parked_and_forwarding();
+    sentinel::announce_leader(core);
+}
+
+fn start_leading(core: &mut Core) {
+    core.shard.keyspace_mut().hides_only = core.has_primary();
+    sentinel::announce_leader(core);
+    core.clients.wake_parked_and_forwarding();
+    if clock::start_term(&mut core.shard, core.config.clock_ahead_max).is_err() {
+        core.process
+            .request_shutdown(1, "the system clock is too far ahead of the log");
+    }
+    core.tick();
+    eviction::follow_new_limit(core);
+    let keys = core.shard.keyspace().keys_count();
+    if let Err(error) = acl::record_configured_users(core) {
+        error!(%error, "ALARM: cannot import the users from the configuration");
+    }
+    acl::sync_users(core);
+    completion::propagate(core);
+    info!(keys, "ready to accept commands");
+}
+
+fn step_down(core: &mut Core) -> Result<(), ReplicationError> {
+    // A planned transfer has committed everything, so commands can continue at the next leader.
+    let is_drained =
+        core.shard.leadership().holds_commands() && core.shard.phase() == Phase::Following;
+    if core.execution.scripts().is_busy() {
+        suspended::discard(core);
+        core.shard.discard_open_batch()?;
+    }
+    if is_drained {
+        blocking::move_all_to_leader(core);
+    } else {
+        blocking::fail_all(
+            core,
+            "UNBLOCKED this node is no longer the leader; the command had no effect",
+        );
+    }
+    core.clients.close_replicas();
+    fail_held_replies(&mut core.clients);
+    tracking::invalidate_and_close_all(core);
+    core.clients.wake_paused();
+    // Watches and queued commands belong to this term. EXEC must fail even if this node leads
+    // again by then.
+    core.shard.watches_mut().fail_all();
+    core.transfers.migrations_mut().void_all();
+    if !is_drained {
+        let sessions = core.clients.sessions_mut().iter_mut();
+        for transaction in sessions.filter_map(|session| session.transaction.as_mut()) {
+            transaction.is_broken = true;
+        }
+    }
+    Ok(())
+}
+
+/// Closes every session that holds a reply whose outcome this node will never learn, and every
+/// session that would silently miss the next leader's messages.
+fn fail_held_replies(clients: &mut Clients) {
+    clients.forget_waiters();
+    for session in clients.sessions_mut().iter_mut() {
+        if session.out.is_holding() {
+            session.out.fail_held();
+            session.refuses_input = session.closing == Closing::No;
+            session.closing = Closing::AfterReplies;
+        } else if sentinel::is_subscribed_elsewhere(session) || session.is_monitor {
+            session.closing = Closing::AfterReplies;
+        }
+        session.wake();
+    }
+}

@@ -1,0 +1,99 @@
+//! Loads a snapshot on another thread: this node's own at startup, or one that the leader sent.
+//!
+//! The keyspace is replaced only after the whole file has been read and verified, so a damaged
+//! snapshot never leaves the node with a part of its data.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use holdfast_engine::keyspace::Replacement;
+use holdfast_raft::InstallTicket;
+use tokio::sync::oneshot;
+use tracing::{error, info};
+
+use crate::node::clients::acl;
+use crate::node::core::Shared;
+use crate::node::exec::completion;
+use crate::shard::loading;
+use crate::storage::snapshot::InstallError;
+use crate::storage::snapshot::files::{self, Generation};
+use crate::storage::snapshot::position::Place;
+use crate::storage::snapshot::reader::{self, Occasion};
+
+/// Loads this node's own snapshot. Returns whether startup can continue.
+pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool {
+    let loaded = read(shared, generation.path.clone(), Occasion::Start).await;
+    let core = &mut *shared.borrow_mut();
+    match loaded {
+        Ok((data, position)) => {
+            loading::install(&mut core.shard, data, &position, generation);
+            acl::sync_users(core);
+            true
+        }
+        Err(error) => {
+            core.shard.loading_mut().failure = Some(error);
+            core.process
+                .request_shutdown(1, "the snapshot cannot be read");
+            false
+        }
+    }
+}
+
+/// Replaces all data with a snapshot from the leader, whose log no longer reaches back to this
+/// follower's position.
+pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, ticket: InstallTicket) {
+    loading::restart(&mut shared.borrow_mut().shard);
+    completion::propagate(&mut shared.borrow_mut());
+    let loaded = read(shared, path.clone(), Occasion::Transfer).await;
+    let core = &mut *shared.borrow_mut();
+    let adopted = loaded.and_then(|(data, position)| {
+        if position.position.index != index {
+            return Err(InstallError::Field("hf-position"));
+        }
+        let generation = files::adopt(&core.config.dir, &path, index)?;
+        Ok((data, position, generation))
+    });
+    match adopted {
+        Ok((data, position, generation)) => {
+            loading::install(&mut core.shard, data, &position, generation);
+            acl::sync_users(core);
+            core.shard.replication_mut().end_install();
+            ticket.done(Ok(()));
+        }
+        Err(error) => {
+            const FAILED: &str = "cannot install the snapshot from the leader";
+            let reason = format!("{FAILED}: {error}");
+            error!("{reason}");
+            core.process.request_shutdown(1, FAILED);
+            ticket.done(Err(reason));
+        }
+    }
+}
+
+async fn read(
+    shared: &Shared,
+    path: PathBuf,
+    occasion: Occasion,
+) -> Result<(Replacement, Place), InstallError> {
+    let (sender, receiver) = oneshot::channel();
+    {
+        let shard = &shared.borrow().shard;
+        let (encodings, empty) = (shard.keyspace().encodings, shard.keyspace().replacement());
+        let owner = shard.replication().owner();
+        let progress = Arc::clone(&shard.loading().progress);
+        info!(path = %path.display(), "loading the snapshot");
+        let spawned = std::thread::Builder::new()
+            .name("loader".to_owned())
+            .spawn(move || {
+                let loaded = reader::load(&path, occasion, &encodings, owner, &progress, empty);
+                // Startup may have been abandoned meanwhile.
+                drop(sender.send(loaded));
+            });
+        // If the thread cannot start, the sender is dropped, which is reported below.
+        drop(spawned);
+    }
+    receiver.await.unwrap_or_else(|_| {
+        let failed = std::io::Error::other("cannot run the thread that reads it");
+        Err(InstallError::Io(failed))
+    })
+}

@@ -1,0 +1,196 @@
+//! The tasks that take snapshots: one steps the capture, the other handles the result. The result
+//! answers SAVE, lets SHUTDOWN SAVE exit, and goes to the Redis replicas that wait for it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_config::LastSnapshot;
+use tracing::{error, warn};
+
+use super::eviction;
+use crate::client::replicas;
+use crate::client::session::SessionId;
+use crate::node::clients::replicas::send_snapshot;
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{blocking, completion};
+use crate::shard::replication::Phase;
+use crate::shard::snapshots::capture::{self, Step};
+use crate::shard::snapshots::disk_space::{self, DataSize};
+use crate::shard::snapshots::{self, AfterSave, triggers};
+use crate::storage::snapshot::writer::{Published, SaveError};
+
+/// How long the capture pauses for the writer thread or for a commit.
+const PAUSE: Duration = Duration::from_millis(1);
+
+const SAVE_FAILED: &str = "ERR the snapshot could not be saved, see the server's log";
+const SHUTDOWN_FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
+
+/// Steps each capture until the process exits.
+pub(crate) async fn run_capture(shared: Shared) {
+    let started = shared.borrow().shard.snapshots().started();
+    loop {
+        started.notified().await;
+        loop {
+            let rate_bytes_max = shared.borrow().config.snapshot_rate_bytes_max;
+            let step = capture::step(&mut shared.borrow_mut().shard, rate_bytes_max);
+            match step {
+                Step::Continue => tokio::task::yield_now().await,
+                Step::Pause => tokio::time::sleep(PAUSE).await,
+                Step::Complete => break completion::propagate(&mut shared.borrow_mut()),
+                Step::Stopped => break,
+            }
+        }
+    }
+}
+
+/// Handles the result of each snapshot until the process exits.
+pub(crate) async fn run_results(shared: Shared) {
+    let mut results = shared.borrow_mut().shard.snapshots_mut().take_results();
+    while let Some(result) = results.recv().await {
+        let path = result
+            .as_ref()
+            .map(|published| published.generation.path.clone());
+        let path = path.unwrap_or_default();
+        let receivers = finish(&mut shared.borrow_mut(), result);
+        for id in receivers {
+            tokio::task::spawn_local(send_snapshot(Rc::clone(&shared), id, path.clone()));
+        }
+    }
+}
+
+/// Reserves disk space for the next snapshot, and requests one if it is due. Called by the cron task.
+pub(crate) fn plan(core: &mut Core) {
+    let data = data_size(core);
+    disk_space::reserve(&mut core.shard, &core.config.dir, data);
+    triggers::request_if_due(&mut core.shard, &core.config);
+}
+
+/// Starts a requested snapshot if the keyspace is at a batch boundary.
+pub(crate) fn start_if_requested(core: &mut Core) {
+    if !capture::can_start(&core.shard) {
+        return;
+    }
+    // Backups copy the dump file, and must not get half of an import.
+    let dump_file = if core.transfers.is_loading_import() {
+        String::new()
+    } else {
+        core.config.dump_file.clone()
+    };
+    let data = data_size(core);
+    match capture::start(&mut core.shard, &core.config, dump_file, data) {
+        Ok(()) => replicas::on_snapshot_started(
+            &mut core.clients,
+            core.process.run_id(),
+            core.shard.committed(),
+        ),
+        Err(source) => {
+            let error = SaveError::Io {
+                action: "start the thread that writes a snapshot into",
+                path: core.config.dir.clone(),
+                source,
+            };
+            finish(core, Err(error));
+        }
+    }
+}
+
+fn data_size(core: &Core) -> DataSize {
+    DataSize {
+        memory_bytes: eviction::counted_bytes(&core.shard) as u64,
+        keys_count: core.shard.keyspace().keys_count(),
+    }
+}
+
+/// Ends the snapshot in progress. Returns the replicas to send it to.
+fn finish(core: &mut Core, result: Result<Published, SaveError>) -> Vec<SessionId> {
+    let is_saved = result.is_ok();
+    let waiting = snapshots::finish(&mut core.shard, &core.config, result);
+    let receivers = if is_saved {
+        waiting
+            .into_iter()
+            .for_each(|after| after_success(core, after));
+        replicas::on_snapshot_saved(&mut core.clients)
+    } else {
+        waiting
+            .into_iter()
+            .for_each(|after| after_failure(core, after));
+        replicas::on_snapshot_failed(&mut core.clients);
+        Vec::new()
+    };
+    core.clients.wake_pending();
+    snapshots::request_scheduled(&mut core.shard);
+    receivers
+}
+
+fn after_success(core: &mut Core, after: AfterSave) {
+    match after {
+        AfterSave::Answer(id) => answer(core, id, Ok(())),
+        // A second signal or a SHUTDOWN NOSAVE came first.
+        AfterSave::Shutdown(_) if core.process.shutdown().is_some() => {}
+        AfterSave::Shutdown(_) => {
+            // Clients were served during the snapshot, so it may be out of date already.
+            let changes_saved = core.shard.snapshots().facts.changes_saved;
+            let another = if core.shard.keyspace().changes_count == changes_saved {
+                LastSnapshot::None
+            } else {
+                LastSnapshot::Tried
+            };
+            core.process.request_clean_shutdown(another, "SHUTDOWN");
+        }
+    }
+}
+
+fn after_failure(core: &mut Core, after: AfterSave) {
+    match after {
+        AfterSave::Answer(id) => answer(core, id, Err(SAVE_FAILED)),
+        AfterSave::Shutdown(Some(id)) => answer(core, id, Err(SHUTDOWN_FAILED)),
+        AfterSave::Shutdown(None) => {
+            error!("not exiting, because the final snapshot failed; SHUTDOWN exits without one");
+        }
+    }
+}
+
+fn answer(core: &mut Core, id: SessionId, result: Result<(), &str>) {
+    // CLIENT UNBLOCK may have ended the wait, and the session may now wait for something else.
+    let sessions = core.clients.sessions();
+    if sessions.is_blocked_in(id, "save") || sessions.is_blocked_in(id, "shutdown") {
+        blocking::unblock_with(core, id, |reply| match result {
+            Ok(()) => reply.ok(),
+            Err(text) => reply.error(text),
+        });
+    }
+}
+
+/// Whether a shutdown with this setting keeps serving clients until it has a snapshot.
+pub(crate) fn must_precede_shutdown(core: &Core, snapshot: LastSnapshot) -> bool {
+    snapshot == LastSnapshot::Required
+        && core.shard.replication().can_save()
+        && !core.transfers.is_loading_import()
+}
+
+/// Cancels a shutdown that waits for a snapshot (SHUTDOWN ABORT). The snapshot continues.
+pub(crate) fn abort_shutdown(core: &mut Core) {
+    warn!("the shutdown was aborted");
+    for id in core.shard.snapshots_mut().cancel_shutdowns() {
+        answer(core, id, Err(SHUTDOWN_FAILED));
+    }
+}
+
+/// Exits without the snapshot of a SHUTDOWN SAVE if it needs a quorum, which may stay away for
+/// long. Called by the cron task.
+pub(crate) fn shut_down_if_isolated(core: &mut Core) {
+    let (replication, snapshots) = (core.shard.replication(), core.shard.snapshots());
+    let is_isolated = match replication.phase() {
+        Phase::Frozen => true,
+        Phase::Following => {
+            snapshots.is_requested()
+                && replication.leader_now().is_none()
+                && !replication.is_at_boundary()
+        }
+        Phase::Leading | Phase::Loading => false,
+    };
+    if snapshots.delays_shutdown() && is_isolated {
+        core.process
+            .request_shutdown(0, "SHUTDOWN without a snapshot, because there is no quorum");
+    }
+}

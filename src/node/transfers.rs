@@ -1,0 +1,67 @@
+//! [`Transfers`]: the state of data that moves between this node and files or other servers.
+//! Dispatch and the background tasks consult it, and the `transfer` module does the work.
+//!
+//! - `jobs`: HOLDFAST IMPORT and HOLDFAST EXPORT.
+//! - `primary`: REPLICAOF.
+//! - `migrations`: MIGRATE.
+
+pub mod jobs;
+pub mod migrations;
+pub(crate) mod primary;
+
+use jobs::Jobs;
+use migrations::Migrations;
+use primary::Primary;
+
+/// Imports, exports, the link to a primary, and keys in migration.
+#[derive(Debug, Default)]
+pub(crate) struct Transfers {
+    jobs: Jobs,
+    primary: Primary,
+    migrations: Migrations,
+    is_loading_import: bool,
+}
+
+impl Transfers {
+    /// Whether an import is replacing all data. Nothing is served until it has finished.
+    pub(crate) const fn is_loading_import(&self) -> bool {
+        self.is_loading_import
+    }
+
+    pub(crate) const fn start_loading_import(&mut self) {
+        self.is_loading_import = true;
+    }
+
+    pub(crate) const fn finish_loading_import(&mut self) {
+        self.is_loading_import = false;
+    }
+
+    /// Whether HOLDFAST IMPORT is running, beside the clients' commands.
+    pub(crate) const fn is_import_running(&self) -> bool {
+        self.jobs.is_importing()
+    }
+
+    pub(crate) const fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    pub(crate) const fn jobs_mut(&mut self) -> &mut Jobs {
+        &mut self.jobs
+    }
+
+    pub(crate) const fn primary(&self) -> &Primary {
+        &self.primary
+    }
+
+    pub(crate) const fn primary_mut(&mut self) -> &mut Primary {
+        &mut self.primary
+    }
+
+    pub(crate) const fn migrations(&self) -> &Migrations {
+        &self.migrations
+    }
+
+    pub(crate) const fn migrations_mut(&mut self) -> &mut Migrations {
+        &mut self.migrations
+    }
+}

@@ -1,0 +1,14 @@
+//! Random numbers from the operating system, for identifiers and hash seeds.
+
+/// A random number from the operating system.
+pub fn random_u64() -> u64 {
+    use std::hash::{BuildHasher, Hasher};
+    // The standard library seeds each of these from the operating system's source.
+    std::hash::RandomState::new().build_hasher().finish()
+}
+
+/// Forty random hexadecimal digits: Redis's form of ids.
+pub fn random_hex() -> String {
+    let digits: String = (0..3).map(|_| format!("{:016x}", random_u64())).collect();
+    digits.chars().take(40).collect()
+}

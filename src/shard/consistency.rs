@@ -1,0 +1,46 @@
+//! The consistency check. After writes, the leader logs the digest of a few hash slots once a
+//! second. A node that replays the entry and computes another digest has diverged, and exits.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::comparison::{self, Cursor};
+
+use crate::shard::Shard;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The progress of the check through the keyspace.
+#[derive(Debug)]
+pub struct ConsistencyCheck {
+    /// When the last digest was logged.
+    pub at: Instant,
+    /// The batch that holds it.
+    pub batch: u64,
+    /// Where the next digest starts.
+    pub cursor: Cursor,
+}
+
+impl Default for ConsistencyCheck {
+    fn default() -> Self {
+        Self {
+            at: Instant::now(),
+            batch: 0,
+            cursor: Cursor::default(),
+        }
+    }
+}
+
+/// Adds the next digest to the open batch if one is due. Returns whether it did.
+pub(crate) fn log_digest_if_due(shard: &mut Shard) -> bool {
+    let check = &mut shard.consistency;
+    let is_unchanged = shard.replication.executed(&shard.keyspace) == check.batch;
+    let effects = &mut shard.replication.effects;
+    if check.at.elapsed() < INTERVAL || is_unchanged || !effects.is_empty() {
+        return false;
+    }
+    check.at = Instant::now();
+    check.batch = shard.keyspace.dirty.filling();
+    comparison::log_step(&shard.keyspace, &mut check.cursor, effects);
+    effects.skip_unit(); // Redis replicas do not know this command.
+    true
+}

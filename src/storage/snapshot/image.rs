@@ -1,0 +1,63 @@
+//! Whole keyspaces as RDB images that are written and read in one step, for DEBUG RELOAD.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+use holdfast_engine::keyspace::Replacement;
+use holdfast_engine::{Keyspace, digest};
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::Compression;
+
+use super::{InstallError, files};
+
+/// Writes an image of the data to memory, reads it back, and installs it if it is equal; returns the image.
+///
+/// # Errors
+/// What came back is not what was written; the data are as they were.
+pub fn round_trip(
+    keyspace: &mut Keyspace,
+    compression: Compression,
+) -> Result<Vec<u8>, InstallError> {
+    let bytes = crate::storage::snapshot::write(keyspace, Vec::new(), compression)
+        .map_err(|source| FormatError::Io { at: 0, source })?;
+    let mut replacement = keyspace.replacement();
+    let size = bytes.len() as u64;
+    crate::storage::snapshot::read(
+        bytes.as_slice(),
+        Some(size),
+        &keyspace.encodings,
+        &mut replacement,
+    )?;
+    let (expected, found) = (digest::of_keyspace(keyspace), replacement.digest());
+    if expected != found {
+        return Err(InstallError::Differs {
+            expected: expected.to_string(),
+            found: found.to_string(),
+        });
+    }
+    keyspace.install(replacement);
+    Ok(bytes)
+}
+
+/// Leaves an image where DEBUG RELOAD NOSAVE finds it.
+///
+/// # Errors
+/// It cannot be written.
+pub fn keep(dir: &Path, name: &str, image: &[u8]) -> Result<(), InstallError> {
+    let kept = files::write_image(dir, name, image);
+    kept.map_err(|source| FormatError::Io { at: 0, source }.into())
+}
+
+/// Reads a file into a replacement that nobody sees.
+///
+/// # Errors
+/// The file cannot be read, or is damaged.
+pub fn open(keyspace: &Keyspace, path: &Path) -> Result<Replacement, InstallError> {
+    let file = File::open(path).map_err(|source| FormatError::Io { at: 0, source })?;
+    let size = file.metadata().ok().map(|metadata| metadata.len());
+    let mut replacement = keyspace.replacement();
+    let stream = BufReader::with_capacity(1 << 16, file);
+    crate::storage::snapshot::read(stream, size, &keyspace.encodings, &mut replacement)?;
+    Ok(replacement)
+}
