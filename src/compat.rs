@@ -3,6 +3,8 @@
 
 pub use holdfast_net::{self as net, tls};
 
+pub use crate::platform::version::REDIS_VERSION;
+
 pub mod config {
     pub use holdfast_config::{LagLimits as Laggards, StartupFlags as ForThisStart, *};
 
@@ -99,7 +101,7 @@ pub mod migration {
 }
 
 pub mod outgoing {
-    pub use crate::client::reply_queue::Outgoing;
+    pub use crate::client::reply_queue::ReplyQueue as Outgoing;
 }
 
 pub mod output_limits {
@@ -115,7 +117,7 @@ pub mod rates {
 }
 
 pub mod reaper {
-    pub use crate::platform::lazy_free::Reaper;
+    pub use crate::platform::lazy_free::LazyFree as Reaper;
 }
 
 pub mod registry {
@@ -140,8 +142,8 @@ pub mod sensitive {
 
 pub mod session {
     pub use crate::client::session::{
-        Blocked, Closing, Needs, OwnedCommand, Reads, ReplyMode, Session, SessionId, Subscriptions,
-        Transaction, Watched,
+        Blocked, Closing, OwnedCommand, Reads, ReplyMode, Requirements as Needs, Session,
+        SessionId, Subscriptions, Transaction, Watched,
     };
 }
 
@@ -168,7 +170,7 @@ pub mod snapshot {
     }
 
     pub mod place {
-        pub use crate::storage::snapshot::position::{Place, Sum};
+        pub use crate::storage::snapshot::position::{LogPosition as Place, Sum};
     }
 
     pub mod reading {

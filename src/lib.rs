@@ -32,6 +32,3 @@ mod compat;
 
 #[doc(hidden)]
 pub use compat::*;
-
-/// The Redis version that clients are told, and whose behaviour they find here.
-pub const REDIS_VERSION: &str = "7.0.15";

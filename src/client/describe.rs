@@ -73,8 +73,8 @@ pub(crate) fn describe(session: &Session) -> String {
 pub(crate) fn redirection(session: &Session) -> i64 {
     match &session.tracking {
         None => -1,
-        Some(cacher) => {
-            let id = cacher.redirect.map_or(0, |id| id.0);
+        Some(options) => {
+            let id = options.redirect.map_or(0, |id| id.0);
             i64::try_from(id).unwrap_or(i64::MAX)
         }
     }
@@ -107,7 +107,10 @@ fn names_bytes(session: &Session) -> usize {
     let names = heard.channels.iter();
     let names = names.chain(&heard.patterns).chain(&heard.shard_channels);
     let names = names.chain(session.watched.iter().map(|watched| &watched.key));
-    let prefixes = session.tracking.iter().flat_map(|cacher| cacher.prefixes());
+    let prefixes = session
+        .tracking
+        .iter()
+        .flat_map(|options| options.prefixes());
     names
         .chain(prefixes)
         .map(|name| name.len() + NAME_BYTES)
@@ -115,7 +118,7 @@ fn names_bytes(session: &Session) -> usize {
 }
 
 fn flags(session: &Session) -> String {
-    let cacher = session.tracking.as_ref();
+    let options = session.tracking.as_ref();
     let is_unix = matches!(*session.stream, Stream::Unix(_));
     let upstream = session.upstream.as_deref();
     let is_blocked = session.blocked.is_some() || upstream.is_some_and(Upstream::waits);
@@ -125,9 +128,9 @@ fn flags(session: &Session) -> String {
         (!session.subscriptions.is_empty(), 'P'),
         (session.transaction.is_some(), 'x'),
         (is_blocked, 'b'),
-        (cacher.is_some(), 't'),
-        (cacher.is_some_and(|cacher| cacher.is_broken.get()), 'R'),
-        (cacher.is_some_and(|cacher| cacher.is_broadcast()), 'B'),
+        (options.is_some(), 't'),
+        (options.is_some_and(|options| options.is_broken.get()), 'R'),
+        (options.is_some_and(|options| options.is_broadcast()), 'B'),
         (session.closing == Closing::AfterReplies, 'c'),
         (session.closing == Closing::Now, 'A'),
         (is_unix, 'U'),

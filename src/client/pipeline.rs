@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
 
 /// Whole commands at the front of a connection's input.
-pub(crate) struct Ahead<'a> {
+pub(crate) struct Pipeline<'a> {
     arguments: SmallVec<[&'a [u8]; ARGUMENTS_INLINE]>,
     commands: SmallVec<[Bounds; KEYS_WARMED_AT_ONCE]>,
 }
@@ -35,7 +35,7 @@ pub(crate) enum Rest {
     Malformed(ProtocolError),
 }
 
-impl<'a> Ahead<'a> {
+impl<'a> Pipeline<'a> {
     /// Parses up to `count_max` commands. The parser is left at a command that is not complete.
     pub(crate) fn parse(
         parser: &mut CommandParser,
@@ -135,7 +135,7 @@ mod tests {
 
     fn parsed(input: &[u8], count_max: usize) -> (Vec<(usize, usize)>, Rest) {
         let mut parser = CommandParser::new();
-        let (ahead, rest) = Ahead::parse(&mut parser, input, &Limits::default(), count_max);
+        let (ahead, rest) = Pipeline::parse(&mut parser, input, &Limits::default(), count_max);
         let found = ahead.iter().map(|(arguments, end)| (arguments.len(), end));
         (found.collect(), rest)
     }

@@ -17,7 +17,7 @@ use holdfast_resp::encode_command;
 use tracing::{info, warn};
 
 use crate::client::Clients;
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::{Session, SessionId};
 use crate::platform::allocator::{self, Exemption};
 use encode::{encode_unit, select};
@@ -180,7 +180,7 @@ pub(crate) fn on_snapshot_started(clients: &mut Clients, run_id: &str, committed
         if replica.handshake == SyncCommand::Psync {
             let header = format!("FULLRESYNC {run_id} {}", links.offset);
             session.out.reply.simple(header);
-            session.out.finish_as(Piece::Push, 0, committed);
+            session.out.finish_as(FrameKind::Push, 0, committed);
             session.wake();
         }
         // This replica has not seen the last SELECT, so the stream repeats it.
@@ -309,7 +309,7 @@ pub(crate) fn enqueue(session: &mut Session, chunk: &Chunk<'_>, committed: u64) 
     session.out.message_room.extend_since(bytes_before);
     session
         .out
-        .finish_as(Piece::Push, chunk.required_seq, committed)
+        .finish_as(FrameKind::Push, chunk.required_seq, committed)
 }
 
 fn in_stage(session: &mut Session, stage: Stage) -> Option<&mut Replica> {

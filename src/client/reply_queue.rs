@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
-use crate::client::forwarding::frame::{self, Piece};
+use crate::client::forwarding::frame::{self, FrameKind};
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::platform::allocator::Exemption;
 
@@ -15,7 +15,7 @@ const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 /// The replies of one session.
 #[derive(Debug)]
-pub struct Outgoing {
+pub struct ReplyQueue {
     /// Where replies are written, in the session's protocol.
     pub reply: Reply,
     /// By how much that has grown for messages that were held. An evicted key may cause messages that are larger than it was,
@@ -56,7 +56,7 @@ struct Held {
     replies_count: usize,
 }
 
-impl Outgoing {
+impl ReplyQueue {
     /// Nothing to send.
     pub fn new(protocol: Protocol) -> Self {
         Self {
@@ -80,8 +80,8 @@ impl Outgoing {
         self.framed = Some(self.end());
     }
 
-    /// Ends a reply or a pushed message, as [`Outgoing::finish`]; for another node says what it is.
-    pub(crate) fn finish_as(&mut self, piece: Piece, need: u64, committed: u64) -> bool {
+    /// Ends a reply or a pushed message, as [`ReplyQueue::finish`]; for another node says what it is.
+    pub(crate) fn finish_as(&mut self, piece: FrameKind, need: u64, committed: u64) -> bool {
         self.finish_reported(&[], piece, need, committed)
     }
 
@@ -89,7 +89,7 @@ impl Outgoing {
     pub(crate) fn finish_reported(
         &mut self,
         report: &[u8],
-        piece: Piece,
+        piece: FrameKind,
         need: u64,
         committed: u64,
     ) -> bool {
@@ -98,14 +98,14 @@ impl Outgoing {
             let length = self.reply.len().saturating_sub(start);
             let mut before: SmallVec<[u8; 64]> = SmallVec::new();
             if !report.is_empty() {
-                before.extend_from_slice(&frame::head(Piece::Report, report.len()));
+                before.extend_from_slice(&frame::head(FrameKind::Report, report.len()));
                 before.extend_from_slice(report);
             }
             before.extend_from_slice(&frame::head(piece, length));
             self.reply.insert(start, &before);
             self.framed = Some(self.end());
         }
-        if matches!(piece, Piece::Push | Piece::Waits) {
+        if matches!(piece, FrameKind::Push | FrameKind::Waits) {
             self.content = Content::Message;
         }
         self.finish(need, committed)
@@ -248,14 +248,14 @@ impl Outgoing {
 mod tests {
     use super::*;
 
-    fn reply(out: &mut Outgoing, text: &str, need: u64, committed: u64) -> bool {
+    fn reply(out: &mut ReplyQueue, text: &str, need: u64, committed: u64) -> bool {
         out.reply.simple(text);
         out.finish(need, committed)
     }
 
     #[test]
     fn replies_leave_in_order_and_only_when_committed() {
-        let mut out = Outgoing::new(Protocol::Resp2);
+        let mut out = ReplyQueue::new(Protocol::Resp2);
         assert!(!reply(&mut out, "a", 0, 4));
         assert!(reply(&mut out, "b", 5, 4));
         assert!(
@@ -277,13 +277,13 @@ mod tests {
 
     #[test]
     fn each_held_reply_fails_by_its_kind_without_touching_what_was_released() {
-        let mut out = Outgoing::new(Protocol::Resp2);
+        let mut out = ReplyQueue::new(Protocol::Resp2);
         reply(&mut out, "a", 0, 0);
         reply(&mut out, "b", 1, 0);
         reply(&mut out, "c", 1, 0);
         out.finish(1, 0); // silenced
         out.reply.simple("message");
-        out.finish_as(Piece::Push, 1, 0);
+        out.finish_as(FrameKind::Push, 1, 0);
         out.note_read();
         reply(&mut out, "d", 0, 0);
         reply(&mut out, "e", 2, 0);
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn silenced_replies_behind_a_held_one_take_no_memory() {
-        let mut out = Outgoing::new(Protocol::Resp2);
+        let mut out = ReplyQueue::new(Protocol::Resp2);
         out.finish(1, 0);
         for _ in 0..100 {
             out.note_read();
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "may leave")]
     fn sending_what_is_held_is_a_bug() {
-        let mut out = Outgoing::new(Protocol::Resp2);
+        let mut out = ReplyQueue::new(Protocol::Resp2);
         reply(&mut out, "a", 1, 0);
         out.advance(1);
     }

@@ -13,12 +13,12 @@ use holdfast_resp::Protocol;
 use indexmap::IndexSet;
 
 use crate::client::acl::User;
-use crate::client::forwarding::forwarded::Passed;
+use crate::client::forwarding::forwarded::ForwardedClient;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::registry::Registered;
 use crate::client::replicas::Replica;
-use crate::client::reply_queue::Outgoing;
-use crate::client::tracking::options::Cacher;
+use crate::client::reply_queue::ReplyQueue;
+use crate::client::tracking::options::TrackingOptions;
 use crate::platform::rates::Traffic;
 
 /// Names a session for ever: ids are not used twice while the process lives.
@@ -105,13 +105,13 @@ pub struct Transaction {
     /// Their bytes, against the limit on queued commands.
     pub bytes: usize,
     /// What they need together: EXEC is refused where one of them would be.
-    pub needs: Needs,
+    pub needs: Requirements,
 }
 
 impl Transaction {
     /// A command is among those that EXEC is to run.
     pub(crate) const fn note(&mut self, command: &Registered) {
-        let more = Needs::of(command);
+        let more = Requirements::of(command);
         self.needs.memory |= more.memory;
         self.needs.writing |= more.writing;
         self.needs.fresh_data |= more.fresh_data;
@@ -121,7 +121,7 @@ impl Transaction {
 
 /// What commands ask of the state of their node.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Needs {
+pub struct Requirements {
     /// It is below `maxmemory`.
     pub memory: bool,
     /// It takes writes.
@@ -132,7 +132,7 @@ pub struct Needs {
     pub whole_data: bool,
 }
 
-impl Needs {
+impl Requirements {
     /// Those of one command.
     pub(crate) const fn of(command: &Registered) -> Self {
         Self {
@@ -175,7 +175,7 @@ pub struct Session {
     /// Its socket.
     pub stream: Rc<Stream>,
     /// What it has to send.
-    pub out: Outgoing,
+    pub out: ReplyQueue,
     /// The batch that the reply being made depends on, for commands of the server itself.
     pub need: u64,
     /// Its selected database.
@@ -211,11 +211,11 @@ pub struct Session {
     /// A command runs that was given to another leader before.
     pub(crate) is_retrying: bool,
     /// It is a client of another node, which passes its commands on.
-    pub passed: Option<Rc<Passed>>,
+    pub passed: Option<Rc<ForwardedClient>>,
     /// Keys that it watches.
     pub watched: Vec<Watched>,
     /// What it asked for by `CLIENT TRACKING`.
-    pub(crate) tracking: Option<Rc<Cacher>>,
+    pub(crate) tracking: Option<Rc<TrackingOptions>>,
     /// What it is subscribed to.
     pub subscriptions: Subscriptions,
     /// Whether the command that runs may wait: not inside EXEC.
@@ -283,7 +283,7 @@ impl Session {
         Self {
             id,
             stream,
-            out: Outgoing::new(Protocol::Resp2),
+            out: ReplyQueue::new(Protocol::Resp2),
             need: 0,
             database: DatabaseIndex::default(),
             name: Box::default(),
@@ -378,7 +378,7 @@ impl Session {
     }
 
     /// From now on it is a client of another node.
-    pub(crate) fn be_passed(&mut self, passed: Passed) {
+    pub(crate) fn be_passed(&mut self, passed: ForwardedClient) {
         self.passed = Some(Rc::new(passed));
         self.out.frame();
     }

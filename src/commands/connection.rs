@@ -309,7 +309,7 @@ fn write_hello(core: &Core, session: &mut Session) {
     reply.bulk(b"server");
     reply.bulk(b"redis");
     reply.bulk(b"version");
-    reply.bulk(crate::REDIS_VERSION.as_bytes());
+    reply.bulk(crate::platform::version::REDIS_VERSION.as_bytes());
     reply.bulk(b"proto");
     reply.integer(version);
     reply.bulk(b"id");

@@ -10,7 +10,7 @@ use crate::node::tasks::eviction::Eviction;
 use crate::node::tasks::expiry::Expiry;
 use crate::node::topology::TopologyCache;
 use crate::platform::latency::LatencyMonitor;
-use crate::platform::lazy_free::Reaper;
+use crate::platform::lazy_free::LazyFree;
 use crate::platform::{allocator, random};
 
 /// Statistics, background work and the life cycle of the process.
@@ -22,7 +22,7 @@ pub(crate) struct Process {
     startup_bytes: usize,
     stats: Stats,
     latency: LatencyMonitor,
-    lazy_free: Reaper,
+    lazy_free: LazyFree,
     eviction: Eviction,
     expiry: Expiry,
     debug: DebugSwitches,
@@ -55,7 +55,7 @@ impl Process {
     pub(crate) fn start(config: &Config) -> Self {
         Self {
             run_id: random::random_hex(),
-            lazy_free: Reaper::start(),
+            lazy_free: LazyFree::start(),
             stats: Stats::new(config),
             latency: LatencyMonitor::default(),
             eviction: Eviction::default(),
@@ -131,11 +131,11 @@ impl Process {
         &mut self.latency
     }
 
-    pub(crate) const fn lazy_free(&self) -> &Reaper {
+    pub(crate) const fn lazy_free(&self) -> &LazyFree {
         &self.lazy_free
     }
 
-    pub(crate) const fn lazy_free_mut(&mut self) -> &mut Reaper {
+    pub(crate) const fn lazy_free_mut(&mut self) -> &mut LazyFree {
         &mut self.lazy_free
     }
 

@@ -13,7 +13,7 @@ use tracing::warn;
 
 /// A handle to the lazy-free thread.
 #[derive(Debug)]
-pub struct Reaper {
+pub struct LazyFree {
     sender: Sender<Vec<Discarded>>,
     sent_count: u64,
     freed_count: Arc<AtomicU64>,
@@ -22,7 +22,7 @@ pub struct Reaper {
     freed_before_reset_count: u64,
 }
 
-impl Reaper {
+impl LazyFree {
     /// Starts the thread. It exits when the handle is dropped.
     pub fn start() -> Self {
         let (sender, receiver) = mpsc::channel::<Vec<Discarded>>();

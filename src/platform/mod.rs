@@ -10,3 +10,4 @@ pub(crate) mod mailbox;
 pub(crate) mod process_info;
 pub(crate) mod random;
 pub mod rates;
+pub mod version;

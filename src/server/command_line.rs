@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use holdfast_config::start::{self, Program, Start, StartError};
 
-use crate::REDIS_VERSION;
 use crate::client::registry::Registry;
+use crate::platform::version::REDIS_VERSION;
 
 /// Parses the arguments (without the program name) and the configuration file that they name.
 ///

@@ -14,7 +14,7 @@ use super::{ServerError, rejoin};
 use crate::shard::cluster;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 use crate::transfer::import;
 
 /// A data directory that no other process has, for as long as this lives.
@@ -46,8 +46,8 @@ impl Claim {
             identity::refuse_foreign_data(&config.dir)?;
         }
         let mut identity = Identity::load_or_create(&config.dir, config.node_id)?;
-        if !config.once.rejoin && Mark::REJOINED.is_set(&config.dir) {
-            let removed = Mark::REJOINED.remove(&config.dir);
+        if !config.once.rejoin && Marker::REJOINED.is_set(&config.dir) {
+            let removed = Marker::REJOINED.remove(&config.dir);
             removed.map_err(ServerError::Directory)?;
         }
         drop_forgotten_force(config, &identity);
@@ -62,7 +62,7 @@ impl Claim {
         check_origin_of_data(config)?;
         if config.once.force_new_cluster {
             identity.store(&config.dir)?;
-            let marked = Mark::FORCED.set(&config.dir);
+            let marked = Marker::FORCED.set(&config.dir);
             marked.map_err(ServerError::Directory)?;
         }
         Ok(Self {
@@ -75,11 +75,13 @@ impl Claim {
 
 /// The node serves. If it does without `--force-new-cluster`, that option counts again at the next start.
 pub(super) fn note_start(config: &Config) -> Result<(), ServerError> {
-    if config.once.names_force || config.once.export.is_some() || !Mark::FORCED.is_set(&config.dir)
+    if config.once.names_force
+        || config.once.export.is_some()
+        || !Marker::FORCED.is_set(&config.dir)
     {
         return Ok(());
     }
-    let removed = Mark::FORCED.remove(&config.dir);
+    let removed = Marker::FORCED.remove(&config.dir);
     removed.map_err(ServerError::Directory)
 }
 
@@ -105,7 +107,7 @@ fn lock(dir: &Path) -> Result<File, IdentityError> {
 /// members by now, and would be split.
 fn drop_forgotten_force(config: &mut Config, identity: &Identity) {
     config.once.names_force = config.once.force_new_cluster;
-    let is_in_forced_cluster = Mark::FORCED.is_set(&config.dir) && identity.cluster_id.is_some();
+    let is_in_forced_cluster = Marker::FORCED.is_set(&config.dir) && identity.cluster_id.is_some();
     if config.once.force_new_cluster && is_in_forced_cluster {
         warn!(
             "--force-new-cluster is ignored, as the last start had it, too; to force another cluster, start once without it"

@@ -43,7 +43,7 @@ use crate::node::tasks::{admin, commit, events, eviction, expiry, snapshot, wait
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
 use crate::storage::identity::{Identity, IdentityError};
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::{InstallError, reader};
 use crate::storage::{data_files, first_log};
@@ -287,7 +287,7 @@ fn run_from(
         .snapshots_mut()
         .set_log_bytes_at_start(segments as u64 * segment_bytes);
     core.shard.snapshots_mut().facts.last_error = passed_over;
-    core.clients.users_mut().is_loading = Mark::USERS.is_set(&config.dir);
+    core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
     core.clients.users_mut().configured = ConfiguredUsers::read(config, core.execution.registry())?;
     reconfigure::apply(&mut core);
     let shared = Rc::new(RefCell::new(core));

@@ -13,7 +13,7 @@ use tracing::warn;
 use super::ServerError;
 use crate::storage::data_files;
 use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 
 /// Sets the node's files aside, unless the previous start did so.
 ///
@@ -29,7 +29,7 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
     match Identity::load(dir, config.node_id) {
         Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
         // The node may be a member again. If the option stayed in the service files of a majority, a restart would lose all data.
-        Ok(Some(_)) if Mark::REJOINED.is_set(dir) && !is_resumed => {
+        Ok(Some(_)) if Marker::REJOINED.is_set(dir) && !is_resumed => {
             warn!(
                 "--rejoin is ignored, as the last start had it, too; to put the data aside again, start once without it"
             );
@@ -39,10 +39,10 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
         Ok(_) | Err(_) => {}
     }
     let mut paths = data_files::list(config).map_err(failed("list", dir))?;
-    paths.retain(|path| *path != Mark::REJOINED.path(dir));
+    paths.retain(|path| *path != Marker::REJOINED.path(dir));
     if paths.is_empty() && !is_resumed {
         identity::refuse_foreign_data(dir)?;
-        return Mark::REJOINED.set(dir).map_err(ServerError::Directory);
+        return Marker::REJOINED.set(dir).map_err(ServerError::Directory);
     }
     let aside = set_aside(dir, &paths)?;
     let id = config.node_id.unwrap_or(1);
@@ -78,7 +78,7 @@ fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
     }
     sync(&staging)?;
     sync(dir)?;
-    Mark::REJOINED.set(dir).map_err(failed("write to", dir))?;
+    Marker::REJOINED.set(dir).map_err(failed("write to", dir))?;
     let aside = (crate::platform::clock::wall_ms()..)
         .map(|time_ms| dir.join(format!("{SET_ASIDE_PREFIX}{time_ms}")))
         .find(|name| !name.exists())

@@ -1,7 +1,7 @@
 //! The core of a node in a simulation: the data, the write path and the snapshots of a server, without its sockets.
 //!
 //! `tests/simulation` calls it, on a runtime whose time it makes. What decides what is committed, valid, released or rolled back
-//! is the server's own: [`Replication`], `Outgoing`, the engine, snapshots. Only what `core.rs` and `dispatch.rs` do around them
+//! is the server's own: [`Replication`], `ReplyQueue`, the engine, snapshots. Only what `core.rs` and `dispatch.rs` do around them
 //! is repeated here, for sessions that send plain commands. What always holds: nothing here reads a clock or waits.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use holdfast_raft::{Event, Raft, SnapshotFiles, SnapshotPosition};
 use holdfast_resp::{Protocol, Reply};
 
 use crate::client::refusal::Refusal;
-use crate::client::reply_queue::Outgoing;
+use crate::client::reply_queue::ReplyQueue;
 use crate::shard::replication::{Change, Phase, Replication};
 use crate::shard::snapshots::Snapshots;
 use crate::shard::snapshots::simulated::{Saving, note_published};
@@ -93,14 +93,14 @@ pub struct Received {
 
 #[derive(Debug)]
 struct Session {
-    out: Outgoing,
+    out: ReplyQueue,
     ended: bool,
 }
 
 impl Session {
     fn new() -> Self {
         Self {
-            out: Outgoing::new(Protocol::Resp2),
+            out: ReplyQueue::new(Protocol::Resp2),
             ended: false,
         }
     }
@@ -356,7 +356,7 @@ impl Node {
         };
         let found = self.sessions.entry(session).or_insert_with(Session::new);
         let out = &mut found.out;
-        let reply_before = out.reply.len();
+        let reply_start = out.reply.len();
         let mut need = 0;
         if let Some(refusal) = refusal {
             out.reply.error(refusal.to_string());
@@ -370,7 +370,7 @@ impl Node {
             );
             let is_decided = need <= self.replication.committed();
             if is_decided && !self.replication.may_serve() {
-                out.reply.truncate(reply_before);
+                out.reply.truncate(reply_start);
                 out.reply.error(Refusal::NoLeader.to_string());
                 need = 0;
             }

@@ -15,7 +15,7 @@ use crate::shard::Shard;
 use crate::shard::replication::Phase;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::Generation;
-use crate::storage::snapshot::position::Place;
+use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::LoadProgress;
 
 /// How often the progress is logged.
@@ -164,7 +164,7 @@ pub(crate) fn restart(shard: &mut Shard) {
 pub(crate) fn install(
     shard: &mut Shard,
     data: Replacement,
-    position: &Place,
+    position: &LogPosition,
     generation: Generation,
 ) {
     shard.keyspace.install(data);

@@ -36,7 +36,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::storage::identity::Owner;
-use crate::storage::snapshot::position::Place;
+use crate::storage::snapshot::position::LogPosition;
 use leader::Leader;
 
 /// Bits of a proposal's token that name the batch; the rest count the attempts.
@@ -378,8 +378,8 @@ impl Replication {
     }
 
     /// Where the last committed batch stands in the log.
-    pub(crate) fn place(&self, hash_seed: u64) -> Option<Place> {
-        Some(Place {
+    pub(crate) fn place(&self, hash_seed: u64) -> Option<LogPosition> {
+        Some(LogPosition {
             log_id: self.owner.name(),
             position: self.raft.snapshot_position(self.applied_index?)?,
             batch: self.lineage.last(),
@@ -389,7 +389,7 @@ impl Replication {
     }
 
     /// The keyspace holds what a snapshot held: the log goes on from there.
-    pub(crate) fn start_from(&mut self, place: &Place) {
+    pub(crate) fn start_from(&mut self, place: &LogPosition) {
         self.lineage = Lineage::from(place.batch);
         self.tip = place.batch;
         self.log_time_ms = self.log_time_ms.max(place.log_time_ms);

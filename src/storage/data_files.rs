@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use holdfast_config::Config;
 
 use crate::storage::identity;
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
 
 /// The Raft log's directory, within the data directory.
@@ -40,7 +40,7 @@ pub(crate) fn list(config: &Config) -> io::Result<Vec<PathBuf>> {
 
 fn is_own_name(name: &str) -> bool {
     identity::is_own_name(name)
-        || Mark::is_own_name(name)
+        || Marker::is_own_name(name)
         || files::is_own_name(name)
         || holdfast_raft::is_incoming_snapshot(name)
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::{Create, Recovery, Shortage, Wal, WalError, WalOptions};
 
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 
 /// A log that has not written anything by then has no room, or no disk that answers.
 const FIRST_FRAME_MAX: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 /// # Errors
 /// It is damaged or gone, or cannot be made, or that cannot be noted.
 pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
-    let marker = Mark::LOG_BEGUN.path(dir);
+    let marker = Marker::LOG_BEGUN.path(dir);
     let failed = |action| {
         let file = marker.display().to_string();
         move |source: io::Error| WalError::Io {
@@ -48,7 +48,7 @@ pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), W
         }
         std::thread::sleep(LOOK_INTERVAL);
     }
-    Mark::LOG_BEGUN.set(dir).map_err(failed("create"))?;
+    Marker::LOG_BEGUN.set(dir).map_err(failed("create"))?;
     Ok((log, recovery))
 }
 
@@ -72,7 +72,7 @@ mod tests {
         assert!(matches!(opened(), Err(WalError::Missing { .. })));
         fs::remove_dir_all(&wal).expect("removed");
         assert!(matches!(opened(), Err(WalError::Missing { .. })));
-        fs::remove_file(Mark::LOG_BEGUN.path(dir.path())).expect("removed");
+        fs::remove_file(Marker::LOG_BEGUN.path(dir.path())).expect("removed");
         opened().expect("a new one, as before the marker was written");
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use crate::platform::random::random_u64;
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 
 const FILE: &str = "identity";
 const TEMPORARY: &str = "identity.new";
@@ -118,7 +118,7 @@ pub(crate) fn is_own_name(name: &str) -> bool {
 /// # Errors
 /// `Foreign`, or the directory cannot be read.
 pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
-    if !dir.exists() || dir.join(FILE).exists() || Mark::REJOINED.is_set(dir) {
+    if !dir.exists() || dir.join(FILE).exists() || Marker::REJOINED.is_set(dir) {
         return Ok(());
     }
     let is_data = |path: &Path| {

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 /// One such file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark(&'static str);
+pub(crate) struct Marker(&'static str);
 
-impl Mark {
+impl Marker {
     /// An import was begun and not finished: the data must not be served.
     pub(crate) const UNFINISHED: Self = Self("import-unfinished");
     /// All data came from a primary, and no client has written since: another image may take their place.

@@ -37,7 +37,7 @@ use holdfast_raft::SnapshotFiles;
 use thiserror::Error;
 use tracing::debug;
 
-use aux_fields::Beside;
+use aux_fields::AuxFields;
 
 /// What nodes send to each other where the log does not reach.
 pub(crate) const SENT_FILES: SnapshotFiles = SnapshotFiles {
@@ -91,7 +91,7 @@ pub enum InstallError {
     },
     /// A block mark does not say what is before it.
     #[error("the block mark at byte {at} does not say what is before it")]
-    Mark {
+    Marker {
         /// Where it begins.
         at: u64,
     },
@@ -145,7 +145,7 @@ pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression)
     let mut writer = RdbWriter::new(stream, compression)?;
     write_head(&mut writer, false)?;
     writer.aux(position::IMAGE.as_bytes(), b"1")?;
-    Beside::of(keyspace).write(&mut writer)?;
+    AuxFields::of(keyspace).write(&mut writer)?;
     for number in 0..keyspace.databases_count() {
         write_database(keyspace, DatabaseIndex(number), &mut writer)?;
     }
@@ -158,7 +158,10 @@ pub(crate) fn write_head<W: Write>(
     is_base_of_aof: bool,
 ) -> io::Result<()> {
     let seconds = crate::platform::clock::wall_ms() / 1000;
-    writer.aux(b"redis-ver", crate::REDIS_VERSION.as_bytes())?;
+    writer.aux(
+        b"redis-ver",
+        crate::platform::version::REDIS_VERSION.as_bytes(),
+    )?;
     writer.aux(b"redis-bits", b"64")?;
     writer.aux(b"ctime", seconds.to_string().as_bytes())?;
     let used = crate::platform::allocator::used_bytes();
@@ -209,7 +212,7 @@ pub fn read<R: Read>(
     let mut reader = RdbReader::new(stream, size)?;
     let access = into.keyspace().access.clone();
     let mut database = 0;
-    let mut beside = Beside::default();
+    let mut beside = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
     while let Some(record) = reader.next_record()? {
         let Some(record) = beside.take(record)? else {

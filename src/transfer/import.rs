@@ -27,7 +27,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, reload};
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::snapshots::{self, Purpose};
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 use executing::{Tally, read_and_execute};
 use source::{Commands, SourceError};
 
@@ -64,7 +64,7 @@ pub enum ImportError {
     },
     /// The file that guards an import cannot be written.
     #[error("cannot write to the data directory: {0}")]
-    Mark(#[source] io::Error),
+    Marker(#[source] io::Error),
     /// A command of an append-only file or a primary is unknown.
     #[error("the command `{0}` is not known to this version")]
     Unknown(String),
@@ -113,7 +113,7 @@ impl ImportError {
 
 /// Whether the last import into this directory was not finished.
 pub fn is_unfinished(dir: &Path) -> bool {
-    Mark::UNFINISHED.is_set(dir)
+    Marker::UNFINISHED.is_set(dir)
 }
 
 /// All is there, and is served.
@@ -161,7 +161,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().shard.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
-    Mark::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
+    Marker::UNFINISHED.set(&dir).map_err(ImportError::Marker)?;
     let settings = source::Settings {
         now_ms: crate::platform::clock::wall_ms(),
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
@@ -172,7 +172,9 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     })
     .await;
     compare(shared, &counts, &tally)?;
-    Mark::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
+    Marker::UNFINISHED
+        .remove(&dir)
+        .map_err(ImportError::Marker)?;
     Ok(counts)
 }
 

@@ -19,7 +19,7 @@ use super::permissions::Permissions;
 use super::rule::PasswordHash;
 use crate::client::registry::{Registered, Registry};
 use crate::client::session::Session;
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 
 /// An ACL user, shared by its sessions.
 #[derive(Debug)]
@@ -211,7 +211,7 @@ impl Users {
             return;
         }
         self.has_marker_file = true;
-        if let Err(error) = Mark::USERS.set(dir) {
+        if let Err(error) = Marker::USERS.set(dir) {
             error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
         }
     }

@@ -6,7 +6,7 @@ pub(crate) const HEAD_BYTES: usize = 9;
 
 /// What a piece is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Piece {
+pub(crate) enum FrameKind {
     /// The whole reply to the oldest command without one.
     Reply,
     /// A pushed message, between two replies.
@@ -25,15 +25,15 @@ pub(crate) enum Piece {
 }
 
 /// What stands before a piece of so many bytes.
-pub(crate) fn head(piece: Piece, length: usize) -> [u8; HEAD_BYTES] {
+pub(crate) fn head(piece: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
     let kind = match piece {
-        Piece::Reply => 1,
-        Piece::Push => 2,
-        Piece::Moved => 3,
-        Piece::Waits => 4,
-        Piece::Report => 5,
-        Piece::Changed => 6,
-        Piece::Killed => 7,
+        FrameKind::Reply => 1,
+        FrameKind::Push => 2,
+        FrameKind::Moved => 3,
+        FrameKind::Waits => 4,
+        FrameKind::Report => 5,
+        FrameKind::Changed => 6,
+        FrameKind::Killed => 7,
     };
     let mut head = [kind; HEAD_BYTES];
     if let Some(place) = head.last_chunk_mut() {
@@ -46,7 +46,7 @@ pub(crate) fn head(piece: Piece, length: usize) -> [u8; HEAD_BYTES] {
 ///
 /// # Errors
 /// It is none.
-pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(Piece, u64)>, Malformed> {
+pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malformed> {
     let Some((kind, length)) = bytes.first_chunk::<HEAD_BYTES>().and_then(|head| {
         let (kind, length) = head.split_first()?;
         Some((*kind, u64::from_le_bytes(length.try_into().ok()?)))
@@ -54,13 +54,13 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(Piece, u64)>, Malformed>
         return Ok(None);
     };
     let piece = match kind {
-        1 => Piece::Reply,
-        2 => Piece::Push,
-        3 => Piece::Moved,
-        4 => Piece::Waits,
-        5 => Piece::Report,
-        6 => Piece::Changed,
-        7 => Piece::Killed,
+        1 => FrameKind::Reply,
+        2 => FrameKind::Push,
+        3 => FrameKind::Moved,
+        4 => FrameKind::Waits,
+        5 => FrameKind::Report,
+        6 => FrameKind::Changed,
+        7 => FrameKind::Killed,
         _ => return Err(Malformed),
     };
     Ok(Some((piece, length)))
@@ -77,13 +77,13 @@ mod tests {
     #[test]
     fn a_head_is_read_as_it_was_written() {
         let pieces = [
-            Piece::Reply,
-            Piece::Push,
-            Piece::Moved,
-            Piece::Changed,
-            Piece::Waits,
-            Piece::Report,
-            Piece::Killed,
+            FrameKind::Reply,
+            FrameKind::Push,
+            FrameKind::Moved,
+            FrameKind::Changed,
+            FrameKind::Waits,
+            FrameKind::Report,
+            FrameKind::Killed,
         ];
         for piece in pieces {
             for length in [0, 1, 300, 1 << 40] {

@@ -8,13 +8,13 @@ use crate::client::session::{OwnedCommand, Session, Transaction};
 
 /// How a transaction leaves its session at the leader, if it runs there.
 #[derive(Debug, Default)]
-pub(crate) struct Aftermath {
+pub(crate) struct SessionChanges {
     database: Option<DatabaseIndex>,
     /// The commands about subscriptions, each with its name.
     subscriptions: Vec<(&'static str, OwnedCommand)>,
 }
 
-impl Aftermath {
+impl SessionChanges {
     /// `None` if the session stays as it is.
     pub(crate) fn of(
         registry: &Registry,

@@ -6,20 +6,20 @@ const CODE_BYTES_MAX: usize = 64;
 
 /// One command that ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ran<'a> {
+pub(crate) struct ReportedCall<'a> {
     /// Its full name; empty if it was refused, and there is only an error to count.
     pub name: &'a str,
     /// How long it took.
     pub nanos: u64,
     /// What is to be known of it beside.
-    pub how: How,
+    pub how: CallFlags,
     /// The code word of its error, if it is to be counted.
     pub error: &'a str,
 }
 
 /// How a command ran.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct How {
+pub(crate) struct CallFlags {
     /// A further attempt of a blocked command that was reported before. Only older leaders set this.
     pub again: bool,
     /// A script called it.
@@ -30,10 +30,10 @@ pub(crate) struct How {
     pub rejected: bool,
 }
 
-impl Ran<'_> {
+impl ReportedCall<'_> {
     /// Appends it to a report.
     pub(crate) fn write(&self, report: &mut Vec<u8>) {
-        let How {
+        let CallFlags {
             again,
             in_script,
             failed,
@@ -57,7 +57,7 @@ impl Ran<'_> {
 }
 
 /// Takes the first command off a report. `None` if that is malformed.
-pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
+pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<ReportedCall<'a>> {
     let (how, rest) = report.split_first()?;
     let (nanos, mut rest) = rest.split_first_chunk::<8>()?;
     let mut text = || {
@@ -68,10 +68,10 @@ pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<Ran<'a>> {
     };
     let (name, error) = (text()?, text()?);
     *report = rest;
-    Some(Ran {
+    Some(ReportedCall {
         name,
         nanos: u64::from_le_bytes(*nanos),
-        how: How {
+        how: CallFlags {
             again: how & 1 != 0,
             in_script: how & 2 != 0,
             failed: how & 4 != 0,
@@ -87,10 +87,10 @@ mod tests {
 
     #[test]
     fn a_report_is_read_as_it_was_written() {
-        let ran = Ran {
+        let ran = ReportedCall {
             name: "config|set",
             nanos: 1 << 40,
-            how: How {
+            how: CallFlags {
                 again: true,
                 in_script: false,
                 failed: true,
@@ -98,10 +98,10 @@ mod tests {
             },
             error: "ERR",
         };
-        let refused = Ran {
+        let refused = ReportedCall {
             name: "",
             nanos: 0,
-            how: How::default(),
+            how: CallFlags::default(),
             error: "OOM",
         };
         let mut report = Vec::new();

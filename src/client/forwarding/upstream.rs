@@ -17,8 +17,8 @@ use holdfast_raft::PeerStream;
 use holdfast_resp::{Protocol, encode_command};
 use tokio::sync::oneshot;
 
-use super::frame::Piece;
-use super::mirror::Aftermath;
+use super::frame::FrameKind;
+use super::mirror::SessionChanges;
 use crate::client::registry::Registry;
 use crate::client::session::{OwnedCommand, Session, SessionId, Transaction};
 
@@ -167,7 +167,7 @@ struct Owed {
     /// It is an EXEC that must not run if watched keys have changed.
     is_watched: bool,
     /// It is an EXEC that changes the session, if it runs.
-    aftermath: Option<Box<Aftermath>>,
+    aftermath: Option<Box<SessionChanges>>,
     /// Its reply has begun as that of a transaction that ran.
     has_run: bool,
     /// It is the EXEC of a transaction that lost a command, and must not run.
@@ -222,7 +222,7 @@ pub(crate) enum Retry {
 /// A piece that is being received.
 #[derive(Debug)]
 struct Incoming {
-    piece: Piece,
+    piece: FrameKind,
     left: u64,
     fate: Fate,
     is_begun: bool,
@@ -421,7 +421,7 @@ impl Upstream {
 
     /// What there is to know of the EXEC that was pushed last: how it changes the session if it executes, until which nothing
     /// may follow it; and whether it must not.
-    pub(crate) fn executes(&mut self, aftermath: Option<Aftermath>, is_broken: bool) {
+    pub(crate) fn executes(&mut self, aftermath: Option<SessionChanges>, is_broken: bool) {
         if let Some(last) = self.owed.back_mut() {
             last.aftermath = aftermath.map(Box::new);
             last.is_broken = is_broken;

@@ -26,7 +26,7 @@ pub(crate) enum Choice {
 
 /// A session that caches.
 #[derive(Debug)]
-pub(crate) struct Cacher {
+pub(crate) struct TrackingOptions {
     pub(crate) mode: Mode,
     /// It does not want to hear of its own changes.
     pub(crate) no_loop: bool,
@@ -40,7 +40,7 @@ pub(crate) struct Cacher {
     pub(crate) is_broken: Cell<bool>,
 }
 
-impl Cacher {
+impl TrackingOptions {
     /// Whether the keys that the running command reads are remembered.
     pub(crate) fn remembers(&self) -> bool {
         match self.mode {

@@ -6,13 +6,13 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::options::Cacher;
+use super::options::TrackingOptions;
 use crate::client::session::SessionId;
 
 /// Who is to hear of what.
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
-    cachers: BTreeMap<SessionId, Rc<Cacher>>,
+    cachers: BTreeMap<SessionId, Rc<TrackingOptions>>,
     /// Keys that were read, and by whom. A change takes its key out: whoever reads it again comes back.
     keys: HashMap<Box<[u8]>, Vec<SessionId>>,
     prefixes: BTreeMap<Box<[u8]>, Prefix>,
@@ -30,14 +30,14 @@ struct Prefix {
 
 impl Tracking {
     /// Adds a session, or changes what it hears of.
-    pub(crate) fn add(&mut self, id: SessionId, cacher: Rc<Cacher>) {
-        for prefix in cacher.prefixes() {
+    pub(crate) fn add(&mut self, id: SessionId, options: Rc<TrackingOptions>) {
+        for prefix in options.prefixes() {
             let ids = &mut self.prefixes.entry(prefix.clone()).or_default().ids;
             if !ids.contains(&id) {
                 ids.push(id);
             }
         }
-        self.cachers.insert(id, cacher);
+        self.cachers.insert(id, options);
     }
 
     /// Removes a session. What it has read is forgotten when it changes.
@@ -53,7 +53,7 @@ impl Tracking {
     }
 
     /// What a session asked for.
-    pub(crate) fn cacher(&self, id: SessionId) -> Option<&Rc<Cacher>> {
+    pub(crate) fn options_of(&self, id: SessionId) -> Option<&Rc<TrackingOptions>> {
         self.cachers.get(&id)
     }
 
@@ -131,9 +131,9 @@ impl Tracking {
         let key = Bytes::copy_from_slice(key);
         for id in ids {
             // It may have ended its caching, or gone over to prefixes, since it read the key.
-            let hears = self.cachers.get(&id).is_some_and(|cacher| {
+            let hears = self.cachers.get(&id).is_some_and(|options| {
                 let is_own = writer == Some(id);
-                !(cacher.is_broadcast() || cacher.no_loop && is_own)
+                !(options.is_broadcast() || options.no_loop && is_own)
             });
             if hears {
                 self.due.push((id, Some(vec![key.clone()])));
@@ -173,7 +173,7 @@ impl Tracking {
                 continue;
             }
             for &id in &prefix.ids {
-                let no_loop = self.cachers.get(&id).is_some_and(|cacher| cacher.no_loop);
+                let no_loop = self.cachers.get(&id).is_some_and(|options| options.no_loop);
                 let others = changed
                     .iter()
                     .filter(|(_, writer)| !(no_loop && **writer == Some(id)));

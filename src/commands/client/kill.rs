@@ -10,7 +10,7 @@ use super::command;
 use super::list::{ClientType, TYPES};
 use crate::client::acl::{User, Users};
 use crate::client::describe::local_address;
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::{Closing, Session};
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
@@ -162,7 +162,7 @@ fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
         .filter(|other| filters.fit(other))
     {
         if other.is_forwarded() {
-            other.out.finish_as(Piece::Killed, 0, 0);
+            other.out.finish_as(FrameKind::Killed, 0, 0);
             // A node that does not hear it is owed replies, and tells its client that none will come.
             drop(other.send(&mut core.process.stats_mut().traffic));
         }

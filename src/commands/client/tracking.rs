@@ -9,7 +9,7 @@ use holdfast_engine::{Args, CommandError};
 use super::command;
 use crate::client::describe::redirection;
 use crate::client::session::{Session, SessionId};
-use crate::client::tracking::options::{Cacher, Choice, Mode};
+use crate::client::tracking::options::{Choice, Mode, TrackingOptions};
 use crate::commands::ServerHandler;
 use crate::node::clients::tracking;
 use crate::node::core::Core;
@@ -182,9 +182,9 @@ fn tracking(
     if status.eq_ignore_ascii_case(b"off") {
         tracking::end_tracking(core, session);
     } else if status.eq_ignore_ascii_case(b"on") {
-        let before = session.tracking.as_ref().map(|cacher| &cacher.mode);
+        let before = session.tracking.as_ref().map(|options| &options.mode);
         let mode = options.mode(before)?;
-        let cacher = Cacher {
+        let options = TrackingOptions {
             mode,
             no_loop: options.no_loop,
             redirect: options.redirect,
@@ -192,7 +192,7 @@ fn tracking(
             declared: Default::default(),
             is_broken: Cell::new(false),
         };
-        tracking::begin_tracking(core, session, cacher);
+        tracking::begin_tracking(core, session, options);
     } else {
         return Err(CommandError::Syntax);
     }
@@ -202,27 +202,27 @@ fn tracking(
 
 fn info(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let redirect = redirection(session);
-    let cacher = session.tracking.clone();
-    let mut flags = vec![if cacher.is_some() { "on" } else { "off" }];
-    if let Some(cacher) = &cacher {
-        match cacher.mode {
+    let options = session.tracking.clone();
+    let mut flags = vec![if options.is_some() { "on" } else { "off" }];
+    if let Some(options) = &options {
+        match options.mode {
             Mode::Broadcast(_) => flags.push("bcast"),
             Mode::Keys(Choice::All) => {}
             Mode::Keys(Choice::OptIn) => {
                 flags.push("optin");
-                flags.extend(cacher.has_chosen.get().then_some("caching-yes"));
+                flags.extend(options.has_chosen.get().then_some("caching-yes"));
             }
             Mode::Keys(Choice::OptOut) => {
                 flags.push("optout");
-                flags.extend(cacher.has_chosen.get().then_some("caching-no"));
+                flags.extend(options.has_chosen.get().then_some("caching-no"));
             }
         }
-        flags.extend(cacher.no_loop.then_some("noloop"));
-        flags.extend(cacher.is_broken.get().then_some("broken_redirect"));
+        flags.extend(options.no_loop.then_some("noloop"));
+        flags.extend(options.is_broken.get().then_some("broken_redirect"));
     }
-    let mut prefixes = cacher
+    let mut prefixes = options
         .as_ref()
-        .map_or(Vec::new(), |cacher| cacher.prefixes().to_vec());
+        .map_or(Vec::new(), |options| options.prefixes().to_vec());
     prefixes.sort();
     let reply = &mut session.out.reply;
     reply.map(3);
@@ -252,8 +252,8 @@ fn get_redirection(
 }
 
 fn caching(_: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let cacher = session.tracking.as_ref();
-    let cacher = cacher.ok_or(CommandError::CachingWithoutTracking)?;
+    let options = session.tracking.as_ref();
+    let options = options.ok_or(CommandError::CachingWithoutTracking)?;
     let (wanted, refusal) = if args.accept("YES") {
         (Choice::OptIn, CommandError::CachingMode("YES", "OPTIN"))
     } else if args.accept("NO") {
@@ -261,10 +261,10 @@ fn caching(_: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     } else {
         return Err(CommandError::Syntax);
     };
-    if cacher.mode != Mode::Keys(wanted) {
+    if options.mode != Mode::Keys(wanted) {
         return Err(refusal);
     }
-    cacher.has_chosen.set(true);
+    options.has_chosen.set(true);
     session.out.reply.ok();
     Ok(())
 }

@@ -4,10 +4,10 @@ use holdfast_lua::Kind;
 
 use super::leader_counts::LeaderCounts;
 use super::sections::{Text, human};
-use crate::REDIS_VERSION;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
+use crate::platform::version::REDIS_VERSION;
 use crate::platform::{allocator, process_info};
 
 /// `# Server`.

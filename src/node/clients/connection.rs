@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 use super::{memory_limit, tracking};
 use crate::client::forwarding::upstream;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
-use crate::client::pipeline::{Ahead, Rest};
+use crate::client::pipeline::{Pipeline, Rest};
 use crate::client::refusal::Refusal;
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
@@ -353,7 +353,7 @@ impl Connection {
         };
         let input = self.input.get(turn.at..).unwrap_or_default();
         let from = turn.at;
-        let (ahead, rest) = Ahead::parse(&mut self.parser, input, &limits, count_max);
+        let (ahead, rest) = Pipeline::parse(&mut self.parser, input, &limits, count_max);
         if ahead.is_empty() {
             let waiting_bytes = input.len();
             drop(ahead);

@@ -3,7 +3,7 @@
 
 use holdfast_engine::command::Flags;
 
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::pause::PauseScope;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
@@ -46,7 +46,7 @@ fn holds_while_active(
     if is_held && session.is_forwarded() {
         session
             .out
-            .finish_as(Piece::Waits, 0, core.shard.committed());
+            .finish_as(FrameKind::Waits, 0, core.shard.committed());
     }
     is_held
 }

@@ -4,7 +4,7 @@
 //! own transaction or script. A session that cannot be given a message is closed. One command may
 //! cause any number of messages, so output limits are checked for each.
 
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::output_limits::{close_for_output, output_limit};
 use crate::client::pubsub::{self, Message};
 use crate::client::session::{Closing, Session, SessionId};
@@ -115,7 +115,9 @@ fn enqueue(core: &mut Core, session: &mut Session, message: &Message) {
     let committed = core.shard.committed();
     let bytes_before = allocator::thread_bytes();
     message.write_to(session);
-    let starts_waiting = session.out.finish_as(Piece::Push, required_seq, committed);
+    let starts_waiting = session
+        .out
+        .finish_as(FrameKind::Push, required_seq, committed);
     if required_seq > committed {
         session.out.message_room.extend_since(bytes_before);
     }

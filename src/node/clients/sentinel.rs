@@ -3,7 +3,7 @@
 
 use holdfast_net::{Address, Port};
 
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::topology;
@@ -90,7 +90,7 @@ fn announce_leader_at(core: &mut Core, told: Port) {
             message.write_to(session);
             session
                 .out
-                .finish_as(Piece::Push, 0, core.shard.committed());
+                .finish_as(FrameKind::Push, 0, core.shard.committed());
             session.wake();
         }
     }

@@ -16,16 +16,16 @@ use crate::client::keys;
 use crate::client::pubsub::Message;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{Closing, Session, SessionId};
-use crate::client::tracking::options::Cacher;
+use crate::client::tracking::options::TrackingOptions;
 use crate::node::core::Core;
 
 /// Lets a session hear, from now on, of changes as it asked for.
-pub(crate) fn begin_tracking(core: &mut Core, session: &mut Session, cacher: Cacher) {
-    let cacher = Rc::new(cacher);
+pub(crate) fn begin_tracking(core: &mut Core, session: &mut Session, options: TrackingOptions) {
+    let options = Rc::new(options);
     core.clients
         .tracking_mut()
-        .add(session.id, Rc::clone(&cacher));
-    session.tracking = Some(cacher);
+        .add(session.id, Rc::clone(&options));
+    session.tracking = Some(options);
     core.shard.keyspace_mut().changed.follow(true);
 }
 
@@ -48,11 +48,11 @@ pub(crate) fn forget_tracking(core: &mut Core, id: SessionId) {
 pub(crate) fn remember_read(
     core: &mut Core,
     session: &Session,
-    cacher: &Cacher,
+    options: &TrackingOptions,
     command: &Registered,
     arguments: &[&[u8]],
 ) {
-    if !command.has(Flags::READONLY) || command.has(Flags::RUNS_SCRIPT) || !cacher.remembers() {
+    if !command.has(Flags::READONLY) || command.has(Flags::RUNS_SCRIPT) || !options.remembers() {
         return;
     }
     for (at, _) in keys::accesses(command, arguments) {
@@ -61,7 +61,7 @@ pub(crate) fn remember_read(
         }
     }
     if session.is_script {
-        for key in cacher.declared.borrow().iter() {
+        for key in options.declared.borrow().iter() {
             core.clients.track_key(session.id, key);
         }
     }
@@ -70,13 +70,13 @@ pub(crate) fn remember_read(
 
 /// A session that caches begins a script: as soon as that reads anything, all keys that the command declares
 /// count as read.
-pub(crate) fn declare_keys(core: &Core, cacher: &Cacher, words: &[&[u8]]) {
+pub(crate) fn declare_keys(core: &Core, options: &TrackingOptions, words: &[&[u8]]) {
     let Found::Command(command) = core.execution.registry().find(words) else {
         return;
     };
     let places = keys::accesses(command, words).into_iter();
     let declared = places.filter_map(|(at, _)| Some(Box::from(*words.get(at)?)));
-    cacher.declared.replace(declared.collect());
+    options.declared.replace(declared.collect());
 }
 
 /// Forgets keys beyond `tracking-table-max-keys`: whoever has cached them is told so.
@@ -116,10 +116,10 @@ pub(crate) fn send_broadcasts(core: &mut Core) {
 }
 
 fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
-    let Some(cacher) = core.clients.tracking().cacher(id) else {
+    let Some(options) = core.clients.tracking().options_of(id) else {
         return;
     };
-    let redirect = cacher.redirect;
+    let redirect = options.redirect;
     let receiver = redirect.unwrap_or(id);
     let message = if core.clients.sessions().contains(receiver) {
         Message::Invalidate {
@@ -127,7 +127,7 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
             is_redirected: redirect.is_some(),
         }
     } else {
-        cacher.is_broken.set(true);
+        options.is_broken.set(true);
         Message::RedirectionBroken(receiver)
     };
     let to = match message {
@@ -146,8 +146,8 @@ pub(crate) fn invalidate_and_close_all(core: &mut Core) {
         let redirect = core
             .clients
             .tracking()
-            .cacher(id)
-            .and_then(|cacher| cacher.redirect);
+            .options_of(id)
+            .and_then(|options| options.redirect);
         let receiver = redirect.unwrap_or(id);
         let Some(session) = core.clients.sessions_mut().get_mut(receiver) else {
             continue;

@@ -6,7 +6,7 @@ use holdfast_engine::command::Flags;
 
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{NO_COMMAND, Needs, Session};
+use crate::client::session::{NO_COMMAND, Requirements, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
@@ -99,7 +99,7 @@ pub(crate) fn check_node_state(
     let headroom = eviction::make_room(core);
     let needs = match &session.transaction {
         Some(transaction) if command.has(Flags::RUNS_TRANSACTION) => transaction.needs,
-        _ => Needs::of(command),
+        _ => Requirements::of(command),
     };
     if needs.memory && headroom == Headroom::Lacking {
         return Err(Refusal::OutOfMemory);

@@ -16,8 +16,8 @@ use holdfast_engine::{Block, Caller, OnTimeout};
 use holdfast_resp::{Reply, encode_command};
 
 use super::{call, completion, dispatch};
-use crate::client::forwarding::frame::Piece;
-use crate::client::forwarding::report::How;
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::replicas::Grouping;
@@ -221,13 +221,13 @@ fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key:
         keys: Vec::new(),
         ..blocked
     });
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     core.execution.start_timing(Instant::now());
     let executed = call::execute(core, session, command, &arguments, caller);
     session.blocked_call.nanos += executed.nanos;
     session.database = selected;
-    if session.out.reply.len() == reply_before {
+    if session.out.reply.len() == reply_start {
         session.blocked = Some(blocked);
         completion::propagate(core);
         return;
@@ -236,7 +236,7 @@ fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key:
     stop_waiting(core, session.id, &blocked);
     let error = executed.error.map(|error| error.to_string());
     record_blocked_call(core, session, &blocked, error.as_deref());
-    session.apply_reply_mode(reply_before);
+    session.apply_reply_mode(reply_start);
     completion::end_command(core, session, executed.required_seq);
     session.wake();
 }
@@ -260,9 +260,9 @@ fn is_key_ready(core: &Core, command: &Registered, database: DatabaseIndex, key:
 fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
     stop_waiting(core, session.id, blocked);
     session.blocked_call = BlockedCall::default();
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     dispatch::write_refusal(core.process.stats_mut(), session, refusal);
-    session.apply_reply_mode(reply_before);
+    session.apply_reply_mode(reply_start);
     // The reply reveals the write that ended the wait.
     completion::end_command(core, session, core.shard.keyspace().dirty.need_of_all());
     session.wake();
@@ -292,9 +292,9 @@ fn record_blocked_call(
         failures.set(failures.get() + u64::from(failed));
         return;
     }
-    let how = How {
+    let how = CallFlags {
         failed,
-        ..How::default()
+        ..CallFlags::default()
     };
     call::count(core, session, command, &arguments, nanos, how);
     if let Some(passed) = &session.passed {
@@ -327,12 +327,12 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     }
     stop_waiting(core, session.id, &blocked);
     record_blocked_call(core, session, &blocked, None);
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     blocked.on_timeout.write(&mut session.out.reply);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
     let need = core.shard.keyspace().dirty.need_of_all();
-    let need = dispatch::refuse_if_stale(core, session, reply_before, need);
-    session.apply_reply_mode(reply_before);
+    let need = dispatch::refuse_if_stale(core, session, reply_start, need);
+    session.apply_reply_mode(reply_start);
     completion::end_command(core, session, need);
 }
 
@@ -370,9 +370,9 @@ fn unblock(
     if let Some(blocked) = session.blocked.take() {
         stop_waiting(core, id, &blocked);
         record_blocked_call(core, &mut session, &blocked, error);
-        let reply_before = session.out.reply.len();
+        let reply_start = session.out.reply.len();
         write(&mut session.out.reply);
-        session.apply_reply_mode(reply_before);
+        session.apply_reply_mode(reply_start);
         completion::end_command(core, &mut session, need);
         session.wake();
     }
@@ -438,8 +438,8 @@ pub(crate) fn move_to_leader(core: &mut Core, id: SessionId) {
             let mut encoded = BytesMut::new();
             encode_command(&command, &mut encoded);
             session.out.reply.raw(&encoded);
-            session.out.finish_as(Piece::Changed, 0, 0);
-            session.out.finish_as(Piece::Moved, 0, 0);
+            session.out.finish_as(FrameKind::Changed, 0, 0);
+            session.out.finish_as(FrameKind::Moved, 0, 0);
             session.closing = Closing::AfterReplies;
         }
         Some(command) => {

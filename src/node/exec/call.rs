@@ -7,7 +7,7 @@ use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::blocking;
-use crate::client::forwarding::report::How;
+use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
@@ -176,10 +176,10 @@ pub(super) fn record(
         return;
     }
     let error = executed.error.as_ref();
-    let how = How {
+    let how = CallFlags {
         in_script: session.is_script,
         failed: error.is_some(),
-        ..How::default()
+        ..CallFlags::default()
     };
     let error = error.and_then(|error| core.process.stats_mut().count_error_of(error));
     count(core, session, command, arguments, executed.nanos, how);
@@ -195,7 +195,7 @@ pub(crate) fn count(
     command: &Registered,
     arguments: &[&[u8]],
     nanos: u64,
-    how: How,
+    how: CallFlags,
 ) {
     let micros = nanos / 1000;
     let calls = &command.calls;

@@ -4,7 +4,7 @@
 //! Every path that executes a command ends in [`end_command`], or in [`propagate`] if no client
 //! waits for a reply. Replies leave only through the session's reply queue.
 
-use crate::client::forwarding::frame::Piece;
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::clients::{push, replicas, tracking};
 use crate::node::core::Core;
@@ -34,13 +34,15 @@ fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
     let committed = core.shard.committed();
     let is_blocked = session.blocked.is_some();
     let starts_waiting = match &session.passed {
-        None if is_blocked => session.out.finish_as(Piece::Waits, required_seq, committed),
+        None if is_blocked => session
+            .out
+            .finish_as(FrameKind::Waits, required_seq, committed),
         None => session.out.finish(required_seq, committed),
         Some(passed) => {
             let kind = if is_blocked {
-                Piece::Waits
+                FrameKind::Waits
             } else {
-                Piece::Reply
+                FrameKind::Reply
             };
             let report = passed.take_report();
             session

@@ -177,7 +177,7 @@ impl Scripts {
 
 /// Creates a VM that [`Scripts`] does not own yet.
 pub(crate) fn new_vm(kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
-    let vm = Vm::new(kind, limits, crate::REDIS_VERSION).map(Box::new);
+    let vm = Vm::new(kind, limits, crate::platform::version::REDIS_VERSION).map(Box::new);
     vm.map_err(|error| Outcome::failed(format!("ERR cannot start the Lua interpreter: {error}")))
 }
 

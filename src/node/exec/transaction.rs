@@ -72,7 +72,7 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 
 /// Runs the queued commands of a transaction, and writes its reply.
 pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<OwnedCommand>) {
-    let reply_from = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
     let rest = Rest {
         commands,
@@ -81,11 +81,11 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
         need: 0,
         partial: Vec::new(),
     };
-    go_on(core, session, rest, reply_from);
+    go_on(core, session, rest, reply_start);
 }
 
 /// Runs the commands that are left. If a script among them is suspended, the rest waits with it.
-pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, reply_from: usize) {
+pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, reply_start: usize) {
     let registry = Rc::clone(core.execution.registry());
     let caller = Caller {
         may_block: false,
@@ -106,8 +106,8 @@ pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, repl
         }
         rest.next += 1;
         if let Some(suspended) = &mut core.execution.scripts_mut().suspended {
-            rest.partial = session.out.reply.bytes_from(reply_from).into_owned();
-            session.out.reply.truncate(reply_from);
+            rest.partial = session.out.reply.bytes_from(reply_start).into_owned();
+            session.out.reply.truncate(reply_start);
             suspended.is_followed_by(rest);
             return;
         }

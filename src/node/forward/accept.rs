@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{debug, warn};
 
-use crate::client::forwarding::forwarded::Passed;
-use crate::client::forwarding::frame::{Piece, head};
+use crate::client::forwarding::forwarded::ForwardedClient;
+use crate::client::forwarding::frame::{FrameKind, head};
 use crate::client::session::{Session, SessionId};
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::clients::connection::Connection;
@@ -102,7 +102,7 @@ fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
     session.is_authenticated = is_known;
     session.name = introduction.name.into();
     session.library = (introduction.library.0.into(), introduction.library.1.into());
-    session.be_passed(Passed::new(introduction.address));
+    session.be_passed(ForwardedClient::new(introduction.address));
     core.clients.sessions_mut().add(session);
     drop(core);
     let connection = Connection::with_input(Rc::clone(shared), id, stream, link.early);
@@ -116,7 +116,7 @@ fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
 /// would report the outcome of the client's write as unknown.
 async fn refuse(stream: Rc<Stream>) -> io::Result<()> {
     let frame = [
-        &head(Piece::Killed, TOO_MANY_CLIENTS.len()),
+        &head(FrameKind::Killed, TOO_MANY_CLIENTS.len()),
         TOO_MANY_CLIENTS,
     ]
     .concat();

@@ -26,10 +26,10 @@ pub(crate) fn queue(
     if let Some(flow) = reach(core, session) {
         return Some(flow);
     }
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     if session.upstream.as_ref().is_some_and(|one| one.has_room()) {
         transaction::queue(core, session, command, arguments);
-        Some(ask_consent(session, command, reply_before))
+        Some(ask_consent(session, command, reply_start))
     } else {
         Some(Flow::Park)
     }
@@ -73,16 +73,16 @@ fn answer(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Flow {
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     call::call(core, session, command, arguments, Caller::default());
     session.end_caching_choice(command);
-    ask_consent(session, command, reply_before)
+    ask_consent(session, command, reply_start)
 }
 
-/// Has what was replied from `reply_before` on wait for the leader, which may put an error in its place.
-fn ask_consent(session: &mut Session, command: &Registered, reply_before: usize) -> Flow {
-    let reply = Bytes::from(session.out.reply.bytes_from(reply_before).into_owned());
-    session.out.reply.truncate(reply_before);
+/// Has what was replied from `reply_start` on wait for the leader, which may put an error in its place.
+fn ask_consent(session: &mut Session, command: &Registered, reply_start: usize) -> Flow {
+    let reply = Bytes::from(session.out.reply.bytes_from(reply_start).into_owned());
+    session.out.reply.truncate(reply_start);
     let is_silent = take_silence(session);
     let what = What::Consent { reply, is_silent };
     let name = command.full_name.as_bytes();

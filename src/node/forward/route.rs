@@ -15,8 +15,8 @@ use super::read_index::{
 };
 use super::{counts, redirect};
 use crate::client::forwarding::LEADER_WAIT_MAX;
-use crate::client::forwarding::frame::Piece;
-use crate::client::forwarding::mirror::{self, Aftermath};
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::forwarding::mirror::{self, SessionChanges};
 use crate::client::forwarding::upstream::{Effect, Retry, Upstream, What};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
@@ -273,7 +273,7 @@ fn decline(core: &mut Core, session: &mut Session) -> Flow {
         core.clients.park(session.id);
         return Flow::Park;
     }
-    session.out.finish_as(Piece::Moved, 0, 0);
+    session.out.finish_as(FrameKind::Moved, 0, 0);
     session.closing = Closing::AfterReplies;
     Flow::Stop
 }
@@ -366,7 +366,7 @@ fn pass(core: &mut Core, session: &mut Session, command: &Registered, arguments:
     match command.full_name {
         "exec" => {
             let transaction = session.transaction.take().unwrap_or_default();
-            let aftermath = Aftermath::of(
+            let aftermath = SessionChanges::of(
                 core.execution.registry(),
                 core.shard.keyspace().databases_count(),
                 session,
@@ -463,8 +463,8 @@ fn effect_of(command: &Registered) -> Effect {
     }
 }
 
-/// Keeps what was written from `reply_before` on until the replies before it have come from the leader.
-pub(crate) fn keep_in_order(session: &mut Session, reply_before: usize) {
+/// Keeps what was written from `reply_start` on until the replies before it have come from the leader.
+pub(crate) fn keep_in_order(session: &mut Session, reply_start: usize) {
     let Some(upstream) = &mut session.upstream else {
         return;
     };
@@ -475,8 +475,8 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_before: usize) {
     if !upstream.owes() || session.is_retrying && upstream.has_nothing_owed() {
         return;
     }
-    let reply = Bytes::from(session.out.reply.bytes_from(reply_before).into_owned());
-    session.out.reply.truncate(reply_before);
+    let reply = Bytes::from(session.out.reply.bytes_from(reply_start).into_owned());
+    session.out.reply.truncate(reply_start);
     if !reply.is_empty() {
         upstream.push_local(reply);
     }

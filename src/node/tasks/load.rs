@@ -17,7 +17,7 @@ use crate::node::exec::completion;
 use crate::shard::loading;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::{self, Generation};
-use crate::storage::snapshot::position::Place;
+use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::{self, Occasion};
 
 /// Loads this node's own snapshot. Returns whether startup can continue.
@@ -74,7 +74,7 @@ async fn read(
     shared: &Shared,
     path: PathBuf,
     occasion: Occasion,
-) -> Result<(Replacement, Place), InstallError> {
+) -> Result<(Replacement, LogPosition), InstallError> {
     let (sender, receiver) = oneshot::channel();
     {
         let shard = &shared.borrow().shard;

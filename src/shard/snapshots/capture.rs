@@ -22,7 +22,7 @@ use tracing::info;
 use super::disk_space::DataSize;
 use super::log_written_bytes;
 use crate::shard::Shard;
-use crate::storage::snapshot::aux_fields::Beside;
+use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress};
 
 /// How long one step captures keys before clients are served again.
@@ -114,7 +114,7 @@ pub(crate) fn start(
             Compression::None
         },
         encodings: shard.keyspace.encodings,
-        beside: Beside::of(&shard.keyspace),
+        beside: AuxFields::of(&shard.keyspace),
         sizes,
         progress: Arc::clone(&progress),
         written,

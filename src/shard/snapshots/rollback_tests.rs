@@ -17,7 +17,7 @@ use holdfast_resp::{Protocol, Reply};
 
 use crate::shard::replication::{Phase, Replication};
 use crate::storage::identity::Owner;
-use crate::storage::snapshot::aux_fields::Beside;
+use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::position::Sum;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress, Published};
 use crate::storage::snapshot::{files, reader};
@@ -124,7 +124,7 @@ impl Node {
             dump_file: String::new(),
             compression: Compression::Lzf,
             encodings: self.keyspace.encodings,
-            beside: Beside::of(&self.keyspace),
+            beside: AuxFields::of(&self.keyspace),
             sizes: self.keyspace.begin_capture(),
             progress: Arc::new(Progress::default()),
             written: std::sync::mpsc::sync_channel(1).0,
@@ -215,7 +215,7 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     library.expect("a library");
     node.keyspace.users.set(b"alice", b"on ~a (~b +get)");
     node.keyspace.users.note_seeded(b"0123");
-    let beside = Beside::of(&node.keyspace);
+    let beside = AuxFields::of(&node.keyspace);
     let seed = node.keyspace.encodings.seed.0;
     let place = node.replication.place(seed).expect("an entry");
     let published = node.snapshot();
@@ -246,7 +246,7 @@ fn a_writer_that_is_left_alone_leaves_nothing_behind() {
         dump_file: "dump.rdb".to_owned(),
         compression: Compression::None,
         encodings: node.keyspace.encodings,
-        beside: Beside::of(&node.keyspace),
+        beside: AuxFields::of(&node.keyspace),
         sizes: node.keyspace.begin_capture(),
         progress: Arc::new(Progress::default()),
         written: std::sync::mpsc::sync_channel(1).0,

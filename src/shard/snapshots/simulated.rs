@@ -11,9 +11,9 @@ use holdfast_engine::keyspace::Walk;
 use holdfast_formats::rdb::Compression;
 
 use super::Snapshots;
-use crate::storage::snapshot::aux_fields::Beside;
+use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::files::{self, Generation};
-use crate::storage::snapshot::position::Place;
+use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress};
 
 /// How many snapshots the log reaches behind.
@@ -29,9 +29,9 @@ pub(crate) struct Saving {
     /// The term under which it began.
     pub(crate) term: u64,
     /// Where it stands in the log, once its last batch is committed.
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<LogPosition>,
     dir: PathBuf,
-    beside: Beside,
+    beside: AuxFields,
     sizes: Vec<(usize, usize)>,
     pieces: Vec<CapturedKeys>,
     /// How many keys it has, once all were walked over.
@@ -46,7 +46,7 @@ impl Saving {
             term,
             place: None,
             dir: dir.to_owned(),
-            beside: Beside::of(keyspace),
+            beside: AuxFields::of(keyspace),
             sizes: keyspace.begin_capture(),
             pieces: Vec::new(),
             keys_count: None,

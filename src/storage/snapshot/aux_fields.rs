@@ -20,12 +20,12 @@ const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
 
 /// What stands beside the keys. A copy shares the texts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Beside {
+pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
     pub(crate) users: UserStore,
 }
 
-impl Beside {
+impl AuxFields {
     /// What stands beside the keys of this keyspace.
     pub(crate) fn of(keyspace: &Keyspace) -> Self {
         Self {

@@ -17,7 +17,7 @@ use holdfast_wal::RemovedFile;
 use tracing::warn;
 
 use super::InstallError;
-use super::position::Place;
+use super::position::LogPosition;
 use crate::storage::identity::Owner;
 
 const PREFIX: &str = "snapshot-";
@@ -87,7 +87,7 @@ pub(crate) fn is_own_dump(dir: &Path, name: &str) -> bool {
     let is_linked = |snapshot: &Generation| inode(&snapshot.path) == inode(&dump);
     dump.is_file()
         && (read_place(&dump).is_ok()
-            || Place::is_image(&dump)
+            || LogPosition::is_image(&dump)
             || list(dir).is_ok_and(|snapshots| snapshots.iter().any(is_linked)))
 }
 
@@ -221,7 +221,7 @@ fn make_way(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
     let named = dir.join(name);
     let is_ours = || match snapshot {
         Some(snapshot) => is_of_same_log(&named, snapshot),
-        None => Place::is_image(&named),
+        None => LogPosition::is_image(&named),
     };
     if named.exists() && !is_ours() {
         let aside = free_name(dir, &format!("{name}.kept"));
@@ -238,7 +238,7 @@ fn make_way(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
 fn is_of_same_log(one: &Path, other: &Path) -> bool {
     match (read_place(one), read_place(other)) {
         (Ok(one), Ok(other)) => one.log_id == other.log_id,
-        _ => Place::is_image(one),
+        _ => LogPosition::is_image(one),
     }
 }
 
@@ -292,7 +292,7 @@ fn sync_directory(dir: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// It does not begin as a snapshot, or belongs to another entry than its name says.
-pub fn place_of(generation: &Generation) -> Result<Place, InstallError> {
+pub fn place_of(generation: &Generation) -> Result<LogPosition, InstallError> {
     let place = read_place(&generation.path)?;
     if place.position.index == generation.index {
         Ok(place)
@@ -301,10 +301,10 @@ pub fn place_of(generation: &Generation) -> Result<Place, InstallError> {
     }
 }
 
-fn read_place(path: &Path) -> Result<Place, InstallError> {
+fn read_place(path: &Path) -> Result<LogPosition, InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
-    Place::read(file, size)
+    LogPosition::read(file, size)
 }
 
 #[cfg(test)]

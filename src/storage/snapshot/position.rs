@@ -26,7 +26,7 @@ const HEAD_FIELDS_MAX: usize = 64;
 
 /// Where a snapshot stands in the log, and whose log that is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct LogPosition {
     /// The log's identity.
     pub log_id: [u8; 16],
     /// The last entry that the snapshot contains, and the members as of it.
@@ -60,7 +60,7 @@ impl Fields {
         }
     }
 
-    /// [`Place::log_time_ms`], which stands before the keys.
+    /// [`LogPosition::log_time_ms`], which stands before the keys.
     pub(crate) fn log_time_ms(&self) -> Result<i64, InstallError> {
         self.number("hf-log-time")
     }
@@ -83,7 +83,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-impl Place {
+impl LogPosition {
     /// Writes the fields that stand before the keys.
     ///
     /// # Errors

@@ -18,8 +18,8 @@ use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, RdbReader, Record};
 use holdfast_wal::uncached::ReadOnce;
 
-use super::aux_fields::Beside;
-use super::position::{Fields, Place, Sum};
+use super::aux_fields::AuxFields;
+use super::position::{Fields, LogPosition, Sum};
 use super::{InstallError, damage};
 use crate::storage::identity::Owner;
 
@@ -75,7 +75,7 @@ pub fn load(
     owner: Owner,
     progress: &Arc<LoadProgress>,
     into: Replacement,
-) -> Result<(Replacement, Place), InstallError> {
+) -> Result<(Replacement, LogPosition), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     progress.total_bytes.store(size, Ordering::Relaxed);
@@ -168,7 +168,7 @@ fn located(path: &Path, error: InstallError) -> InstallError {
     let is_damage = matches!(
         error,
         InstallError::Format(_)
-            | InstallError::Mark { .. }
+            | InstallError::Marker { .. }
             | InstallError::NoChecksum
             | InstallError::Count { .. }
     );
@@ -192,9 +192,9 @@ fn located(path: &Path, error: InstallError) -> InstallError {
 pub(crate) fn verify(
     path: &Path,
     encodings: &Encodings,
-    place: &Place,
+    place: &LogPosition,
     sum: &Sum,
-    beside: &Beside,
+    beside: &AuxFields,
 ) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
@@ -244,9 +244,9 @@ pub(crate) fn check(path: &Path, occasion: Occasion) -> Result<(), InstallError>
 
 /// What a whole file says of itself.
 pub(crate) struct ReadFile {
-    pub(crate) place: Place,
+    pub(crate) place: LogPosition,
     sum: Sum,
-    pub(crate) beside: Beside,
+    pub(crate) beside: AuxFields,
 }
 
 /// Reads a whole snapshot, key by key: `each` gets its database, name and value, and the log's time in milliseconds.
@@ -262,7 +262,7 @@ pub(crate) fn read_all<R: Read>(
     let mut reader = RdbReader::new(stream, Some(size))?;
     let mut fields = Fields::default();
     let mut blocks = Blocks::default();
-    let mut beside = Beside::default();
+    let mut beside = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
     let (mut database, mut keys_count, mut time_ms) = (0, 0, 0);
     loop {
@@ -314,7 +314,7 @@ pub(crate) fn read_all<R: Read>(
         });
     }
     let read = ReadFile {
-        place: Place::of(&fields)?,
+        place: LogPosition::of(&fields)?,
         sum: Sum::of(&fields)?,
         beside,
     };
@@ -351,6 +351,6 @@ impl Blocks {
             start: end,
             keys_count,
         };
-        right.then_some(()).ok_or(InstallError::Mark { at })
+        right.then_some(()).ok_or(InstallError::Marker { at })
     }
 }

@@ -21,9 +21,9 @@ use holdfast_wal::uncached;
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::aux_fields::Beside;
+use super::aux_fields::AuxFields;
 use super::files::{self, Generation};
-use super::position::{Place, Sum};
+use super::position::{LogPosition, Sum};
 use super::{InstallError, reader};
 use crate::storage::export::losses::Losses;
 
@@ -36,7 +36,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) enum Message {
     /// The last batch is committed: here is where the snapshot stands. Comes first.
-    Begin(Place),
+    Begin(LogPosition),
     /// More keys.
     Keys(CapturedKeys),
     /// There are no more. Without it, what was written is worth nothing.
@@ -65,7 +65,7 @@ pub(crate) struct Job {
     pub(crate) dump_file: String,
     pub(crate) compression: Compression,
     pub(crate) encodings: Encodings,
-    pub(crate) beside: Beside,
+    pub(crate) beside: AuxFields,
     /// Keys, and keys with a deadline, by database.
     pub(crate) sizes: Vec<(usize, usize)>,
     pub(crate) progress: Arc<Progress>,
@@ -231,7 +231,7 @@ struct Writing<'j> {
 }
 
 impl<'j> Writing<'j> {
-    fn begin(job: &'j Job, place: &Place, paced: Paced) -> io::Result<Self> {
+    fn begin(job: &'j Job, place: &LogPosition, paced: Paced) -> io::Result<Self> {
         let mut writer = RdbWriter::with_block_marks(paced, job.compression)?;
         super::write_head(&mut writer, false)?;
         place.write(&mut writer)?;

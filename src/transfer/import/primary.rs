@@ -22,11 +22,11 @@ use tracing::{error, info};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::node::transfers::primary::{LinkState, Primary};
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 
 /// Clients may write from now on, so the data are no longer a copy.
 pub(crate) fn make_data_own(dir: &Path) -> io::Result<()> {
-    Mark::COPY.remove(dir)
+    Marker::COPY.remove(dir)
 }
 
 /// Copies whichever primary the configuration names, until the process ends.

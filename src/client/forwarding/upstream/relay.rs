@@ -14,7 +14,7 @@ use super::{
     End, Fate, Host, Incoming, Link, NIL_BYTES, Owed, READ_BYTES, UNTAKEN_BYTES_MAX, Upstream,
     What, show,
 };
-use crate::client::forwarding::frame::{HEAD_BYTES, Piece, read_head};
+use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::session::{Closing, Session};
 
 /// Buffers larger than this are given back once they are empty.
@@ -159,7 +159,7 @@ impl Upstream {
                     let is_its_own =
                         |owed: &&mut Owed| owed.state_replies + owed.queued_replies == 0;
                     let answered = self.owed.front_mut().filter(is_its_own);
-                    if let Some(owed) = answered.filter(|_| incoming.piece == Piece::Reply) {
+                    if let Some(owed) = answered.filter(|_| incoming.piece == FrameKind::Reply) {
                         owed.has_run = true;
                     }
                 }
@@ -178,22 +178,22 @@ impl Upstream {
             self.incoming = None;
             self.is_known = true;
             match piece {
-                Piece::Reply => self.answered(session),
-                Piece::Waits => {
+                FrameKind::Reply => self.answered(session),
+                FrameKind::Waits => {
                     self.is_waiting = true;
                     self.waits_since = None; // it has found its leader
                 }
-                Piece::Report => self.take_report(host, session),
-                Piece::Push => {
+                FrameKind::Report => self.take_report(host, session),
+                FrameKind::Push => {
                     self.replica = self.replica.map(|_| "online");
                     // Empty, unless it was kept.
                     show(session, &std::mem::take(&mut self.kept));
                 }
-                Piece::Changed => {
+                FrameKind::Changed => {
                     self.changed = read_commands(&std::mem::take(&mut self.kept)).pop();
                 }
-                Piece::Killed if self.kept.is_empty() => session.closing = Closing::Now,
-                Piece::Killed => {
+                FrameKind::Killed if self.kept.is_empty() => session.closing = Closing::Now,
+                FrameKind::Killed => {
                     // The leader refused the client, so no command has an unknown outcome.
                     self.owed.clear();
                     self.retries.clear();
@@ -201,7 +201,7 @@ impl Upstream {
                     session.closing = Closing::AfterReplies;
                     return Err(End::Broken);
                 }
-                Piece::Moved => {}
+                FrameKind::Moved => {}
             }
         }
     }
@@ -225,15 +225,15 @@ impl Upstream {
         }
     }
 
-    fn fate(&self, piece: Piece, session: &Session) -> Result<Fate, End> {
+    fn fate(&self, piece: FrameKind, session: &Session) -> Result<Fate, End> {
         match piece {
             // Lines of this node stand between those of the leader.
-            Piece::Push if session.is_monitor => return Ok(Fate::Kept),
-            Piece::Report | Piece::Changed | Piece::Killed => return Ok(Fate::Kept),
-            Piece::Push => return Ok(Fate::Shown),
-            Piece::Moved => return Err(End::Moved),
-            Piece::Waits => return Ok(Fate::Dropped),
-            Piece::Reply => {}
+            FrameKind::Push if session.is_monitor => return Ok(Fate::Kept),
+            FrameKind::Report | FrameKind::Changed | FrameKind::Killed => return Ok(Fate::Kept),
+            FrameKind::Push => return Ok(Fate::Shown),
+            FrameKind::Moved => return Err(End::Moved),
+            FrameKind::Waits => return Ok(Fate::Dropped),
+            FrameKind::Reply => {}
         }
         let owed = self.owed.front().ok_or(End::Broken)?;
         if owed.state_replies > 0 {

@@ -8,8 +8,8 @@ use crate::client::tracking::options::{Choice, Mode};
 const READER: SessionId = SessionId(1);
 const OTHER: SessionId = SessionId(2);
 
-fn cacher(mode: Mode, no_loop: bool) -> Rc<Cacher> {
-    Rc::new(Cacher {
+fn options(mode: Mode, no_loop: bool) -> Rc<TrackingOptions> {
+    Rc::new(TrackingOptions {
         mode,
         no_loop,
         redirect: None,
@@ -30,8 +30,8 @@ fn told(due: Vec<Due>) -> Vec<(u64, String)> {
 #[test]
 fn a_reader_hears_once_of_a_change_and_not_of_its_own_if_it_wants_so() {
     let mut table = Tracking::default();
-    table.add(READER, cacher(Mode::Keys(Choice::All), true));
-    table.add(OTHER, cacher(Mode::Keys(Choice::All), false));
+    table.add(READER, options(Mode::Keys(Choice::All), true));
+    table.add(OTHER, options(Mode::Keys(Choice::All), false));
     for id in [READER, OTHER, OTHER] {
         table.remember(b"a", id, |_| true);
     }
@@ -53,8 +53,8 @@ fn prefixes_hear_of_all_keys_of_a_turn_at_once() {
         let prefixes = prefixes.iter().map(|&prefix| prefix.into());
         Mode::Broadcast(prefixes.collect())
     };
-    table.add(READER, cacher(prefixes(&[b"a", b"b"]), false));
-    table.add(OTHER, cacher(prefixes(&[b""]), true));
+    table.add(READER, options(prefixes(&[b"a", b"b"]), false));
+    table.add(OTHER, options(prefixes(&[b""]), true));
     for (key, writer) in [
         (b"b1", READER),
         (b"a2", OTHER),
@@ -76,7 +76,7 @@ fn prefixes_hear_of_all_keys_of_a_turn_at_once() {
 #[test]
 fn keys_beyond_the_limit_are_forgotten_and_told() {
     let mut table = Tracking::default();
-    table.add(READER, cacher(Mode::Keys(Choice::All), true));
+    table.add(READER, options(Mode::Keys(Choice::All), true));
     for number in 0..10_u8 {
         table.remember(&[number], READER, |_| true);
     }
@@ -89,7 +89,7 @@ fn keys_beyond_the_limit_are_forgotten_and_told() {
 #[test]
 fn sessions_that_are_gone_do_not_pile_up() {
     let mut table = Tracking::default();
-    table.add(READER, cacher(Mode::Keys(Choice::All), false));
+    table.add(READER, options(Mode::Keys(Choice::All), false));
     for number in 10..10_000 {
         table.remember(b"a", SessionId(number), |id| id.0 == number);
     }

@@ -138,8 +138,8 @@ pub(crate) fn start(
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error(Outcome::failed(text)));
     }
-    if let Some(cacher) = &session.tracking {
-        tracking::declare_keys(core, cacher, start.command);
+    if let Some(options) = &session.tracking {
+        tracking::declare_keys(core, options, start.command);
     }
     let mut running = Running {
         kind: start.kind,

@@ -102,7 +102,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let mut session =
         present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
     blocking::forget_blocked(core, &mut session);
-    let reply_before = session.out.reply.len();
+    let reply_start = session.out.reply.len();
     if let Some(rest) = &rest {
         session.out.reply.raw(&rest.partial);
     }
@@ -116,12 +116,12 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let mut need = running.need;
     if let Some(mut rest) = rest {
         rest.need = rest.need.max(need);
-        transaction::go_on(core, &mut session, rest, reply_before);
+        transaction::go_on(core, &mut session, rest, reply_start);
         need = std::mem::take(&mut session.need);
     }
     if is_present {
-        let need = dispatch::refuse_if_stale(core, &mut session, reply_before, need);
-        dispatch::finish(core, &mut session, reply_before, need);
+        let need = dispatch::refuse_if_stale(core, &mut session, reply_start, need);
+        dispatch::finish(core, &mut session, reply_start, need);
         session.wake();
         core.clients.sessions_mut().put_back(session);
     } else {

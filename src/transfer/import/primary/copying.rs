@@ -25,7 +25,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, call, completion};
 use crate::node::transfers::jobs::Present;
 use crate::node::transfers::primary::LinkState;
-use crate::storage::marker::Mark;
+use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
 use crate::transfer::import::executing::{self, TURN_MAX, read_and_execute};
 use crate::transfer::import::running::look_through;
@@ -54,10 +54,10 @@ pub(super) async fn copy(shared: &Shared) -> Result<(), ImportError> {
         position: None,
         uncommitted: VecDeque::new(),
     };
-    if Mark::UNFINISHED.is_set(&dir) {
+    if Marker::UNFINISHED.is_set(&dir) {
         copier.load().await?;
     }
-    if !Mark::COPY.is_set(&dir) && holds_data(&shared.borrow()) {
+    if !Marker::COPY.is_set(&dir) && holds_data(&shared.borrow()) {
         return Err(ImportError::OwnData);
     }
     while let Some(settings) = settings(shared) {
@@ -197,12 +197,12 @@ impl Copier<'_> {
         let kept = image
             .persist(dir.join(PRIMARY_IMAGE))
             .map_err(|error| error.error);
-        kept.and_then(|()| Mark::COPY.set(dir))
-            .map_err(ImportError::Mark)?;
+        kept.and_then(|()| Marker::COPY.set(dir))
+            .map_err(ImportError::Marker)?;
         // From here on REPLICAOF is refused, so this is not dropped before its end.
         self.shared.borrow_mut().transfers.start_loading_import();
         self.shared.borrow_mut().clients.close_replicas();
-        Mark::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
+        Marker::UNFINISHED.set(dir).map_err(ImportError::Marker)?;
         self.load().await
     }
 
@@ -227,9 +227,9 @@ impl Copier<'_> {
                 .is_all_committed(core.shard.keyspace())
         })
         .await;
-        Mark::UNFINISHED
+        Marker::UNFINISHED
             .remove(self.dir)
-            .map_err(ImportError::Mark)?;
+            .map_err(ImportError::Marker)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
             warn!(%error, "{PRIMARY_IMAGE} is not needed any more, and cannot be removed");
         }
