@@ -32,7 +32,7 @@ pub fn listen_on_all(
         match listen_on(bind, port, backlog) {
             Ok(socket) => sockets.push(socket),
             Err(error) if is_optional => {
-                info!(bind, port, %error, "skipping an optional bind address that is unavailable")
+                info!(bind, port, %error, "skipping an optional bind address that is unavailable");
             }
             Err(source) => {
                 let address = format!("{bind}:{port}");

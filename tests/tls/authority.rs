@@ -1,4 +1,4 @@
-//! Authorities and what they sign, as files that the server reads.
+//! Test CAs and their certificates, as files that the server reads.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 
-/// An authority of one test, with a folder for its files.
+/// One test's CA, with a directory for its files.
 pub(crate) struct Authority {
     folder: TempDir,
     issuer: Issuer<'static, KeyPair>,
@@ -22,7 +22,7 @@ pub(crate) struct Signed {
 }
 
 impl Authority {
-    /// One that nobody knows yet.
+    /// A new CA.
     pub(crate) fn new() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let key = KeyPair::generate().expect("a key");
@@ -39,7 +39,7 @@ impl Authority {
         }
     }
 
-    /// Signs somebody of this name, who gets files of their own: servers read them while others are written.
+    /// Issues a certificate. Each gets new files, because servers may be reading the earlier ones.
     pub(crate) fn sign(&self, name: &str) -> Signed {
         let key = KeyPair::generate().expect("a key");
         let parameters = CertificateParams::new([name.to_owned()]).expect("a name");
@@ -53,7 +53,7 @@ impl Authority {
         }
     }
 
-    /// The options of a server that this authority has signed, and that trusts it.
+    /// The options of a server that has a certificate from this CA and trusts it.
     pub(crate) fn options(&self) -> Vec<String> {
         let Signed { certificate, key } = self.sign("node");
         let options = [

@@ -37,14 +37,14 @@ fn commands_pipelines_and_large_values_pass_unharmed() {
 }
 
 #[test]
-fn replies_reach_a_client_that_has_said_its_last_word() {
+fn replies_reach_a_client_that_has_closed_its_side() {
     let authority = Authority::new();
     let node = Node::start(&authority, &[]);
     let mut client = Client::connect(&node, &authority, Some("client")).expect("a connection");
     client.say(&["SET", "key", "value"]);
     client.say(&["GET", "key"]);
     client.end();
-    // `read_to_end` succeeds only if the server has said that this was all.
+    // `read_to_end` succeeds only if the server sends `close_notify`.
     let mut answer = Vec::new();
     client
         .stream
@@ -54,7 +54,7 @@ fn replies_reach_a_client_that_has_said_its_last_word() {
 }
 
 #[test]
-fn who_needs_a_certificate_is_said_by_tls_auth_clients() {
+fn tls_auth_clients_decides_who_needs_a_certificate() {
     let (authority, foreign) = (Authority::new(), Authority::new());
     for (option, without, of_foreign) in [
         ("yes", Outcome::Refused, Outcome::Refused),
@@ -90,28 +90,28 @@ fn garbage_and_plain_commands_close_only_their_own_connection() {
         &[0xff; 100_000],
         &[0x16, 3, 1, 0xff, 0xff, 1],
     ] {
-        let mut stranger = node.tcp(node.tls_port);
+        let mut connection = node.tcp(node.tls_port);
         // The server may close before it has taken all.
-        drop(stranger.write_all(said));
-        drop(stranger.shutdown(std::net::Shutdown::Write));
+        drop(connection.write_all(said));
+        drop(connection.shutdown(std::net::Shutdown::Write));
         let mut answer = Vec::new();
-        drop(stranger.read_to_end(&mut answer));
+        drop(connection.read_to_end(&mut answer));
         assert!(!answer.starts_with(b"+"), "{answer:?}");
         assert_eq!(client.ask(&["PING"]), b"+PONG\r\n");
     }
 }
 
 #[test]
-fn silent_strangers_lose_their_connections_and_count_until_then() {
+fn silent_connections_time_out_and_count_against_maxclients_until_then() {
     let authority = Authority::new();
     let node = Node::start(&authority, &["--maxclients", "3"]);
     let silent: Vec<_> = (0..3).map(|_| node.tcp(node.tls_port)).collect();
     let outcome = || Client::outcome(&node, &authority, &authority, Some("client"));
     eventually("there is no room left", || outcome() == Outcome::Refused);
     let began = Instant::now();
-    for mut stranger in silent {
+    for mut connection in silent {
         let mut answer = Vec::new();
-        drop(stranger.read_to_end(&mut answer));
+        drop(connection.read_to_end(&mut answer));
         assert_eq!(
             answer, b"",
             "the server says nothing to those who say nothing"
@@ -199,7 +199,7 @@ fn three_nodes_speak_tls_and_one_without_a_certificate_is_refused() {
     eventually("the cluster takes writes", || {
         client.ask(&["SET", "key", "value"]) == b"+OK\r\n"
     });
-    // One of these nodes leads, and the others pass the command on over their links.
+    // One node is the leader, and the followers forward the commands to it.
     for node in &nodes {
         let mut client = Client::connect(node, &authority, Some("client")).expect("a connection");
         assert_eq!(client.ask(&["GET", "key"]), b"$5\r\nvalue\r\n");
@@ -231,6 +231,11 @@ fn three_nodes_speak_tls_and_one_without_a_certificate_is_refused() {
                 .contains("127.0.0.1 presents a certificate that no trusted authority has signed")
         });
     }
+    eventually("the foreign node logs why it is refused", || {
+        of_foreign
+            .log()
+            .contains("with a peer failed: 127.0.0.1 rejects this node's certificate")
+    });
     drop(of_foreign);
     let whole = nodes[2].again(&[""; 0]);
     eventually("the node is back", || {

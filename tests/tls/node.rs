@@ -1,4 +1,4 @@
-//! Servers that this test runs. Each listens on loopback only, and ends with its value.
+//! Servers for these tests. Each listens on loopback only and is killed when it is dropped.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -19,9 +19,9 @@ pub(crate) struct Node {
     process: Child,
     folder: Arc<TempDir>,
     options: Vec<String>,
-    /// Its port of plain commands.
+    /// Its plain port.
     pub(crate) port: u16,
-    /// Its port of those over TLS.
+    /// Its TLS port.
     pub(crate) tls_port: u16,
 }
 
@@ -32,7 +32,7 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// A node alone, signed by this authority.
+    /// A single node with a certificate from this CA.
     pub(crate) fn start(authority: &Authority, more: &[&str]) -> Self {
         let mut options = authority.options();
         options.extend(more.iter().map(|&word| word.to_owned()));
@@ -72,7 +72,7 @@ impl Node {
         nodes
     }
 
-    /// This node once more after its end, with other options behind its own.
+    /// Restarts this node after `end`, with more options.
     pub(crate) fn again(&self, more: &[impl AsRef<str>]) -> Self {
         let mut options = self.options.clone();
         options.extend(more.iter().map(|word| word.as_ref().to_owned()));
@@ -128,7 +128,7 @@ impl Node {
         });
     }
 
-    /// Ends it as a crash would.
+    /// Kills it.
     pub(crate) fn end(&mut self) {
         // It may have ended by itself, which the test has noticed.
         drop(self.process.kill());
@@ -141,7 +141,7 @@ impl Node {
         std::fs::read_to_string(path).expect("a log")
     }
 
-    /// A connection to one of its ports over which nothing has been said.
+    /// A raw TCP connection to one of its ports.
     pub(crate) fn tcp(&self, port: u16) -> TcpStream {
         let stream = TcpStream::connect(("127.0.0.1", port)).expect("the node listens");
         let timeout = Some(Duration::from_secs(30));

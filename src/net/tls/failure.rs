@@ -94,6 +94,8 @@ pub(super) fn describe(error: &Error) -> String {
             | AlertDescription::BadCertificate
             | AlertDescription::CertificateExpired
             | AlertDescription::CertificateUnknown
+            // The alert for a bad signature, as when the other side trusts another CA of the same name.
+            | AlertDescription::DecryptError
             | AlertDescription::UnsupportedCertificate),
         ) => format!("rejects this node's certificate (alert {alert:?})"),
         Error::AlertReceived(alert) => format!("aborts the connection (alert {alert:?})"),

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// A server's end and a client's, between which nothing has been said.
+/// A connected server and client, before the handshake.
 async fn ends() -> (TlsStream, TlsStream) {
     let key = KeyPair::generate().expect("a key");
     let own = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
@@ -40,8 +40,8 @@ async fn ends() -> (TlsStream, TlsStream) {
     )
 }
 
-/// Waits for what comes next; nothing at the end.
-async fn hear(end: &mut TlsStream) -> BytesMut {
+/// Waits for the next plaintext. Returns an empty buffer at the end of input.
+async fn read_some(end: &mut TlsStream) -> BytesMut {
     let mut heard = BytesMut::new();
     loop {
         match end.read(&mut heard) {
@@ -56,7 +56,7 @@ async fn hear(end: &mut TlsStream) -> BytesMut {
 }
 
 /// Writes all of it.
-async fn say(end: &mut TlsStream, mut bytes: &[u8]) {
+async fn write_all(end: &mut TlsStream, mut bytes: &[u8]) {
     while !bytes.is_empty() {
         match end.write(bytes) {
             Ok(count) => bytes = &bytes[count..],
@@ -70,7 +70,7 @@ async fn say(end: &mut TlsStream, mut bytes: &[u8]) {
     }
 }
 
-/// Writes until the other end's socket and this one's are full. Returns how many bytes count as written.
+/// Writes until both socket buffers are full. Returns how many bytes were reported as written.
 async fn fill(end: &mut TlsStream) -> usize {
     let bytes = vec![7; 1 << 20];
     let mut written = 0;
@@ -90,26 +90,29 @@ async fn fill(end: &mut TlsStream) -> usize {
 }
 
 #[tokio::test]
-async fn whoever_speaks_first_is_heard_although_the_socket_is_quiet_by_then() {
+async fn data_that_arrives_with_the_handshake_is_readable_without_a_readiness_event() {
     let (mut server, mut client) = ends().await;
-    // The client's words come with the end of its handshake, which the server's writing drives.
-    tokio::join!(say(&mut server, b"welcome"), say(&mut client, b"hello"));
-    assert_eq!(hear(&mut client).await, b"welcome"[..]);
-    assert_eq!(hear(&mut server).await, b"hello"[..]);
+    // The client's data arrives with the end of its handshake, which the server's write drives.
+    tokio::join!(
+        write_all(&mut server, b"welcome"),
+        write_all(&mut client, b"hello")
+    );
+    assert_eq!(read_some(&mut client).await, b"welcome"[..]);
+    assert_eq!(read_some(&mut server).await, b"hello"[..]);
     client.end();
-    assert!(hear(&mut server).await.is_empty());
-    say(&mut server, b"farewell").await;
-    assert_eq!(hear(&mut client).await, b"farewell"[..]);
+    assert!(read_some(&mut server).await.is_empty());
+    write_all(&mut server, b"farewell").await;
+    assert_eq!(read_some(&mut client).await, b"farewell"[..]);
 }
 
 #[tokio::test]
-async fn the_other_end_never_hears_what_does_not_count_as_written() {
+async fn the_other_side_never_receives_bytes_that_were_not_reported_as_written() {
     let (mut server, mut client) = ends().await;
-    tokio::join!(say(&mut server, b"x"), say(&mut client, b"x"));
-    assert_eq!(hear(&mut client).await, b"x"[..]);
+    tokio::join!(write_all(&mut server, b"x"), write_all(&mut client, b"x"));
+    assert_eq!(read_some(&mut client).await, b"x"[..]);
     let written = fill(&mut server).await;
     assert!(server.in_flight_bytes > 0, "a record is under way");
-    // It is given up half-way: neither its rest nor a good-bye may follow.
+    // The record is abandoned halfway: neither its rest nor a `close_notify` may follow.
     server.end();
     drop(server);
     let mut heard = 0;
@@ -124,7 +127,7 @@ async fn the_other_end_never_hears_what_does_not_count_as_written() {
                     .await
                     .expect("open");
             }
-            // The server's socket had something unread when it went.
+            // The server's socket was closed with unread input.
             Err(_) => break,
         }
     }
