@@ -1,8 +1,9 @@
-//! The rules that a machine can check, one file each; `verify` runs them all.
+//! The text rules, one per file. `verify` runs them all.
 
 mod imports;
 mod layers;
 mod places;
+mod references;
 mod shape;
 mod unsafety;
 mod vocabulary;
@@ -16,6 +17,7 @@ pub(crate) fn all(tree: &Tree) -> Vec<Finding> {
     imports::check(tree, &mut findings);
     layers::check(tree, &mut findings);
     places::check(tree, &mut findings);
+    references::check(tree, &mut findings);
     shape::check(tree, &mut findings);
     unsafety::check(tree, &mut findings);
     vocabulary::check(tree, &mut findings);

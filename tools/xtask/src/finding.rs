@@ -1,4 +1,4 @@
-//! What a check has found, printed so that terminals and editors make it a link.
+//! A rule violation, printed as `path:line:` so that terminals and editors link to it.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use std::fmt;
 pub(crate) struct Finding {
     /// Relative to the root of the workspace.
     pub(crate) path: String,
-    /// Counted from one.
+    /// One-based.
     pub(crate) line: usize,
     /// What is wrong, and what to do.
     pub(crate) message: String,

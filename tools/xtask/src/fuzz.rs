@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::steps;
 
-/// How libFuzzer wants code to be compiled: coverage that it can read, and memory checks.
+/// The compiler flags that libFuzzer needs: coverage instrumentation and AddressSanitizer.
 const COMPILER_FLAGS: &str = "-Cpasses=sancov-module \
     -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
@@ -21,14 +21,14 @@ const COMPILER_FLAGS: &str = "-Cpasses=sancov-module \
 /// host: then cargo gives the flags to the targets only.
 const COMPILER_TARGET: &str = "x86_64-unknown-linux-gnu";
 
-/// Runs `target` of the crate in the folder `package`; whether nothing was found.
+/// Runs fuzz target `target` of the crate in `package`. Returns true if it found no failure.
 pub(crate) fn run(package: &Path, target: &str, seconds: u32) -> bool {
     let fuzz = package.join("fuzz");
     let corpus = fuzz.join("corpus").join(target);
     let artifacts = fuzz.join("artifacts").join(target);
     for folder in [&corpus, &artifacts] {
         if let Err(error) = fs::create_dir_all(folder) {
-            eprintln!("{}: cannot be made: {error}", folder.display());
+            eprintln!("cannot create {}: {error}", folder.display());
             return false;
         }
     }

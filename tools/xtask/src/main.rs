@@ -1,10 +1,14 @@
-//! Checks of the work tree, run as `cargo xtask …`; the rules are those of the project's style page.
+//! Repository checks, run as `cargo xtask …`. `docs/contributing.md` explains the rules.
 //!
-//! - `tree`    finds the files · `source` tells a Rust file's code from its comments and strings
-//! - `checks/` one rule a file, each a function from files to findings
-//! - `steps`   runs cargo's own checks · `fuzz` builds and runs fuzz targets
+//! | Module | Job |
+//! |---|---|
+//! | `tree` | finds the files |
+//! | `source`, `paths` | separate Rust code from comments and strings; extract its paths |
+//! | `checks` | the text rules, one per file, each a function from files to findings |
+//! | `steps` | runs rustfmt and clippy |
+//! | `fuzz` | builds and runs fuzz targets |
 //!
-//! Always holds: `verify` changes nothing; `fix` is the only command that writes to the tree.
+//! `verify` changes nothing. Only `fix` rewrites source files.
 
 mod checks;
 mod finding;
@@ -53,12 +57,12 @@ fn usage() -> bool {
     false
 }
 
-/// Prints every finding; whether there was none.
+/// Runs the text rules and prints their findings. Returns true if there are none.
 fn verify(root: &Path) -> bool {
     let tree = match tree::Tree::read(root) {
         Ok(tree) => tree,
         Err(error) => {
-            eprintln!("{}: cannot be read: {error}", root.display());
+            eprintln!("cannot read {}: {error}", root.display());
             return false;
         }
     };
@@ -67,20 +71,20 @@ fn verify(root: &Path) -> bool {
         eprintln!("{finding}");
     }
     match findings.len() {
-        0 => println!("text rules: {} files, nothing found", tree.files().len()),
+        0 => println!("text rules: {} files, no findings", tree.files().len()),
         count => eprintln!("text rules: {count} findings"),
     }
     findings.is_empty()
 }
 
-/// The workspace that this program was called in: cargo says where its package is now, which for a
-/// copied target folder is not where it was built.
+/// The workspace root. Prefers the run-time `CARGO_MANIFEST_DIR`, because a copied target directory
+/// was built somewhere else.
 fn root() -> PathBuf {
     let built_in = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(built_in, PathBuf::from);
     package
         .ancestors()
         .nth(2)
-        .expect("xtask lies two folders below the root")
+        .expect("xtask is two directories below the root")
         .to_path_buf()
 }

@@ -1,7 +1,6 @@
-//! Tells the code of a Rust file from its comments and its strings, line by line.
+//! Separates the code of a Rust file from its comments and strings, line by line.
 //!
-//! A full parser is not needed: the checks look for words, and must only not be fooled by words in
-//! strings and comments.
+//! The checks only search for words, so they need no full parser.
 
 /// One line, split by what its bytes are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

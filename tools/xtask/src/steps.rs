@@ -1,4 +1,4 @@
-//! Cargo's own checks and their repairs.
+//! Runs rustfmt and clippy, to check or to fix.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ pub(crate) fn fix(root: &Path) -> bool {
     fixed & formatted
 }
 
-/// Fuzz targets are workspaces of their own, since they need another compiler.
+/// The manifests of the fuzz crates. They are separate workspaces because they need nightly Rust.
 fn outside_the_workspace(root: &Path) -> Vec<PathBuf> {
     [
         "src/resp",
@@ -71,14 +71,14 @@ fn outside_the_workspace(root: &Path) -> Vec<PathBuf> {
 }
 
 fn cargo<S: AsRef<OsStr>>(root: &Path, arguments: impl IntoIterator<Item = S>) -> bool {
-    // The cargo that runs this program: another one on the path may be of another version.
+    // Use the cargo that started this program: the one on `PATH` may be another version.
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(program);
     command.args(arguments).current_dir(root);
     run(&mut command)
 }
 
-/// Runs a command with its output shown; whether it succeeded.
+/// Runs a command with inherited output. Returns true if it succeeded.
 pub(crate) fn run(command: &mut Command) -> bool {
     let line = std::iter::once(command.get_program())
         .chain(command.get_args())

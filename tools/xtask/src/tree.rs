@@ -1,8 +1,8 @@
-//! The files that the checks look at: everything in the work tree but build products and data.
+//! The files that the checks read: the whole work tree except build output and data.
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Names that hold no source, wherever they are (`.git` is a file in a linked work tree).
 const SKIPPED_NAMES: &[&str] = &[
@@ -33,7 +33,8 @@ impl File {
         self.path.ends_with(".rs")
     }
 
-    /// Whether all of it is tests: `tests.rs`, or anything in a folder `tests`, unless that is around a whole package.
+    /// Whether the whole file is test code: `tests.rs`, or a file under `tests/` that is not in a
+    /// package's own `src/`.
     pub(crate) fn is_test(&self) -> bool {
         let mut parts = self.path.rsplit('/');
         parts.next() == Some("tests.rs")
@@ -46,6 +47,8 @@ impl File {
 /// All text files of the work tree, in the order of their paths.
 #[derive(Debug)]
 pub(crate) struct Tree {
+    /// `None` for a tree that a test built in memory.
+    root: Option<PathBuf>,
     files: Vec<File>,
 }
 
@@ -55,7 +58,10 @@ impl Tree {
         let mut files = Vec::new();
         read_folder(root, "", &mut files)?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
-        Ok(Self { files })
+        Ok(Self {
+            root: Some(root.to_owned()),
+            files,
+        })
     }
 
     #[cfg(test)]
@@ -65,6 +71,7 @@ impl Tree {
             text: text.to_owned(),
         };
         Self {
+            root: None,
             files: files.iter().map(file).collect(),
         }
     }
@@ -75,6 +82,12 @@ impl Tree {
 
     pub(crate) fn file(&self, path: &str) -> Option<&File> {
         self.files.iter().find(|file| file.path == path)
+    }
+
+    /// Whether the file exists, even in a directory that the checks skip.
+    pub(crate) fn contains(&self, path: &str) -> bool {
+        let is_on_disk = |root: &PathBuf| root.join(path).is_file();
+        self.file(path).is_some() || self.root.as_ref().is_some_and(is_on_disk)
     }
 
     pub(crate) fn rust_files(&self) -> impl Iterator<Item = &File> {
@@ -111,7 +124,7 @@ fn read_folder(folder: &Path, prefix: &str, files: &mut Vec<File>) -> io::Result
     for item in fs::read_dir(folder)? {
         let item = item?;
         let name = item.file_name();
-        // A name that is not text cannot be in a link, and nothing of ours has one.
+        // No source file has a name that is not UTF-8.
         let Some(name) = name.to_str() else { continue };
         let kind = item.file_type()?;
         if SKIPPED_NAMES.contains(&name) {

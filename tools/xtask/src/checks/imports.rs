@@ -1,9 +1,9 @@
-//! A crate imports only crates below it, as its manifest shows.
+//! Dependencies between workspace crates point one way, according to their manifests.
 
 use crate::finding::Finding;
 use crate::tree::{Package, Tree};
 
-/// Each crate and what it may use. A new crate takes its place here first.
+/// Each crate and the workspace crates that it may use. A new crate must be added here.
 const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-wal", &[]),
     ("holdfast-resp", &[]),
@@ -78,7 +78,7 @@ fn check_package(package: Package<'_>, findings: &mut Vec<Finding>) {
         .find(|(layer, _)| *layer == fuzzed.unwrap_or(name));
     let Some((_, below)) = layer else {
         let message = format!(
-            "`{name}` has no place among the layers: give it one in tools/xtask/src/checks/imports.rs"
+            "`{name}` is not in the crate table: add it to tools/xtask/src/checks/imports.rs"
         );
         findings.push(Finding::new(&manifest.path, 1, message));
         return;
@@ -86,7 +86,7 @@ fn check_package(package: Package<'_>, findings: &mut Vec<Finding>) {
     for (line, dependency) in own_dependencies(&manifest.text) {
         if !below.contains(&dependency) && fuzzed != Some(dependency) && name != dependency {
             let allowed = match below {
-                [] => "no other crate of ours".to_owned(),
+                [] => "no other workspace crate".to_owned(),
                 below => below.join(", "),
             };
             let message = format!(
@@ -103,7 +103,8 @@ fn package_name(manifest: &str) -> Option<&str> {
     line.split('"').nth(1)
 }
 
-/// The crates of ours that a manifest depends on, with their lines; for tests and builds too.
+/// The workspace crates that a manifest depends on, with line numbers. Includes dev and build
+/// dependencies.
 fn own_dependencies(manifest: &str) -> Vec<(usize, &str)> {
     let mut found = Vec::new();
     let mut in_dependencies = false;
@@ -185,7 +186,7 @@ mod tests {
             (
                 "[package]\nname = \"holdfast-new\"\n",
                 1,
-                "has no place among the layers",
+                "is not in the crate table",
             ),
         ] {
             let found = found(manifest);

@@ -1,11 +1,10 @@
-//! Nothing that is committed names the machine that it was written on, and a note of unfinished
-//! work names its issue.
+//! Committed files contain no machine-specific paths and no notes of unfinished work.
 
 use crate::finding::Finding;
-use crate::source::scan;
+use crate::source::{scan, words};
 use crate::tree::{File, Tree};
 
-/// The first folders of paths that exist on one machine only.
+/// Top-level directories whose contents differ between machines.
 const MACHINE_FOLDERS: &[&str] = &["home", "work", "root", "Users"];
 
 /// Notes of unfinished work.
@@ -24,7 +23,7 @@ fn check_paths(file: &File, findings: &mut Vec<Finding>) {
     for (index, line) in file.text.lines().enumerate() {
         for folder in MACHINE_FOLDERS {
             if names_folder(line, folder) {
-                let message = format!("a path below /{folder} exists on one machine only");
+                let message = format!("paths under /{folder} are specific to one machine");
                 findings.push(Finding::new(&file.path, index + 1, message));
             }
         }
@@ -56,21 +55,13 @@ fn check_notes(file: &File, findings: &mut Vec<Finding>) {
     };
     for (index, comment) in comments.iter().enumerate() {
         for note in NOTES {
-            if let Some((_, after)) = comment.split_once(note)
-                && !names_issue(after)
-            {
-                let message = format!("{note} needs the number of its issue: {note}(#12)");
+            if words(comment).any(|word| word == *note) {
+                let message =
+                    format!("{note} notes are not allowed: finish the work, or document the limit");
                 findings.push(Finding::new(&file.path, index + 1, message));
             }
         }
     }
-}
-
-fn names_issue(after_note: &str) -> bool {
-    let after = after_note.trim_start_matches(['(', ' ', ':']);
-    after
-        .strip_prefix('#')
-        .is_some_and(|number| number.starts_with(|first: char| first.is_ascii_digit()))
 }
 
 #[cfg(test)]
@@ -99,14 +90,14 @@ mod tests {
     }
 
     #[test]
-    fn notes_name_their_issue() {
+    fn notes_of_unfinished_work_are_found() {
         let note = NOTES[0];
         assert_eq!(
             lines(
                 "a.rs",
-                &format!("// {note}: later\n// {note}(#12): later\n// {note} #3\n")
+                &format!("// {note}: later\n// {note}(#12): later\n// {note} #3\n// {note}S_MAX\n")
             ),
-            [1]
+            [1, 2, 3]
         );
         assert_eq!(lines("a.py", &format!("x = 1  # {note} later\n")), [1]);
         assert_eq!(lines("a.rs", &format!("let a = \"{note}\";\n")), []);

@@ -1,4 +1,4 @@
-//! A file opens by saying what it is, and is no longer than one can read.
+//! Every Rust file starts with a module comment and stays within the length limits.
 
 use crate::finding::Finding;
 use crate::source::{lines_before_tests, scan};
@@ -13,7 +13,7 @@ pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(
                 &file.path,
                 1,
-                "begin with `//!`: what this file is, who calls it, what always holds",
+                "begin with a `//!` comment: what the file does, who calls it, and its invariants",
             ));
         }
         if !file.is_test() {
@@ -30,7 +30,7 @@ fn check_length(file: &File, findings: &mut Vec<Finding>) {
             &file.path,
             FILE_LINES_MAX,
             format!(
-                "{before_tests} lines without tests; split it at an idea (at most {FILE_LINES_MAX})"
+                "{before_tests} lines without tests: split the file (the limit is {FILE_LINES_MAX})"
             ),
         ));
     }
@@ -40,7 +40,7 @@ fn check_length(file: &File, findings: &mut Vec<Finding>) {
             &file.path,
             before_tests + 1,
             format!(
-                "{tests} lines of tests; above {INNER_TEST_LINES_MAX} they move to a file tests.rs"
+                "{tests} lines of inline tests: move them to tests.rs (the limit is {INNER_TEST_LINES_MAX})"
             ),
         ));
     }

@@ -1,4 +1,4 @@
-//! `unsafe` stands in one file of a crate at most, and each use says why it is sound.
+//! At most one file per crate uses `unsafe`, and each use has a `SAFETY:` comment.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
             .iter()
             .find(|package| file.path.starts_with(package.folder));
         let folder = package.map_or("", |package| package.folder);
-        // Benchmarks and tests are programs of their own; a counting allocator needs it, for one.
+        // Benchmarks and tests are separate programs, and may need it for a counting allocator.
         let in_program = !file.is_test() && !file.path.split('/').any(|folder| folder == "benches");
         let holder = if in_program {
             *holders.entry(folder).or_insert(&file.path)
@@ -32,12 +32,12 @@ pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
         };
         if holder != file.path {
             let message =
-                format!("`unsafe` is in {holder} already: one file per crate may hold it");
+                format!("`unsafe` is already used in {holder}: only one file per crate may use it");
             findings.push(Finding::new(&file.path, first + 1, message));
         }
         for place in places {
             if needs_reason(&lines[place].code) && !has_reason(&lines, place) {
-                let message = "say why it is sound: `// SAFETY: …`";
+                let message = "add a `// SAFETY:` comment that says why this is sound";
                 findings.push(Finding::new(&file.path, place + 1, message));
             }
         }
@@ -51,8 +51,8 @@ fn unsafe_lines(lines: &[Line]) -> Vec<usize> {
         .collect()
 }
 
-/// Blocks and impls claim soundness; an `unsafe fn` only passes the duty on, and rustdoc's lint
-/// asks for its `# Safety`.
+/// Blocks and impls claim soundness. An `unsafe fn` only passes the obligation to its caller, and
+/// clippy requires its `# Safety` section.
 fn needs_reason(code: &str) -> bool {
     let after = code.split("unsafe").nth(1).unwrap_or_default().trim_start();
     after.is_empty() || after.starts_with('{') || after.starts_with("impl")
@@ -92,7 +92,9 @@ mod tests {
         let two = found(&[("wal/src/b.rs", SOUND), ("wal/src/c.rs", SOUND)]);
         assert_eq!(
             two,
-            ["wal/src/c.rs:2: `unsafe` is in wal/src/b.rs already: one file per crate may hold it"]
+            [
+                "wal/src/c.rs:2: `unsafe` is already used in wal/src/b.rs: only one file per crate may use it"
+            ]
         );
     }
 
@@ -111,7 +113,10 @@ mod tests {
     #[test]
     fn each_block_says_why_it_is_sound() {
         let silent = found(&[("src/a.rs", "fn a() {\n    unsafe { b() }\n}")]);
-        assert_eq!(silent, ["src/a.rs:2: say why it is sound: `// SAFETY: …`"]);
+        assert_eq!(
+            silent,
+            ["src/a.rs:2: add a `// SAFETY:` comment that says why this is sound"]
+        );
         assert_eq!(
             found(&[("src/a.rs", "/// # Safety\npub unsafe fn a() {}")]),
             [""; 0]

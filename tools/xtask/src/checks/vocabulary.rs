@@ -1,20 +1,20 @@
-//! One word has one meaning: names that are declared use the project's words.
+//! Declared names use the project's vocabulary.
 //!
-//! Only what is declared here counts (`fn`, `struct`, `mod` …): names of other crates, and of Redis's
-//! commands, are not ours to choose. Words with a second, legitimate meaning are left to reviewers.
+//! Only declarations (`fn`, `struct`, `mod` …) are checked, because other crates and Redis choose
+//! their own names. Words with a second, legitimate meaning are left to code review.
 
 use crate::finding::Finding;
 use crate::source::{Line, scan, words};
 use crate::tree::{File, Tree};
 
-/// Files and folders of these names collect what has no owner.
-const OWNERLESS: &[&str] = &["util", "utils", "common", "helper", "helpers", "misc"];
+/// Names of files and directories that attract unrelated code.
+const CATCH_ALL: &[&str] = &["util", "utils", "common", "helper", "helpers", "misc"];
 
-/// A folder, the words that names declared below it avoid, and what to say.
+/// A directory, the words that names declared in it must avoid, and what to use instead.
 const WORDS: &[(&str, &[&str], &str)] = &[
     ("", &["ctx"], "context, or session"),
     ("", &["txn"], "batch, or multi"),
-    ("", &["mgr", "manager"], "the thing that it owns"),
+    ("", &["mgr", "manager"], "the name of what it manages"),
     // Not `entry`: the interface that the log offers to Raft is made of Raft's entries. Not `chunk`:
     // a file is read in chunks.
     (
@@ -42,7 +42,7 @@ const WORDS: &[(&str, &[&str], &str)] = &[
     ),
 ];
 
-/// What declares a name in the next word.
+/// Keywords that are followed by a declared name.
 const DECLARING: &[&str] = &[
     "fn", "struct", "enum", "trait", "type", "mod", "const", "static", "union",
 ];
@@ -57,12 +57,13 @@ pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
 }
 
 fn check_path(file: &File, findings: &mut Vec<Finding>) {
-    let ownerless = file.path.split('/').find(|part| {
+    let catch_all = file.path.split('/').find(|part| {
         let stem = part.split('.').next().unwrap_or(part);
-        OWNERLESS.contains(&stem)
+        CATCH_ALL.contains(&stem)
     });
-    if let Some(part) = ownerless {
-        let message = format!("nothing is called `{part}`: things live with their owner");
+    if let Some(part) = catch_all {
+        let message =
+            format!("`{part}` is a catch-all name: move the code to the module that owns it");
         findings.push(Finding::new(&file.path, 1, message));
     }
 }
@@ -70,15 +71,17 @@ fn check_path(file: &File, findings: &mut Vec<Finding>) {
 fn check_names(file: &File, lines: &[Line], findings: &mut Vec<Finding>) {
     for (index, line) in lines.iter().enumerate() {
         for name in declared(&line.code) {
-            if line.code.contains("mod ") && OWNERLESS.contains(&name) {
-                let message = format!("no module is called `{name}`: things live with their owner");
+            if line.code.contains("mod ") && CATCH_ALL.contains(&name) {
+                let message = format!(
+                    "`{name}` is a catch-all name: move the code to the module that owns it"
+                );
                 findings.push(Finding::new(&file.path, index + 1, message));
             }
             for (folder, avoided, instead) in WORDS {
                 if let Some(word) = first_avoided(name, avoided)
                     && file.path.starts_with(folder)
                 {
-                    let message = format!("`{name}`: not `{word}` but {instead}");
+                    let message = format!("`{name}`: instead of `{word}`, use {instead}");
                     findings.push(Finding::new(&file.path, index + 1, message));
                 }
             }
@@ -142,7 +145,7 @@ mod tests {
         assert_eq!(
             found("wal/src/a.rs", "//! A.\npub fn flush_all() {}"),
             [
-                "wal/src/a.rs:2: `flush_all`: not `flush` but append and sync: a record is appended, then synced"
+                "wal/src/a.rs:2: `flush_all`: instead of `flush`, use append and sync: a record is appended, then synced"
             ]
         );
         assert_eq!(found("src/a.rs", "fn mutate_key() {}").len(), 1);
@@ -167,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn things_live_with_their_owner() {
+    fn catch_all_names_are_found() {
         assert_eq!(found("src/util.rs", "").len(), 1);
         assert_eq!(found("src/helpers/a.rs", "").len(), 1);
         assert_eq!(found("tests/common.py", "").len(), 1);
