@@ -75,43 +75,53 @@ const GETNAME: Command<ServerHandler> = command("getname", name).arity(Exactly(2
     &[],
 );
 
-const SETNAME: Command<ServerHandler> = command("setname", set_name).arity(Exactly(3)).doc(
-    "2.6.9",
-    "O(1)",
-    "Names this connection.",
-    &[Argument::string("connection-name")],
-);
+const SETNAME: Command<ServerHandler> = command("setname", set_name)
+    .arity(Exactly(3))
+    .flags(Flags::CHANGES_CONNECTION)
+    .doc(
+        "2.6.9",
+        "O(1)",
+        "Names this connection.",
+        &[Argument::string("connection-name")],
+    );
 
-const SETINFO: Command<ServerHandler> = command("setinfo", set_info).arity(Exactly(4)).doc(
-    "7.2.0",
-    "O(1)",
-    "Says which library this connection uses.",
-    &[Argument::one_of(
-        "attr",
-        &[
-            Argument::string("libname").token("LIB-NAME"),
-            Argument::string("libver").token("LIB-VER"),
-        ],
-    )],
-);
+const SETINFO: Command<ServerHandler> = command("setinfo", set_info)
+    .arity(Exactly(4))
+    .flags(Flags::CHANGES_CONNECTION)
+    .doc(
+        "7.2.0",
+        "O(1)",
+        "Says which library this connection uses.",
+        &[Argument::one_of(
+            "attr",
+            &[
+                Argument::string("libname").token("LIB-NAME"),
+                Argument::string("libver").token("LIB-VER"),
+            ],
+        )],
+    );
 
-const REPLY: Command<ServerHandler> = command("reply", reply).arity(Exactly(3)).doc(
-    "3.2.0",
-    "O(1)",
-    "Turns the replies to this connection off or on, or skips one.",
-    &[Argument::one_of(
-        "on_off_skip",
-        &[
-            Argument::word("on", "ON"),
-            Argument::word("off", "OFF"),
-            Argument::word("skip", "SKIP"),
-        ],
-    )],
-);
+const REPLY: Command<ServerHandler> = command("reply", reply)
+    .arity(Exactly(3))
+    .flags(Flags::CHANGES_CONNECTION)
+    .doc(
+        "3.2.0",
+        "O(1)",
+        "Turns the replies to this connection off or on, or skips one.",
+        &[Argument::one_of(
+            "on_off_skip",
+            &[
+                Argument::word("on", "ON"),
+                Argument::word("off", "OFF"),
+                Argument::word("skip", "SKIP"),
+            ],
+        )],
+    );
 
 const UNBLOCK: Command<ServerHandler> = command("unblock", unblock)
     .arity(AtLeast(3))
     .flags(Flags::ADMIN)
+    .flags(Flags::USES_LEADER_SESSION)
     .doc(
         "5.0.0",
         "O(log N) in the connections",
@@ -147,6 +157,7 @@ const NO_EVICT: Command<ServerHandler> = command("no-evict", no_evict)
 const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch)
     .arity(Exactly(3))
     .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
+    .flags(Flags::CHANGES_CONNECTION)
     .doc(
         "7.2.0",
         "O(1)",

@@ -60,6 +60,7 @@ const SELECT: Command<ServerHandler> = command("select", select)
     .arity(Exactly(2))
     .flags(FLAGS)
     .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
+    .flags(Flags::ALLOW_FROM_PRIMARY)
     .doc(
         "1.0.0",
         "O(1)",
@@ -96,6 +97,8 @@ const RESET: Command<ServerHandler> = command("reset", reset)
 const AUTH: Command<ServerHandler> = command("auth", auth)
     .arity(AtLeast(2))
     .flags(BEFORE_AUTH)
+    .flags(Flags::CHANGES_CONNECTION)
+    .flags(Flags::READS_OWN_WRITES)
     .doc(
         "1.0.0",
         "O(N) in the passwords of the user",
@@ -110,6 +113,8 @@ const HELLO: Command<ServerHandler> = command("hello", hello)
     .arity(AtLeast(1))
     .flags(BEFORE_AUTH)
     .flags(Flags::SENT_BY_FOLLOWER)
+    .flags(Flags::CHANGES_CONNECTION)
+    .flags(Flags::READS_OWN_WRITES)
     .doc(
         "6.0.0",
         "O(1)",

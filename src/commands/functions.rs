@@ -66,6 +66,7 @@ const fn of_function(
     Command::new(name, Group::Scripting, run)
         .arity(arity)
         .flags(flags)
+        .flags(Flags::ALLOW_FROM_PRIMARY)
 }
 
 const WRITING: Flags = Flags::WRITE.with(Flags::NO_SCRIPT);

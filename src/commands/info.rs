@@ -28,6 +28,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
     .categories(Categories::DANGEROUS)
     .flags(Flags::REPORTS_STATUS)
+    .flags(Flags::READS_OWN_WRITES)
     .doc(
         "1.0.0",
         "O(1)",

@@ -123,6 +123,7 @@ const SUNSUBSCRIBE: Command<ServerHandler> = command("sunsubscribe", sunsubscrib
 const PUBLISH: Command<ServerHandler> = command("publish", publish)
     .arity(Exactly(3))
     .flags(PUBLISHER)
+    .flags(Flags::ALLOW_FROM_PRIMARY)
     .doc(
         "2.0.0",
         "O(N+M) in the subscribers and patterns",
@@ -134,6 +135,7 @@ const SPUBLISH: Command<ServerHandler> = command("spublish", spublish)
     .arity(Exactly(3))
     .flags(PUBLISHER)
     .keys(&[KeySpec::PEEK.not_key()])
+    .flags(Flags::ALLOW_FROM_PRIMARY)
     .doc(
         "7.0.0",
         "O(N) in the subscribers",

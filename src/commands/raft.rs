@@ -120,6 +120,7 @@ const INDEX: Command<ServerHandler> = command("index", index)
     .arity(Exactly(2))
     .flags(ASKED)
     .flags(Flags::REPEATABLE)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "0.1.0",
         "O(1)",
@@ -141,6 +142,7 @@ const ADMITS: Command<ServerHandler> = command("admits", admits)
 const COUNTS: Command<ServerHandler> = command("counts", counts)
     .arity(Exactly(2))
     .flags(ASKED.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "0.1.0",
         "O(1)",

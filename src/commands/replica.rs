@@ -30,6 +30,7 @@ const SYNC: Command<ServerHandler> = command("sync", sync)
     .arity(Exactly(1))
     .flags(ASKS)
     .flags(Flags::ALLOW_REPLICA)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
@@ -41,6 +42,7 @@ const PSYNC: Command<ServerHandler> = command("psync", psync)
     .arity(AtLeast(3))
     .flags(ASKS)
     .flags(Flags::ALLOW_REPLICA)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "2.8.0",
         "O(N) where N is the number of keys",
@@ -62,6 +64,7 @@ const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
             .with(Flags::LOCAL),
     )
     .flags(Flags::ALLOW_REPLICA)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "3.0.0",
         "O(1)",

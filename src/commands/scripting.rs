@@ -144,6 +144,7 @@ pub(super) const FLUSH_MODES: &[Argument] = &[Argument::one_of(
 
 const FLUSH: Command<ServerHandler> = of_script("flush", flush, AtLeast(2), Flags::NO_SCRIPT)
     .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+    .flags(Flags::ALLOW_FROM_PRIMARY)
     .doc(
         "2.6.0",
         "O(N) in the scripts",
@@ -178,6 +179,7 @@ const LOAD: Command<ServerHandler> = of_script(
     Flags::NO_SCRIPT.with(Flags::STALE),
 )
 .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
+.flags(Flags::ALLOW_FROM_PRIMARY)
 .doc(
     "2.6.0",
     "O(N) in the length of the script",

@@ -78,6 +78,7 @@ const WAIT: Command<ServerHandler> = Command::<ServerHandler>::new("wait", Group
     .arity(Exactly(3))
     .flags(Flags::NO_SCRIPT)
     .categories(Categories::CONNECTION)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "3.0.0",
         "O(1)",
@@ -91,6 +92,7 @@ const WAIT: Command<ServerHandler> = Command::<ServerHandler>::new("wait", Group
 const MONITOR: Command<ServerHandler> = command("monitor", monitor)
     .arity(Exactly(1))
     .flags(ANYTIME.with(Flags::ADMIN))
+    .flags(Flags::PREFERS_LEADER)
     .doc(
         "1.0.0",
         "O(1), and a line for each command of any client",

@@ -68,6 +68,7 @@ const WATCH: Command<ServerHandler> = command("watch", watch)
     .flags(FLAGS)
     .keys(&[KeySpec::PEEK.range(-1, 1)])
     .flags(Flags::NEVER_QUEUED)
+    .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "2.2.0",
         "O(1) for each key",

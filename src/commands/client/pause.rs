@@ -17,6 +17,7 @@ use crate::node::core::Core;
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
     .arity(AtLeast(3))
     .flags(Flags::ADMIN)
+    .flags(Flags::PREFERS_LEADER)
     .doc(
         "2.9.50",
         "O(1)",
@@ -37,6 +38,7 @@ pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
 pub(super) const UNPAUSE: Command<ServerHandler> = command("unpause", unpause)
     .arity(Exactly(2))
     .flags(Flags::ADMIN)
+    .flags(Flags::PREFERS_LEADER)
     .doc(
         "6.2.0",
         "O(N) in the waiting connections",

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError};
 
 use super::command;
@@ -14,8 +14,10 @@ use crate::commands::ServerHandler;
 use crate::node::clients::tracking;
 use crate::node::core::Core;
 
-pub(super) const TRACKING: Command<ServerHandler> =
-    command("tracking", tracking).arity(AtLeast(3)).doc(
+pub(super) const TRACKING: Command<ServerHandler> = command("tracking", tracking)
+    .arity(AtLeast(3))
+    .flags(Flags::USES_LEADER_SESSION)
+    .doc(
         "6.0.0",
         "O(N) in the prefixes",
         "Lets this connection hear of changes of what it has cached.",
@@ -37,24 +39,30 @@ pub(super) const TRACKING: Command<ServerHandler> =
         ],
     );
 
-pub(super) const TRACKINGINFO: Command<ServerHandler> =
-    command("trackinginfo", info).arity(Exactly(2)).doc(
+pub(super) const TRACKINGINFO: Command<ServerHandler> = command("trackinginfo", info)
+    .arity(Exactly(2))
+    .flags(Flags::USES_LEADER_SESSION)
+    .doc(
         "6.2.0",
         "O(1)",
         "Answers the state of client-side caching.",
         &[],
     );
 
-pub(super) const GETREDIR: Command<ServerHandler> =
-    command("getredir", get_redirection).arity(Exactly(2)).doc(
+pub(super) const GETREDIR: Command<ServerHandler> = command("getredir", get_redirection)
+    .arity(Exactly(2))
+    .flags(Flags::USES_LEADER_SESSION)
+    .doc(
         "6.0.0",
         "O(1)",
         "Answers where invalidation messages go.",
         &[],
     );
 
-pub(super) const CACHING: Command<ServerHandler> =
-    command("caching", caching).arity(Exactly(3)).doc(
+pub(super) const CACHING: Command<ServerHandler> = command("caching", caching)
+    .arity(Exactly(3))
+    .flags(Flags::USES_LEADER_SESSION)
+    .doc(
         "6.0.0",
         "O(1)",
         "Tells whether the keys of the next command are cached.",

@@ -23,6 +23,7 @@ pub(super) const READONLY: Command<ServerHandler> = Command::<ServerHandler>::ne
 .arity(AtLeast(1))
 .flags(FACTS)
 .categories(Categories::CONNECTION)
+.flags(Flags::CHANGES_CONNECTION)
 .doc(
     "3.0.0",
     "O(1)",
@@ -35,6 +36,7 @@ pub(super) const READWRITE: Command<ServerHandler> =
         .arity(Exactly(1))
         .flags(FACTS)
         .categories(Categories::CONNECTION)
+        .flags(Flags::CHANGES_CONNECTION)
         .doc(
             "3.0.0",
             "O(1)",

@@ -18,6 +18,7 @@ pub(super) const WAITAOF: Command<ServerHandler> =
         .arity(Exactly(4))
         .flags(Flags::NO_SCRIPT.with(Flags::BLOCKING))
         .categories(Categories::CONNECTION)
+        .flags(Flags::SAFE_TO_RETRY)
         .doc(
             "7.2.0",
             "O(1)",

@@ -50,9 +50,9 @@ impl Flags {
     pub const ALLOW_BUSY: Self = Self(1 << 18);
     /// Not inside MULTI.
     pub const NO_MULTI: Self = Self(1 << 19);
-    /// About this node only: a follower never passes it on to the leader.
+    /// About this node only: a follower does not forward it to the leader.
     pub const LOCAL: Self = Self(1 << 20);
-    /// Not while data are loaded beside those that are served.
+    /// Refused during an asynchronous load, while the previous data is still served.
     pub const NO_ASYNC_LOADING: Self = Self(1 << 21);
 
     // These steer dispatch. Redis has no names for them, so `COMMAND INFO` does not show them.
@@ -85,6 +85,21 @@ impl Flags {
     pub const KEEPS_CACHING_CHOICE: Self = Self(1 << 34);
     /// Stays blocked when this node steps down.
     pub const OUTLASTS_LEADERSHIP: Self = Self(1 << 35);
+    /// Changes nothing that outlives the session, so a lost reply is not an unknown outcome.
+    /// Implied by `READONLY` and `CHANGES_SUBSCRIPTIONS`.
+    pub const SAFE_TO_RETRY: Self = Self(1 << 36);
+    /// Forwarded despite `LOCAL`, because it concerns the client's session at the leader.
+    pub const USES_LEADER_SESSION: Self = Self(1 << 37);
+    /// Forwarded despite `LOCAL` while a leader is known, and run locally otherwise.
+    pub const PREFERS_LEADER: Self = Self(1 << 38);
+    /// Changes the client's connection, so it cannot be part of a forwarded transaction.
+    pub const CHANGES_CONNECTION: Self = Self(1 << 39);
+    /// Runs on a follower only after that node has applied the session's own writes.
+    pub const READS_OWN_WRITES: Self = Self(1 << 40);
+    /// Replies with idle times, which only the leader's clock can give.
+    pub const REPORTS_IDLE_TIME: Self = Self(1 << 41);
+    /// A server command that a Redis primary may send in its replication stream.
+    pub const ALLOW_FROM_PRIMARY: Self = Self(1 << 42);
 
     const NAMES: &[(Self, &'static str)] = &[
         (Self::WRITE, "write"),

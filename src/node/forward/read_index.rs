@@ -1,6 +1,7 @@
 //! Reads on a node that follows which show all that was acknowledged before them. `route` asks here.
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
 use super::route::reach;
@@ -31,7 +32,7 @@ pub(crate) fn depends_on_time(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    if matches!(command.full_name, "xpending" | "xinfo|consumers") {
+    if command.has(Flags::REPORTS_IDLE_TIME) {
         return true; // they tell idle times
     }
     if !keyspace.has_deadlines() {
@@ -43,7 +44,8 @@ pub(crate) fn depends_on_time(
             .is_some_and(Entry::has_deadline)
     };
     let specs = command.spec.keys;
-    let may_read_any = specs.is_empty() || command.full_name == "sort_ro";
+    let may_read_any =
+        specs.is_empty() || matches!(command.spec.unnamed_keys, UnnamedKeys::ReadsAny);
     may_read_any
         || specs
             .iter()

@@ -143,7 +143,7 @@ fn consult_leader(
     owes: bool,
 ) -> Option<Flow> {
     // What the client has changed itself is seen here: the numbers of keys, or a new user.
-    if matches!(command.full_name, "info" | "auth" | "hello")
+    if command.has(Flags::READS_OWN_WRITES)
         && has_written(session)
         && let Some(flow) = read_own_writes(core, session, owes)
     {
@@ -191,7 +191,7 @@ fn is_about_leader(
                 .is_some_and(|one| one.replica().is_some());
         }
         // Without a leader there is still what runs here. A pause is one of the data: nobody changes them meanwhile.
-        "monitor" | "client|pause" | "client|unpause" => {
+        _ if command.has(Flags::PREFERS_LEADER) => {
             return core.shard.replication().leader_now().is_some();
         }
         // These change the data, which only a leader may do.
@@ -203,14 +203,7 @@ fn is_about_leader(
         }
         _ => {}
     }
-    matches!(
-        command.full_name,
-        "client|unblock"
-            | "client|tracking"
-            | "client|caching"
-            | "client|trackinginfo"
-            | "client|getredir"
-    )
+    command.has(Flags::USES_LEADER_SESSION)
 }
 
 /// Whether the leader has to do with an EXEC: if not, it is executed here.
@@ -234,20 +227,10 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
 
 /// A command of a transaction for the leader that is about the client's connection, which is with this node.
 fn changes_connection(core: &Core, session: &Session) -> Option<&'static str> {
-    let names = [
-        "hello",
-        "auth",
-        "client|reply",
-        "client|setname",
-        "client|setinfo",
-        "client|no-touch",
-        "readonly",
-        "readwrite",
-    ];
-    let queued = queued_in(core, session.transaction.as_ref()?);
+    let mut queued = queued_in(core, session.transaction.as_ref()?);
     queued
+        .find(|command| command.has(Flags::CHANGES_CONNECTION))
         .map(|command| command.full_name)
-        .find(|name| names.contains(name))
 }
 
 fn queued_in<'a>(
@@ -444,18 +427,7 @@ pub(crate) const fn take_silence(session: &mut Session) -> bool {
 fn effect_of(command: &Registered) -> Effect {
     let only_looks = command.has(Flags::READONLY)
         || command.has(Flags::CHANGES_SUBSCRIPTIONS)
-        || matches!(
-            command.full_name,
-            "watch"
-                | "wait"
-                | "waitaof"
-                | "raft|index"
-                | "raft|counts"
-                | "sync"
-                | "psync"
-                | "replconf"
-        )
-        || command.spec.name == "pubsub";
+        || command.has(Flags::SAFE_TO_RETRY);
     match command.full_name {
         "exec" => Effect::Executes,
         _ if only_looks => Effect::Reads,

@@ -57,6 +57,7 @@ const CONSUMERS: Command<Handler> = Command::read("consumers", CommandGroup::Str
     .tips(&["nondeterministic_output"])
     .arity(Exactly(4))
     .keys(&[KeySpec::READ.index(2)])
+    .flags(Flags::REPORTS_IDLE_TIME)
     .doc(
         "5.0.0",
         "O(N) in the consumers",

@@ -6,7 +6,7 @@ use holdfast_resp::Reply;
 use super::{count, counter, ids, no_key_or_group};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group as CommandGroup, KeySpec};
+use crate::command::{Argument, Command, Flags, Group as CommandGroup, KeySpec};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -32,6 +32,7 @@ pub(super) const XPENDING: Command<Handler> =
         .tips(&["nondeterministic_output"])
         .arity(AtLeast(3))
         .keys(&[KeySpec::READ])
+        .flags(Flags::REPORTS_IDLE_TIME)
         .doc(
             "5.0.0",
             "O(N) with N entries returned, or consumers without a range",

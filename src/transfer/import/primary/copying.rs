@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use holdfast_engine::Caller;
+use holdfast_engine::command::Flags;
 use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -323,10 +324,5 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
 
 /// A primary has its say on data and messages, not on this server.
 fn is_replicated(command: &Registered) -> bool {
-    matches!(command.run, Run::Engine(_))
-        || command.full_name.starts_with("function|")
-        || matches!(
-            command.full_name,
-            "select" | "publish" | "spublish" | "script|load" | "script|flush"
-        )
+    matches!(command.run, Run::Engine(_)) || command.has(Flags::ALLOW_FROM_PRIMARY)
 }
