@@ -19,4 +19,6 @@ mod counts;
 pub(crate) mod host;
 mod read_index;
 mod redirect;
+pub(crate) mod retry;
 pub(crate) mod route;
+pub(crate) mod send;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::node::clients::{idle, pause, replicas, tracking};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
-use crate::node::forward::route;
+use crate::node::forward::retry;
 use crate::node::tasks::{events, eviction, expiry, snapshot};
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
@@ -45,7 +45,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
         pause::end(core);
     }
     if core.shard.phase() == Phase::Following {
-        route::wake_waiting(core);
+        retry::wake_waiting(core);
     }
     leadership::transfer_if_disk_is_bad(&mut core.shard, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);

@@ -25,7 +25,7 @@ use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::{blocking, completion};
-use crate::node::forward::route;
+use crate::node::forward::retry;
 use crate::node::tasks::{commit, expiry};
 use crate::shard::watch;
 
@@ -289,7 +289,7 @@ impl Connection {
             }
             return Next::Wait;
         }
-        let awaits_retry = session.upstream.is_some() && !route::retry(core, session);
+        let awaits_retry = session.upstream.is_some() && !retry::run_pending(core, session);
         if awaits_retry || core.is_closed_to(session) {
             self.has_backlog = !self.input.is_empty();
             return Next::Wait;

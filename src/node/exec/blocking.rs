@@ -24,7 +24,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{Blocked, BlockedCall, Closing, OwnedCommand, Session, SessionId};
 use crate::node::clients::acl;
 use crate::node::core::Core;
-use crate::node::forward::route;
+use crate::node::forward::send;
 use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
 use crate::shard::{Shard, watch};
 
@@ -443,7 +443,7 @@ pub(crate) fn move_to_leader(core: &mut Core, id: SessionId) {
             session.closing = Closing::AfterReplies;
         }
         Some(command) => {
-            let is_silent = route::take_silence(&mut session);
+            let is_silent = send::take_silence(&mut session);
             let upstream = session.upstream.get_or_insert_default();
             upstream.retry(command, is_silent);
         }

@@ -13,7 +13,7 @@ use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::client::stats::Stats;
 use crate::node::clients::push;
 use crate::node::core::Core;
-use crate::node::forward::route;
+use crate::node::forward::{route, send};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, watch};
 
@@ -187,7 +187,7 @@ pub(crate) fn finish(
         session.apply_reply_mode(reply_start);
     }
     if session.upstream.is_some() {
-        route::keep_in_order(session, reply_start);
+        send::keep_in_order(session, reply_start);
     }
     completion::end_command(core, session, required_seq);
     core.clients.wake_pending();

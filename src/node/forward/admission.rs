@@ -5,7 +5,7 @@ use bytes::Bytes;
 use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
 
-use super::route::{reach, take_silence};
+use super::send::{reach, take_silence};
 use crate::client::forwarding::upstream::What;
 use crate::client::registry::Registered;
 use crate::client::session::Session;

@@ -4,7 +4,7 @@ use holdfast_engine::Keyspace;
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
-use super::route::reach;
+use super::send::reach;
 use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::upstream::What;
 use crate::client::refusal::Refusal;

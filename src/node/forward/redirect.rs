@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::route::{Reached, reach_with};
+use super::send::{Reached, reach_with};
 use crate::client::forwarding::upstream::What;
 use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId};
