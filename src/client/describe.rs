@@ -121,7 +121,7 @@ fn flags(session: &Session) -> String {
     let options = session.tracking.as_ref();
     let is_unix = matches!(*session.stream, Stream::Unix(_));
     let upstream = session.upstream.as_deref();
-    let is_blocked = session.blocked.is_some() || upstream.is_some_and(Upstream::waits);
+    let is_blocked = session.blocked.is_some() || upstream.is_some_and(Upstream::is_blocked);
     let shown: String = [
         (session.is_replica(), 'S'),
         (session.is_monitor, 'O'),

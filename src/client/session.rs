@@ -403,7 +403,7 @@ impl Session {
     pub(crate) fn waits_for_keys(&self) -> bool {
         let blocked = self.blocked.as_ref();
         blocked.is_some_and(|blocked| !blocked.keys.is_empty())
-            || self.upstream.as_ref().is_some_and(|one| one.waits())
+            || self.upstream.as_ref().is_some_and(|one| one.is_blocked())
     }
 
     /// In RESP2, a session with subscriptions may only change them.

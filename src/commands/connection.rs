@@ -286,7 +286,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         session.out.reply.set_protocol(protocol);
     }
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.tell_protocol(session);
+        upstream.sync_protocol(session);
         session.upstream = Some(upstream);
     }
     write_hello(core, session);

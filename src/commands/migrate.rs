@@ -15,7 +15,7 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, reload};
-use crate::node::transfers::migrations::{Existing, Login, Order, Originals, Target};
+use crate::node::transfers::migrations::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The family.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
@@ -167,7 +167,7 @@ fn migrate(
         existing: options.existing,
         tls: core.config.tls.for_migration(),
     };
-    let order = Order::new(core, session, names, target, options.originals);
+    let order = MigrationRequest::new(core, session, names, target, options.originals);
     if order.is_empty() {
         session.out.reply.simple("NOKEY");
         return Ok(());

@@ -294,7 +294,7 @@ fn run_from(
     let local = tokio::task::LocalSet::new();
     local.spawn_local(admin::run_transfers(Rc::clone(&shared)));
     local.spawn_local(admin::run_answers(Rc::clone(&shared)));
-    local.spawn_local(crate::node::forward::accept::welcome_all(
+    local.spawn_local(crate::node::forward::accept::run(
         Rc::clone(&shared),
         passed,
     ));
@@ -361,7 +361,7 @@ async fn serve(
     own_files.take_over(&config);
     directory::note_start(&config)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
-        primary::make_data_own(&config.dir).map_err(ServerError::Directory)?;
+        primary::clear_replica_marker(&config.dir).map_err(ServerError::Directory)?;
     }
     let learner = timed::spawn(shared, |shared| {
         events::run(shared, events, generation.clone())
@@ -374,14 +374,14 @@ async fn serve(
         shared.borrow_mut().transfers.start_loading_import();
     }
     if let Some(path) = config.once.import.clone() {
-        tokio::task::spawn_local(import::import(Rc::clone(shared), path));
+        tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path));
     }
     if let Some(wish) = config.once.export.clone() {
-        tokio::task::spawn_local(export::run_and_end(Rc::clone(shared), wish));
+        tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), wish));
     }
-    timed::spawn(shared, primary::attend);
-    timed::spawn(shared, jobs::attend);
-    timed::spawn(shared, migration::attend);
+    timed::spawn(shared, primary::run);
+    timed::spawn(shared, jobs::run);
+    timed::spawn(shared, migration::run);
     timed::spawn(shared, snapshot::run_capture);
     timed::spawn(shared, snapshot::run_results);
     timed::spawn(shared, suspended::go_on);

@@ -105,7 +105,7 @@ async fn save_at_end(shared: &Shared) {
 /// Whether a session has replies that this node, or the leader, has still to let go.
 fn has_replies_to_come(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
-    session.out.is_holding() || upstream.is_some_and(|upstream| upstream.owes_soon())
+    session.out.is_holding() || upstream.is_some_and(|upstream| upstream.expects_reply())
 }
 
 /// Lets what was executed be committed and its replies leave.

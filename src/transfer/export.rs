@@ -29,7 +29,7 @@ pub(crate) async fn run(shared: Shared, options: ExportOptions) {
 }
 
 /// Exports what the data directory holds once it is loaded, and ends the process.
-pub(crate) async fn run_and_end(shared: Shared, options: ExportOptions) {
+pub(crate) async fn run_and_exit(shared: Shared, options: ExportOptions) {
     while !shared.borrow().shard.replication().may_serve() {
         tokio::time::sleep(POLL).await;
     }

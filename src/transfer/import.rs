@@ -64,7 +64,7 @@ pub enum ImportError {
     },
     /// The file that guards an import cannot be written.
     #[error("cannot write to the data directory: {0}")]
-    Marker(#[source] io::Error),
+    Mark(#[source] io::Error),
     /// A command of an append-only file or a primary is unknown.
     #[error("the command `{0}` is not known to this version")]
     Unknown(String),
@@ -124,7 +124,7 @@ fn end_import(core: &mut Core) {
 }
 
 /// Imports, and ends the process if that fails.
-pub(crate) async fn import(shared: Shared, path: PathBuf) {
+pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
     match import_all(&shared, &path).await {
         Ok(counts) => {
             info!(
@@ -161,7 +161,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().shard.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
-    Marker::UNFINISHED.set(&dir).map_err(ImportError::Marker)?;
+    Marker::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
     let settings = source::Settings {
         now_ms: crate::platform::clock::wall_ms(),
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
@@ -172,9 +172,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     })
     .await;
     compare(shared, &counts, &tally)?;
-    Marker::UNFINISHED
-        .remove(&dir)
-        .map_err(ImportError::Marker)?;
+    Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)
 }
 

@@ -11,7 +11,7 @@ use crate::transfer::export;
 use crate::transfer::import::running;
 
 /// Runs errands until the process ends.
-pub(crate) async fn attend(shared: Shared) {
+pub(crate) async fn run(shared: Shared) {
     let mut receiver = shared.borrow_mut().transfers.jobs_mut().take_requests();
     while let Some(job) = receiver.recv().await {
         match job {

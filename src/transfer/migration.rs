@@ -1,6 +1,6 @@
 //! MIGRATE: keys that are sent to another server, and removed here once that has them.
 //!
-//! 1. `commands/migrate.rs` captures the keys and leaves an [`Order`]; its session waits as a blocked one.
+//! 1. `commands/migrate.rs` captures the keys and leaves an [`MigrationRequest`]; its session waits as a blocked one.
 //! 2. A task waits until what was captured is committed. A thread sends it (`target`), so that nobody
 //!    else waits for the network.
 //! 3. What the target has acknowledged is removed by a logged DEL, and the session is answered.
@@ -21,7 +21,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, reload};
-use crate::node::transfers::migrations::{Name, Order, Originals, Underway};
+use crate::node::transfers::migrations::{MigrationRequest, Name, Originals, Underway};
 use crate::shard::replication::Phase;
 use target::Sent;
 
@@ -94,14 +94,14 @@ fn remove_migrated(
 }
 
 /// Carries orders out until the process ends.
-pub(crate) async fn attend(shared: Shared) {
+pub(crate) async fn run(shared: Shared) {
     let mut receiver = shared.borrow_mut().transfers.migrations_mut().take_orders();
     while let Some(order) = receiver.recv().await {
         tokio::task::spawn_local(carry_out(Rc::clone(&shared), order));
     }
 }
 
-async fn carry_out(shared: Shared, order: Order) {
+async fn carry_out(shared: Shared, order: MigrationRequest) {
     let (id, originals) = (order.id, order.originals);
     until(&shared, |core| {
         core.shard.replication().committed_all(order.need)
@@ -128,7 +128,7 @@ async fn carry_out(shared: Shared, order: Order) {
 }
 
 /// Sends an order from a thread of its own, for which the end of the process does not wait.
-async fn send(order: Order) -> Sent {
+async fn send(order: MigrationRequest) -> Sent {
     let (answer, answered) = oneshot::channel();
     let thread = std::thread::Builder::new().name("migrate".to_owned());
     let begun = thread.spawn(move || answer.send(target::send(&order)));

@@ -251,7 +251,7 @@ enum End {
 
 impl Upstream {
     /// Whether replies are owed, so that others must wait for their turn.
-    pub(crate) fn owes(&self) -> bool {
+    pub(crate) fn has_pending(&self) -> bool {
         !self.owed.is_empty() || !self.retries.is_empty()
     }
 
@@ -267,13 +267,13 @@ impl Upstream {
     }
 
     /// Whether a reply is owed that will come by itself.
-    pub(crate) fn owes_soon(&self) -> bool {
+    pub(crate) fn expects_reply(&self) -> bool {
         let waits = |owed: &Owed| matches!(owed.what, What::Command { may_wait: true, .. });
-        self.owes() && !self.owed.front().is_some_and(waits)
+        self.has_pending() && !self.owed.front().is_some_and(waits)
     }
 
     /// Whether the leader has said that the client's command waits there.
-    pub(crate) const fn waits(&self) -> bool {
+    pub(crate) const fn is_blocked(&self) -> bool {
         self.is_waiting
     }
 
@@ -283,7 +283,7 @@ impl Upstream {
     }
 
     /// Tells the leader in which protocol the client hears what comes without a command.
-    pub(crate) fn tell_protocol(&mut self, session: &Session) {
+    pub(crate) fn sync_protocol(&mut self, session: &Session) {
         let is_resp3 = session.out.reply.protocol() == Protocol::Resp3;
         if self.is_linked() && self.state.is_resp3 != is_resp3 {
             self.push(session, What::Silent, &[&[b"PING"]]);

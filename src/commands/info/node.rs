@@ -74,7 +74,7 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     text.line("maxclients", core.config.clients_max);
     text.line("client_recent_max_input_buffer", input);
     text.line("client_recent_max_output_buffer", output);
-    let at_leader = all().filter(|one| one.upstream.as_ref().is_some_and(|one| one.waits()));
+    let at_leader = all().filter(|one| one.upstream.as_ref().is_some_and(|one| one.is_blocked()));
     let blocked = core.shard.blocked().sessions_count()
         + core.clients.pause().waiting_count()
         + at_leader.count();

@@ -199,7 +199,10 @@ impl Connection {
 
     /// Whether nothing is left to do for a session that is ending.
     fn may_end(&self, core: &Core, session: &Session) -> bool {
-        let is_owed = session.upstream.as_ref().is_some_and(|one| one.owes_soon())
+        let is_owed = session
+            .upstream
+            .as_ref()
+            .is_some_and(|one| one.expects_reply())
             || session.blocked.as_ref().is_some_and(|one| one.is_work);
         // What waits for other clients may do so for ever: it goes with its client.
         let has_work = self.has_backlog

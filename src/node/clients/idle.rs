@@ -44,6 +44,9 @@ fn waits_for_server(session: &Session) -> bool {
     let listens = !session.subscriptions.is_empty() || session.is_monitor || session.is_replica();
     let is_owed = session.has_backlog
         || session.out.is_holding()
-        || session.upstream.as_ref().is_some_and(|one| one.owes());
+        || session
+            .upstream
+            .as_ref()
+            .is_some_and(|one| one.has_pending());
     listens || session.blocked.is_some() || is_owed && session.out.sendable().is_empty()
 }

@@ -412,7 +412,7 @@ fn blocked_by_data(core: &Core) -> Vec<SessionId> {
         let is_own = matches!(core.execution.registry().find(&words), Found::Command(command) if is_own(command));
         !is_own
             && !core.execution.scripts().runs_for(*id)
-            && !core.transfers.migrations().runs_for(*id)
+            && !core.transfers.migrations().is_running_for(*id)
     };
     let mut ids = core.clients.sessions().ids();
     ids.retain(waits);

@@ -50,7 +50,7 @@ impl Introduction {
 }
 
 /// Serves the clients that other nodes pass on.
-pub(crate) async fn welcome_all(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
+pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
     while let Some(link) = links.recv().await {
         let from = link.from;
         if let Err(error) = welcome(&shared, link) {

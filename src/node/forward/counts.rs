@@ -10,7 +10,7 @@ use crate::node::exec::dispatch::Flow;
 /// Has INFO wait until the leader has answered, or the connection to it has ended. `None`: it may run.
 pub(crate) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> {
     let upstream = session.upstream.as_ref()?;
-    if upstream.owes() {
+    if upstream.has_pending() {
         return Some(Flow::Park);
     }
     let is_wanted = shows_leader_counts(arguments.get(1..)?);

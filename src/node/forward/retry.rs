@@ -82,7 +82,7 @@ pub(crate) fn wake_waiting(core: &mut Core) {
     }
     // Who only listens at a leader that has fallen silent must hear that, too.
     let is_silent = core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX;
-    let is_due = |one: &Upstream| one.owes() || is_silent && one.is_linked();
+    let is_due = |one: &Upstream| one.has_pending() || is_silent && one.is_linked();
     for session in core.clients.sessions().iter() {
         if session.upstream.as_deref().is_some_and(is_due) {
             session.wake();

@@ -28,7 +28,10 @@ pub(crate) fn route(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let owes = session.upstream.as_ref().is_some_and(|one| one.owes());
+    let owes = session
+        .upstream
+        .as_ref()
+        .is_some_and(|one| one.has_pending());
     if core.shard.phase() == Phase::Leading {
         return run_at_leader(core, session);
     }
@@ -159,7 +162,7 @@ fn run_at_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take()?;
     let waits = match session.is_retrying {
         true => !upstream.has_nothing_owed(),
-        false => upstream.owes(),
+        false => upstream.has_pending(),
     };
     if !waits && upstream.is_linked() {
         // What the session watches there is not watched here.

@@ -203,10 +203,10 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_start: usize) {
         return;
     };
     upstream.end_command();
-    if !upstream.owes() {
+    if !upstream.has_pending() {
         upstream.waits_since = None;
     }
-    if !upstream.owes() || session.is_retrying && upstream.has_nothing_owed() {
+    if !upstream.has_pending() || session.is_retrying && upstream.has_nothing_owed() {
         return;
     }
     let reply = Bytes::from(session.out.reply.bytes_from(reply_start).into_owned());

@@ -164,7 +164,7 @@ fn step_down(core: &mut Core) -> Result<(), ReplicationError> {
     // Watches and queued commands belong to this term. EXEC must fail even if this node leads
     // again by then.
     core.shard.watches_mut().fail_all();
-    core.transfers.migrations_mut().void_all();
+    core.transfers.migrations_mut().abort_all();
     if !is_drained {
         let sessions = core.clients.sessions_mut().iter_mut();
         for transaction in sessions.filter_map(|session| session.transaction.as_mut()) {

@@ -27,7 +27,7 @@ pub(crate) enum Originals {
 
 /// What is to be sent, and where.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(crate) struct MigrationRequest {
     pub(crate) id: SessionId,
     pub(crate) database: DatabaseIndex,
     pub(crate) keys: CapturedKeys,
@@ -40,7 +40,7 @@ pub(crate) struct Order {
     pub(crate) captured_at: Instant,
 }
 
-impl Order {
+impl MigrationRequest {
     /// Captures those of the keys that are there.
     pub(crate) fn new(
         core: &Core,
@@ -89,7 +89,7 @@ pub(crate) struct Underway {
 pub struct Migrations {
     underway: HashMap<SessionId, Underway>,
     waiting: BTreeSet<SessionId>,
-    orders: Mailbox<Order>,
+    orders: Mailbox<MigrationRequest>,
 }
 
 impl Migrations {
@@ -98,7 +98,7 @@ impl Migrations {
         &mut self,
         interest: &mut Interest,
         names: &[&[u8]],
-        order: Order,
+        order: MigrationRequest,
         count_max: usize,
     ) -> Result<(), CommandError> {
         if self.underway.len() >= count_max {
@@ -120,7 +120,7 @@ impl Migrations {
     }
 
     /// Whether this session waits for keys to be gone: nothing else ends its wait.
-    pub(crate) fn runs_for(&self, id: SessionId) -> bool {
+    pub(crate) fn is_running_for(&self, id: SessionId) -> bool {
         self.underway.contains_key(&id)
     }
 
@@ -134,7 +134,7 @@ impl Migrations {
     }
 
     /// The leadership is over: what is under way removes nothing any more.
-    pub(crate) fn void_all(&mut self) {
+    pub(crate) fn abort_all(&mut self) {
         for underway in self.underway.values_mut() {
             underway.is_void = true;
         }
@@ -171,7 +171,7 @@ impl Migrations {
         self.underway.remove(&id)
     }
 
-    pub(crate) const fn take_orders(&mut self) -> UnboundedReceiver<Order> {
+    pub(crate) const fn take_orders(&mut self) -> UnboundedReceiver<MigrationRequest> {
         self.orders.take_receiver()
     }
 }

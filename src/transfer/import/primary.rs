@@ -25,12 +25,12 @@ use crate::node::transfers::primary::{LinkState, Primary};
 use crate::storage::marker::Marker;
 
 /// Clients may write from now on, so the data are no longer a copy.
-pub(crate) fn make_data_own(dir: &Path) -> io::Result<()> {
+pub(crate) fn clear_replica_marker(dir: &Path) -> io::Result<()> {
     Marker::COPY.remove(dir)
 }
 
 /// Copies whichever primary the configuration names, until the process ends.
-pub(crate) async fn attend(shared: Shared) {
+pub(crate) async fn run(shared: Shared) {
     let changed = Rc::clone(&shared.borrow().transfers.primary().changed);
     loop {
         // Biased: nothing of a former primary is executed once REPLICAOF has answered.
@@ -77,7 +77,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
             "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
         );
     } else {
-        make_data_own(&core.config.dir)
+        clear_replica_marker(&core.config.dir)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
         info!(
             offset = core.transfers.primary().offset,

@@ -9,7 +9,7 @@ use holdfast_formats::rdb::Compression;
 use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::{DecimalText, encode_command};
 
-use crate::node::transfers::migrations::{Existing, Name, Order, Target};
+use crate::node::transfers::migrations::{Existing, MigrationRequest, Name, Target};
 
 /// Commands are given to the socket in pieces of this size.
 const WRITE_BYTES: usize = 64 * 1024;
@@ -33,13 +33,13 @@ impl Sent {
 }
 
 /// Sends the keys and hears what the target says of each.
-pub(super) fn send(order: &Order) -> Sent {
+pub(super) fn send(order: &MigrationRequest) -> Sent {
     let mut sent = Sent::default();
     sent.failure = restore_all(order, &mut sent.taken).err();
     sent
 }
 
-fn restore_all(order: &Order, taken: &mut Vec<Name>) -> Result<(), CommandError> {
+fn restore_all(order: &MigrationRequest, taken: &mut Vec<Name>) -> Result<(), CommandError> {
     let mut link = Link::open(&order.target)?;
     link.begin(&order.target)?;
     for key in order.keys.iter() {

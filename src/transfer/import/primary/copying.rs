@@ -199,11 +199,11 @@ impl Copier<'_> {
             .persist(dir.join(PRIMARY_IMAGE))
             .map_err(|error| error.error);
         kept.and_then(|()| Marker::COPY.set(dir))
-            .map_err(ImportError::Marker)?;
+            .map_err(ImportError::Mark)?;
         // From here on REPLICAOF is refused, so this is not dropped before its end.
         self.shared.borrow_mut().transfers.start_loading_import();
         self.shared.borrow_mut().clients.close_replicas();
-        Marker::UNFINISHED.set(dir).map_err(ImportError::Marker)?;
+        Marker::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
         self.load().await
     }
 
@@ -230,7 +230,7 @@ impl Copier<'_> {
         .await;
         Marker::UNFINISHED
             .remove(self.dir)
-            .map_err(ImportError::Marker)?;
+            .map_err(ImportError::Mark)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
             warn!(%error, "{PRIMARY_IMAGE} is not needed any more, and cannot be removed");
         }
