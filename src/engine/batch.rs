@@ -3,7 +3,7 @@
 //! batches. The server and the doctor read them.
 //!
 //! A batch larger than [`PART_BYTES_MAX`] is split into several entries, whose headers differ only
-//! in the part number. A node applies the batch when its last part arrives (RULES.md 8).
+//! in the part number. A node applies the batch when its last part arrives.
 //!
 //! ```text
 //! u8 version (1) | u8 0 | u16 0 | u32 part | u32 parts | i64 leader time, ms

@@ -1,9 +1,8 @@
-//! What a snapshot takes of the keyspace: keys as they were, on their way to the thread that writes
-//! them. The capture (`keyspace/capture.rs`) fills it on the core thread; the server's snapshot
-//! writer reads it on another. So does MIGRATE with the keys that it sends.
+//! Point-in-time copies of keys, for another thread to serialize. `keyspace/capture.rs` creates
+//! them on the core thread for the snapshot writer. MIGRATE uses them for the keys that it sends.
 //!
-//! What always holds: it stays as it was, whatever becomes of the keyspace; taking one key copies
-//! at most a string, a packed block, or a count for each shared part of a large collection.
+//! Later changes to the keyspace do not affect a copy. Capturing one key copies at most a string or
+//! a packed block, or increments a reference count for each shared part of a large collection.
 
 use std::io::{self, Write};
 use std::ops::Range;

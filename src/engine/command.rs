@@ -1,8 +1,8 @@
-//! What a command *is*: one constant beside its function, read by lookup, arity and ACL checks,
-//! routing, `COMMAND INFO/DOCS/GETKEYS` and the tests.
+//! Command definitions. A command is one constant next to its handler. Lookup, arity and ACL
+//! checks, routing, `COMMAND INFO/DOCS/GETKEYS` and the tests all read that constant.
 //!
-//! The engine's families and the server's own commands use the same [`Spec`]; they differ in what
-//! they run, which is the type parameter of [`Command`]. Nothing else is edited to add a command.
+//! Engine commands and server commands share [`Spec`]. They differ only in the handler type, which
+//! is the type parameter of [`Command`].
 
 mod docs;
 mod extraction;

@@ -1,4 +1,4 @@
-//! The consistency check between nodes (RULES.md 13). The leader periodically logs the digest of a
+//! The consistency check between nodes. The leader periodically logs the digest of a
 //! range of hash slots. Each node that replays this effect computes its own digest at the same log
 //! position. A node whose digest differs has diverged.
 //!

@@ -3,7 +3,7 @@
 //!
 //! A write handler logs its changes in the order in which it makes them. It calls
 //! [`WriteContext::log_as_given`] if the command is deterministic, and [`WriteContext::log`] with
-//! the resolved result if randomness, time or iteration order played a part (RULES.md 11).
+//! the resolved result if randomness, time or iteration order played a part.
 
 use holdfast_resp::Reply;
 

@@ -1,9 +1,9 @@
-//! The logical digest of keys: what is the same on every node that has executed the same effects.
-//! `DEBUG DIGEST`, tests and the comparison of replicas call it.
+//! The logical digest of keys, which is equal on all nodes that have applied the same effects.
+//! `DEBUG DIGEST`, the consistency check and tests use it.
 //!
-//! It covers database, key, type, elements and deadline; not encodings, the order in which a set or
-//! a hash is stored, nor when a key or a consumer was used. Digests of keys are summed, so a keyspace can be
-//! walked in any order and in parts (RULES.md 13).
+//! The digest covers the database, key, type, elements and expiry time. It ignores encodings, the
+//! storage order of sets and hashes, and the access times of keys and consumers. Key digests are
+//! summed, so a keyspace can be traversed in any order and in parts.
 
 use std::fmt;
 use std::hash::Hasher;

@@ -1,5 +1,5 @@
-//! Every error that a command can answer. `Display` *is* the text on the wire, its code word
-//! included, and the only place where that text stands.
+//! Every error that a command can return. `Display` produces the exact text on the wire, including
+//! the error code, and the text is defined nowhere else.
 
 mod time_series;
 
@@ -9,11 +9,11 @@ pub use time_series::TimeSeriesError;
 
 use crate::scripts::HeaderError;
 
-/// The answer of a command that failed. A handler that returns one has changed nothing.
+/// The error reply of a failed command. A handler that returns one has changed nothing.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum CommandError {
-    // What any command may answer.
+    // General errors.
     #[error("WRONGTYPE Operation against a key holding the wrong kind of value")]
     WrongType,
     #[error("ERR syntax error")]
@@ -128,7 +128,9 @@ pub enum CommandError {
     // MIGRATE.
     #[error("ERR When using MIGRATE KEYS option, the key argument must be set to the empty string")]
     MigrateKeyNotEmpty,
-    #[error("ERR MIGRATE sends what is committed: not from within a transaction or a script")]
+    #[error(
+        "ERR MIGRATE is not allowed in a transaction or script, because it sends only committed data"
+    )]
     MigrateInside,
     #[error("ERR too many MIGRATE commands are under way (holdfast-migrations-max)")]
     MigratesTooMany,
@@ -140,10 +142,12 @@ pub enum CommandError {
     MigrateNotRead,
     #[error("ERR Target instance replied with error: {0}")]
     MigrateRefused(Box<str>),
-    #[error("ERR a key changed while it was sent: it stays here, the target has what it was")]
+    #[error(
+        "ERR a key changed while it was sent: the key was kept here, and the target has its old value"
+    )]
     MigrateChanged,
     #[error(
-        "CLUSTERDOWN this node no longer leads; the keys stay here, the target may have them, too"
+        "CLUSTERDOWN this node is no longer the leader; the keys were kept here, and the target may have them too"
     )]
     MigrateLeaderLost,
 
@@ -187,7 +191,7 @@ pub enum CommandError {
     #[error("ERR TESTFAILED {0}")]
     HyperLogLogTest(Box<str>),
 
-    // Places.
+    // Geospatial commands.
     #[error("ERR invalid longitude,latitude pair {0},{1}")]
     NotOnMap(Box<str>, Box<str>),
     #[error("ERR unsupported unit provided. please use M, KM, FT, MI")]
@@ -267,7 +271,7 @@ pub enum CommandError {
     #[error("ERR non scaling filter is full")]
     BloomFull,
     #[error(
-        "ERR problem inserting into filter: it is full, and the next one would take more than 512 MiB"
+        "ERR problem inserting into filter: it is full, and a new layer would take more than 512 MiB"
     )]
     BloomInsert,
     #[error("Bad error rate")]
@@ -532,7 +536,7 @@ pub enum CommandError {
         "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096"
     )]
     PasswordBits,
-    #[error("ERR the operating system gave no random numbers")]
+    #[error("ERR cannot read random bytes from the operating system")]
     NoRandomness,
     #[error(
         "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
@@ -564,7 +568,7 @@ pub enum CommandError {
     PrimaryPort,
     #[error("ERR Invalid master host")]
     PrimaryHost,
-    #[error("ERR this node stays a replica, as it cannot write to its data directory: {0}")]
+    #[error("ERR cannot write to the data directory, so this node stays a replica: {0}")]
     StillReplica(Box<str>),
     #[error("ERR CLIENT CACHING {0} is only valid when tracking is enabled in {1} mode.")]
     CachingMode(&'static str, &'static str),
@@ -606,7 +610,8 @@ pub enum CommandError {
     #[error("ERR No shutdown in progress.")]
     NoShutdown,
     // Scripts and functions.
-    /// What a script ended with. `counted`: a command answered it before, and it was counted then.
+    /// The error that ended a script. `counted` means that a command inside the script returned the
+    /// error, so the error statistics already include it.
     #[error("{text}")]
     Script { text: Box<str>, counted: bool },
     #[error("ERR Number of keys can't be negative")]
@@ -626,7 +631,7 @@ pub enum CommandError {
     Busy(&'static str),
     #[error("ERR Use SCRIPT DEBUG YES/SYNC/NO")]
     ScriptDebugMode,
-    #[error("ERR the debugger of scripts is not offered")]
+    #[error("ERR script debugging is not supported")]
     NoScriptDebugger,
     #[error("ERR Function not found")]
     NoFunction,
@@ -652,29 +657,29 @@ pub enum CommandError {
     FunctionFlushMode,
     #[error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")]
     ScriptFlushMode,
-    // Files of other servers.
-    #[error("ERR holdfast-files-dir is not set: clients may name no files")]
+    // Import and export.
+    #[error("ERR import and export are disabled because holdfast-files-dir is not set")]
     NoFilesDir,
-    #[error("ERR the path must lead to a place in holdfast-files-dir, from there on")]
+    #[error("ERR the path must be relative to holdfast-files-dir and stay inside it")]
     PathOutside,
-    #[error("ERR the target is one of 7.0, 7.4, 8 and stack")]
+    #[error("ERR TARGET must be 7.0, 7.4, 8 or stack")]
     ExportTarget,
-    #[error("ERR an export or import is already under way")]
+    #[error("ERR an export or import is already in progress")]
     TransferUnderway,
 
-    #[error("ERR this node does not lead: import on the leader")]
+    #[error("ERR this node is not the leader: run the import on the leader")]
     ImportFollows,
-    #[error("ERR there are keys already: give FLUSH or REPLACE")]
+    #[error("ERR the keyspace is not empty: use FLUSH or REPLACE")]
     ImportNotEmpty,
 
-    // The cluster of nodes.
+    // Cluster management.
     #[error("ERR {0}")]
     Raft(Box<str>),
-    #[error("ERR a node's id is a number above 0")]
+    #[error("ERR the node id must be a positive integer")]
     NodeId,
     #[error("ERR No such master with that name")]
     NoSuchMaster,
-    #[error("NOQUORUM no leader is known: a majority of the nodes does not answer")]
+    #[error("NOQUORUM no leader is known: a quorum of the nodes is not reachable")]
     NoQuorum,
     #[error("ERR FAILOVER is not valid when server is a replica.")]
     FailoverOnReplica,
@@ -682,7 +687,9 @@ pub enum CommandError {
     FailoverAlone,
     #[error("ERR FAILOVER already in progress.")]
     FailoverInProgress,
-    #[error("ERR FAILOVER cannot be aborted any more: the other node has been told to lead.")]
+    #[error(
+        "ERR FAILOVER can no longer be aborted: the target has already been told to take over."
+    )]
     FailoverUnderWay,
     #[error("ERR No failover in progress.")]
     NoFailover,
@@ -690,7 +697,7 @@ pub enum CommandError {
     FailoverTimeout,
     #[error("ERR FAILOVER target HOST and PORT is not a replica.")]
     FailoverTarget,
-    #[error("ERR FAILOVER target HOST and PORT does not vote; RAFT PROMOTE makes it a voter")]
+    #[error("ERR FAILOVER target HOST and PORT is a learner; use RAFT PROMOTE to make it a voter")]
     FailoverLearner,
     #[error("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")]
     FailoverForce,

@@ -1,15 +1,18 @@
-//! The keyspace: numbered databases of keys, and everything that must happen when a key is looked
-//! at or changed. Handlers reach it through the contexts of [`crate::context`].
+//! The keyspace: the numbered databases, and the bookkeeping for every key lookup and change.
+//! Handlers access it through the contexts in [`crate::context`].
 //!
-//! What always holds: every lookup notes what the reply depends on; every change marks its key
-//! dirty; nothing expired is ever shown.
+//! Invariants: every lookup records the batch that the reply depends on, every change marks its key
+//! dirty, and no lookup returns an expired key.
 //!
-//! - `entry` one key with its value · `database` the keys of one database · `counts` keys by slot
-//! - `dirty` which batches changed which keys · `observed` what reads saw · `interest` watched keys
-//! - `changed` the names of all changed keys, where somebody follows them
-//! - `access` the clocks of LRU and LFU · `expiry`, `evict` what removes keys without a command
-//! - `replacement` data from a snapshot before it is installed · `capture` a snapshot being taken
-//! - `warming` fetches the memory of several keys at once
+//! | modules | job |
+//! |---|---|
+//! | `entry`, `database`, `counts` | one key, one database, and key counts per hash slot |
+//! | `dirty`, `observed` | uncommitted changes, and the reads that depend on them |
+//! | `interest`, `changed` | changed keys, for WATCH, blocked commands and client tracking |
+//! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
+//! | `capture`, `replacement` | taking a snapshot, and installing one |
+//! | `series_index` | the label index of time series |
+//! | `warming` | prefetching keys into the CPU caches |
 
 mod access;
 mod capture;
@@ -103,7 +106,7 @@ pub(crate) enum Counts {
 pub enum Mode {
     /// The leader executes: expired keys are hidden and removed.
     Execute,
-    /// Effects are replayed: only what the log says happens (RULES.md 11).
+    /// Replaying effects: nothing changes except what the Raft log records.
     Replay,
 }
 

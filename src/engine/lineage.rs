@@ -1,4 +1,4 @@
-//! The batch chain check: decides which committed batches take effect (RULES.md 1, 2).
+//! The batch chain check: decides which committed batches take effect.
 //!
 //! The server and the doctor call it for each committed entry. openraft can reject batch k and
 //! accept k+1 in the same term, although k+1 was executed on top of k. A batch is therefore valid

@@ -1,8 +1,8 @@
-//! Values as RDB files and DUMP payloads hold them, both ways. DUMP, RESTORE and the server's
-//! snapshots call it.
+//! Converts values to and from their form in RDB files and DUMP payloads, for DUMP, RESTORE and
+//! snapshots.
 //!
-//! Always holds: small values go out and come in as the packed blocks that they are in memory, and a
-//! value that was read is one that commands could have made (what is not is refused).
+//! Small values are written and read as the same packed blocks that they use in memory. Reading
+//! rejects any value that commands could not have produced.
 
 mod field_deadlines;
 

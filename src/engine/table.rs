@@ -1,14 +1,14 @@
-//! A hash table that never stops the world: no insert or removal moves more than about a thousand
-//! items, however many there are.
+//! A hash table without long resize pauses: no insert or removal moves more than about a thousand
+//! items, whatever the size of the table.
 //!
-//! The keyspace (one table for each hash slot), hashes, sets and sorted sets keep their items in it.
-//! A small table is one `hashbrown` table. Past [`Hold::SLOTS_MAX`] slots it becomes [`Segments`]:
-//! many such tables, found through a directory by the first bits of the hash (extendible hashing).
-//! Items are placed by a 64-bit hash that the caller computes; callers hand the same function in
-//! again as `rehash` where items move.
+//! The keyspace (one table per hash slot), hashes, sets and sorted sets use it. A small table is a
+//! single `hashbrown` table. Above [`Hold::SLOTS_MAX`] slots it becomes [`Segments`]: many such
+//! tables, indexed by a directory on the leading bits of the hash (extendible hashing). The caller
+//! computes each item's 64-bit hash, and passes the same function as `rehash` to operations that
+//! may move items.
 //!
-//! What always holds: an item stands in the segment that the first bits of its hash lead to, and
-//! the order of a scan is that of the first bits of the hash, whatever the table has been through.
+//! Invariants: the leading bits of an item's hash determine its segment, and a scan visits items in
+//! the order of those bits, regardless of earlier resizes.
 
 mod row;
 mod scan;

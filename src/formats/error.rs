@@ -1,14 +1,13 @@
-//! Why a file or payload cannot be read.
+//! The error type of the RDB and AOF readers.
 //!
-//! Returned by the RDB and AOF readers. Every variant names the byte position where reading
-//! stopped, so that the server's log and the offline tool can say where to look; the path is the
-//! caller's to add, because readers here only see a stream.
+//! Errors carry the byte position where reading stopped. The readers only see a stream, so the
+//! caller adds the path.
 
 /// Why a file or payload cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// The stream itself failed.
-    #[error("reading failed at byte {at}")]
+    /// The underlying stream returned an error.
+    #[error("read error at byte {at}")]
     Io {
         /// How many bytes had been read.
         at: u64,
@@ -16,56 +15,56 @@ pub enum FormatError {
         #[source]
         source: std::io::Error,
     },
-    /// The stream ended where more had to follow.
-    #[error("the file ends at byte {at} where more must follow")]
+    /// The stream is truncated.
+    #[error("unexpected end of file at byte {at}")]
     Truncated {
-        /// Where it ends.
+        /// The length of the stream.
         at: u64,
     },
-    /// Bytes that no writer makes.
+    /// The data is malformed.
     #[error("corrupt at byte {at}: {what}")]
     Corrupt {
-        /// How far reading had come.
+        /// The position where reading stopped.
         at: u64,
         /// What was wrong.
         what: &'static str,
     },
-    /// The trailer's checksum is not that of the bytes before it.
-    #[error("checksum at byte {at} is {stored:016x}, of the bytes before it {computed:016x}")]
+    /// The checksum in the trailer does not match the data.
+    #[error("checksum mismatch at byte {at}: stored {stored:016x}, computed {computed:016x}")]
     Checksum {
-        /// Where the checksum stands.
+        /// The position of the checksum.
         at: u64,
-        /// What the file says.
+        /// The checksum in the file.
         stored: u64,
-        /// What its bytes give.
+        /// The checksum of the preceding bytes.
         computed: u64,
     },
-    /// Not an RDB file at all.
-    #[error("no RDB file: it begins with {found:?}")]
+    /// The RDB signature is missing.
+    #[error("not an RDB file: it begins with {found:?}")]
     Magic {
         /// The first nine bytes, as text.
         found: String,
     },
-    /// A version that is not known.
+    /// The RDB version is unknown.
     #[error("RDB version {version} is not supported")]
     Version {
-        /// What the header says.
+        /// The version in the header.
         version: u32,
     },
-    /// A record or value whose length cannot even be told.
-    #[error("unsupported at byte {at}: {what} {code}")]
+    /// An unknown record or value type. It cannot be skipped, because its length is unknown.
+    #[error("unsupported {what} {code} at byte {at}")]
     Unsupported {
-        /// Where it stands.
+        /// The position of the record or value.
         at: u64,
         /// Opcode or type.
         what: &'static str,
         /// Its number.
         code: u8,
     },
-    /// Whoever built the value did not accept it.
-    #[error("refused at byte {at}: {reason}")]
+    /// The value builder rejected the value.
+    #[error("value refused at byte {at}: {reason}")]
     Refused {
-        /// How far reading had come.
+        /// The position where reading stopped.
         at: u64,
         /// The builder's reason.
         reason: &'static str,

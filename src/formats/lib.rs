@@ -1,17 +1,18 @@
-//! The formats that Redis keeps data in, read and written as plain bytes.
+//! Readers and writers for Redis's data formats.
 //!
-//! The engine keeps its small values in `Listpack` and `Intset`, and saves, loads, dumps and
-//! restores through `rdb`. Input is hostile: nothing here panics on it or allocates by an unchecked length.
+//! The engine stores small values as a `Listpack` or an `Intset`, and uses `rdb` for snapshots,
+//! DUMP and RESTORE. Input is untrusted: it never causes a panic, or an allocation sized by an
+//! unchecked length.
 //!
-//! | file | what |
+//! | module | job |
 //! |---|---|
-//! | `integer` | canonical decimal text of `i64` |
-//! | `listpack` | packed list of short strings and integers |
-//! | `intset` | packed sorted set of integers |
-//! | `lzf` | the compression inside RDB strings |
-//! | `rdb` | RDB files and DUMP payloads, both ways |
-//! | `aof` | append-only files and their manifest, both ways |
-//! | `error` | why input cannot be read |
+//! | `integer` | the canonical decimal form of an `i64` |
+//! | `listpack` | a packed list of short strings and integers |
+//! | `intset` | a packed, sorted set of integers |
+//! | `lzf` | the compression of RDB strings |
+//! | `rdb` | reads and writes RDB files and DUMP payloads |
+//! | `aof` | reads and writes append-only files and their manifest |
+//! | `error` | read errors |
 //! | `crc64` | the checksum of RDB files and DUMP payloads |
 #![cfg_attr(
     not(test),

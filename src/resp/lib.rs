@@ -1,17 +1,20 @@
-//! RESP2 and RESP3: bytes to commands and replies to bytes. No sockets, no files, no clock.
+//! The RESP2 and RESP3 protocols: parses commands and encodes replies. The crate does no I/O and
+//! reads no clock.
 //!
-//! The server feeds what it reads to a [`CommandParser`] and gives handlers a [`Reply`] to write
-//! to; the engine writes effects with [`encode_command`] and reads them back with
-//! [`read_command`]. Input is hostile: nothing here panics on it, nor allocates more than a small
-//! multiple of what was really sent.
+//! The server feeds its input to a [`CommandParser`] and gives each handler a [`Reply`] to write
+//! to. The engine encodes effects with [`encode_command`] and decodes them with [`read_command`].
+//! Input is untrusted: it never causes a panic, or an allocation of more than a small multiple of
+//! the bytes received.
 //!
-//! - `parser`   finds one command after another in a connection's read buffer
-//! - `inline`   the quoting rules of commands that were typed by hand
-//! - `error`    what makes a connection's input unusable, in Redis's words
-//! - `command`  the strict form of a command that effects have in the log
-//! - `reply`    writes replies in the shape of the session's protocol
-//! - `decimal`  whole numbers and headers as text
-//! - `double`   floating point numbers as text
+//! | module | job |
+//! |---|---|
+//! | `parser` | parses commands from a connection's read buffer |
+//! | `inline` | the quoting rules of inline commands |
+//! | `error` | protocol errors, with Redis's texts |
+//! | `command` | the strict command encoding that effects use in the Raft log |
+//! | `reply` | encodes replies in the session's protocol version |
+//! | `decimal` | formats integers and length headers |
+//! | `double` | formats floating-point numbers |
 
 #![deny(
     clippy::indexing_slicing,

@@ -303,7 +303,7 @@ def files_go_out_of_any_node_and_in_at_the_leader(cluster):
         reader.execute_command("HOLDFAST", "IMPORT", "carried.rdb", "REPLACE")
         raise AssertionError("a follower imported")
     except redis.ResponseError as error:
-        assert "does not lead" in str(error), error
+        assert "is not the leader" in str(error), error
     assert writer.execute_command("HOLDFAST", "IMPORT", "carried.rdb", "REPLACE")
     facts = _transferred(writer)
     assert facts["import_last_status"] == "ok" and facts["import_last_keys"] >= 2000, facts

@@ -100,10 +100,10 @@ def exported(flavour, dice):
 def _refusals(link, files):
     """Paths that lead out of the directory, targets and names that are taken."""
     for name in ("../out.rdb", "/tmp/out.rdb", "a/../../out.rdb", "."):
-        _fails(link, "the path must lead", "EXPORT", name)
+        _fails(link, "the path must be relative", "EXPORT", name)
     os.symlink("/tmp", files / "way-out")
-    _fails(link, "the path must lead", "EXPORT", "way-out/out.rdb")
-    _fails(link, "the target is one of", "EXPORT", "x.rdb", "TARGET", "6.2")
+    _fails(link, "the path must be relative", "EXPORT", "way-out/out.rdb")
+    _fails(link, "TARGET must be", "EXPORT", "x.rdb", "TARGET", "6.2")
     (files / "taken.rdb").write_bytes(b"x")
     link.execute_command("HOLDFAST", "EXPORT", "taken.rdb")
     facts = wait(link)
@@ -145,7 +145,7 @@ def brought(flavour, dice):
             wanted = kept(source, name)
             os.rename(source.directory, server.directory / "files")
             link.set("large:hash", "was here before")
-            _fails(link, "there are keys already", "IMPORT", "dump.rdb")
+            _fails(link, "the keyspace is not empty", "IMPORT", "dump.rdb")
             _into(link, name, wanted)
             before = digest(server)
             expect(link.fcall("one", 0), 1, "a function that came along")

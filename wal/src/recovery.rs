@@ -58,7 +58,7 @@ pub(crate) enum Verdict {
     Refuse,
 }
 
-/// A bad frame and everything after it is truncated, unless a later header certifies it as durable (RULES.md 16).
+/// A bad frame and everything after it is truncated, unless a later header certifies it as durable.
 pub(crate) fn decide(found: Found, later: Later) -> Verdict {
     match (found, later) {
         (Found::Nothing, Later::Nothing) => Verdict::End,

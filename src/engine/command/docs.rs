@@ -1,4 +1,4 @@
-//! What `COMMAND DOCS` says of a command and its arguments, in our own words.
+//! The documentation that `COMMAND DOCS` returns for a command and its arguments.
 
 /// The documentation of one command.
 #[derive(Clone, Copy, Debug)]

@@ -1,5 +1,5 @@
-//! The bound on commands of a few bytes that can make any amount from little data: SORT with patterns, and random draws with
-//! repetition. They reach it before they change anything (RULES.md 8).
+//! Limits the output of short commands that can produce an unbounded result from little data: SORT
+//! with patterns, and random picks with repetition. They hit the limit before they change anything.
 
 use holdfast_resp::Reply;
 

@@ -1,12 +1,12 @@
-//! A snapshot of the keyspace, taken while commands go on changing it (DESIGN.md section 7).
+//! Takes a point-in-time snapshot of the keyspace while commands keep changing it.
 //!
-//! The server begins it at a batch boundary and lets it walk some keys at a time. The walk goes
-//! through the databases in the order of SCAN positions, which growing tables do not change. Before
-//! a key that it has not reached is changed for the first time, the key is captured as it is, and
-//! marked to be passed over; so is a key that is new. A database that is flushed moves in here.
+//! The server starts a capture at a batch boundary and advances it a few keys at a time. The
+//! traversal follows SCAN positions, which do not change when a table grows. A key that the
+//! traversal has not reached is copied before its first change, and marked to be skipped. New keys
+//! are marked too. When a database is flushed, the capture takes over its old contents.
 //!
-//! What always holds: each key that existed at the beginning is captured exactly once, as it was
-//! then, and no other; `keys_left` of a source counts those that are still to come.
+//! Invariants: exactly the keys that existed at the start are captured, each once and with its
+//! value at that time. A source's `keys_left` is the number of keys still to capture.
 
 use super::database::{Database, scan_position};
 use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace};

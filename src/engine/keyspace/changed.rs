@@ -1,5 +1,5 @@
-//! The names of changed keys, for who has to hear of every change: client-side caching. While nobody
-//! does a change costs one comparison.
+//! Collects the names of all changed keys for client tracking. When no client is tracking, a change
+//! costs one comparison.
 
 /// What has changed since it was last taken.
 #[derive(Debug, Default)]

@@ -1,5 +1,6 @@
-//! How many keys each hash slot holds, and each group of slots, so that the n-th key's slot is found in a few dozen steps, and a
-//! new key is counted in three without a branch. RANDOMKEY, eviction and SCAN walk by it.
+//! Key counts per hash slot and per group of slots, used by RANDOMKEY, eviction and SCAN. Finding
+//! the slot of the n-th key takes a few dozen steps. Counting a new key takes three, without a
+//! branch.
 
 /// Number of hash slots.
 pub const SLOTS: usize = 16_384;

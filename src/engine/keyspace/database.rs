@@ -1,8 +1,9 @@
-//! One numbered database: its keys grouped by hash slot, and the deadlines of those that expire.
+//! One numbered database: its keys grouped by hash slot, and the indexes of their expiry times.
+//! Only [`super::Keyspace`] uses it.
 //!
-//! Only [`super::Keyspace`] calls it. What always holds: a key's deadline is in `deadlines` exactly
-//! when its entry has one, and a hash in
-//! `field_deadlines` exactly under what it has noted; the counts equal what the tables hold.
+//! Invariants: a key is in `deadlines` if and only if its entry has an expiry time. A hash is in
+//! `field_deadlines` under exactly the time that the hash has recorded. The counts match the
+//! tables.
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 //!
 //! The reply to a read must wait until the last batch that changed the key has committed. A
 //! fixed-size table, indexed by a hash of database and key, stores that batch's number. A collision
-//! only makes a read wait a little longer (DESIGN.md section 2, RULES.md 4).
+//! only makes a read wait a little longer.
 
 use super::DatabaseIndex;
 

@@ -1,9 +1,11 @@
-//! One key of the keyspace with its value, deadline and access clock, behind one pointer.
+//! One key with its value, expiry time and access clock, behind a single pointer.
 //!
-//! Most keys of most databases hold a short string, a small hash or a small sorted set: key, value and
-//! deadline then share one allocation with a head of eight bytes ([`CompactHead`]). Everything else has a [`RoomyHead`] with
-//! a value of its own. What always holds: a compact entry's bytes are the key, then the string (an
-//! integer as eight bytes) or the collection's listpack, then the deadline (eight bytes) if there is one.
+//! Most keys hold a short string, a small hash or a small sorted set. Key, value and expiry time
+//! then share one allocation with an eight-byte header ([`CompactHead`]). Any other key has a
+//! [`RoomyHead`] with a separate value.
+//!
+//! A compact entry stores the key, then the string (an integer as eight bytes) or the collection's
+//! listpack, then the expiry time (eight bytes) if there is one.
 
 mod compact_mut;
 

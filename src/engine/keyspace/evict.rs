@@ -1,9 +1,9 @@
-//! The removal of keys because memory is short: always a logged DEL. The server calls
-//! [`Keyspace::evict_one`] until enough is free, before a command that may need memory.
+//! Eviction under memory pressure. Every eviction is logged as a DEL. Before a command that may
+//! allocate, the server calls [`Keyspace::evict_one`] until enough memory is free.
 //!
-//! LRU and LFU draw a few keys at random each time and keep the best candidates of all draws in a
-//! small pool, as Redis documents it: that comes close to the true order for the cost of a few
-//! look-ups. `volatile-ttl` needs no draws, because deadlines are in order anyway.
+//! As Redis documents, LRU and LFU sample a few random keys each time and keep the best candidates
+//! in a small pool. This approximates the exact order at the cost of a few lookups. `volatile-ttl`
+//! needs no sampling, because the expiry index is already sorted.
 
 use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::effects::Effects;

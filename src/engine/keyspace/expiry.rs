@@ -1,5 +1,5 @@
-//! The removal of keys and of hash fields whose time has come: always a logged DEL or HDEL, whoever
-//! found them (RULES.md 15).
+//! Removes expired keys and hash fields. Lazy and active expiry both log each removal as a DEL or
+//! HDEL, so followers never expire anything by their own clock.
 
 use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode};
 use crate::effects::Effects;

@@ -1,8 +1,8 @@
-//! Keys that somebody outside waits for: WATCH and blocked commands.
+//! Keys that are watched (WATCH) or that blocked commands wait for.
 //!
-//! The server registers a key and counts how often; every change of such a key is noted, so that
-//! the server can end transactions and wake sessions after the command. While nothing is
-//! registered a change costs one comparison.
+//! Registrations are reference-counted. Every change to a registered key is recorded, so that the
+//! server can fail transactions and wake sessions after the command. When no key is registered, a
+//! change costs one comparison.
 
 use hashbrown::HashMap;
 use siphasher::sip::SipHasher13;

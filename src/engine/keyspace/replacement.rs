@@ -1,8 +1,9 @@
-//! Data that will take the place of the keyspace's: filled from a snapshot while commands still see
-//! the old data, then installed as a whole. The server's `snapshot` calls it.
+//! A staging area for a snapshot. The server fills it while commands still see the old data, and
+//! then installs it in one step.
 //!
-//! What always holds: nothing here records effects or tells subscribers. Whoever installs data that
-//! is not equal to what the log gives has lost the log: [`Replacement::digest`] is there to be asked.
+//! Nothing here records effects or sends notifications. The installed data must therefore equal the
+//! state that the Raft log produces, or the node diverges. Callers can check this with
+//! [`Replacement::digest`].
 
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
 use crate::digest::{self, Digest};

@@ -1,7 +1,8 @@
-//! Which time series of a database have a label with some value: what MRANGE, MGET and QUERYINDEX look in.
+//! The index from labels to the time series of one database, for TS.MRANGE, TS.MGET and
+//! TS.QUERYINDEX.
 //!
-//! [`super::database::Database`] calls it whenever a series comes, goes or has other labels. What always holds: a
-//! series is under each of the labels that it was last noted with, and under no other.
+//! [`super::database::Database`] updates it whenever a series is added, removed or relabeled. A
+//! series is indexed under exactly the labels of its last update.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Brings what the next commands will look at into the processor's caches. Callers: pipelines and replay.
+//! Prefetches the keys of upcoming commands into the CPU caches, for pipelines and replay.
 //!
-//! One key after the other, each command would wait for four or five memory accesses in a row. Here each of these steps is a loop
-//! of its own over all keys, so short and free of branches that their accesses are under way at once.
+//! A single lookup waits for four or five dependent memory accesses. Here each of these steps is a
+//! separate loop over all keys. The loops are short and branch-free, so that their accesses
+//! overlap.
 
 use std::hint::black_box;
 

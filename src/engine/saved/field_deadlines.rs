@@ -1,8 +1,8 @@
-//! The deadlines of a hash's fields in a file that Redis 7.0 loads: fields of the file's own before the
-//! key (RULES.md 22), which Redis passes over. The server's snapshots and imports call it.
+//! Stores hash field TTLs in an RDB file that Redis 7.0 can still load, for snapshots and imports.
+//! The expiry times go into auxiliary fields, which Redis skips.
 //!
-//! What always holds: each such field has at most one piece of 64 KiB and a name; the pieces of one
-//! hash stand directly before its key and hold each field once.
+//! Each auxiliary field holds at most one 64 KiB chunk plus a field name. The chunks of a hash
+//! directly precede its key, and contain each hash field once.
 
 use std::io::{self, Write};
 

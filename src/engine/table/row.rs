@@ -1,8 +1,7 @@
-//! A sequence that grows without moving what it holds.
+//! A chunked vector that grows without moving its elements. Only [`super::segments`] uses it.
 //!
-//! Only [`super::segments`] uses it. A vector of ten million items' segments would be doubled by one
-//! insert that copies it: 1.5 ms, most of it for touching new memory. Here an insert adds one piece
-//! of fixed size at most.
+//! With ten million items, doubling a plain vector of segments would stall one insert for 1.5 ms,
+//! mostly to touch new memory. Here an insert allocates at most one fixed-size chunk.
 
 /// Values in one piece.
 const PIECE_LEN: usize = 1024;

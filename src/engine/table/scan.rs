@@ -1,5 +1,5 @@
-//! Walking a table in the order of its items' hashes, in steps that survive whatever happens to the
-//! table in between: growth, shrinking, a reload, or going on at another node with the same seed.
+//! Incremental scans in hash order. A cursor stays valid when the table grows, shrinks or is
+//! reloaded, and on another node with the same hash seed.
 
 use hashbrown::HashTable;
 

@@ -1,9 +1,9 @@
-//! A large table: many `hashbrown` tables and the directory that leads to them.
+//! A large table: many `hashbrown` tables (segments) and a directory that indexes them. Only
+//! [`super::Table`] uses it.
 //!
-//! Only [`super::Table`] calls it. The directory has one entry for each value of the first `depth`
-//! bits of a hash, and is doubled by writing each entry twice. A segment has a `depth` of its own:
-//! all directory entries that begin with its `prefix` lead to it. What always holds: the segments'
-//! prefixes cover every hash exactly once.
+//! The directory has one entry for each value of the leading `depth` bits of a hash, and doubles by
+//! duplicating each entry. Each segment has its own `depth`, and all directory entries that start
+//! with its `prefix` point to it. The prefixes of the segments cover every hash exactly once.
 
 use hashbrown::HashTable;
 

@@ -1,10 +1,11 @@
-//! Block marks: fields of Holdfast's own in an RDB file, one after each 64 KiB, so that damage costs
-//! one block and not the rest of the file (RULES.md 23).
+//! Block checksums ("block marks"): an auxiliary field that Holdfast writes to an RDB file after
+//! every 64 KiB, so that corruption loses one block instead of the rest of the file.
 //!
-//! `RdbWriter` writes them, whoever verifies or salvages a file reads them; all others pass over an
-//! unknown field. A mark says where its block begins and ends, what its checksum is, how many keys
-//! it holds and in which database it begins. Always holds: a mark stands between two keys, its
-//! bytes are never compressed, and blocks and marks together are the file without its end mark.
+//! `RdbWriter` writes the marks, and verification and salvage read them. Other readers skip them as
+//! unknown fields. A mark records its block's start, end, checksum, key count and initial database.
+//!
+//! Invariants: a mark lies between two keys and is never compressed. Blocks and marks together
+//! cover the whole file except its trailer.
 
 /// A block is ended by the first key that begins behind this many bytes.
 pub(super) const BLOCK_BYTES: u64 = 64 * 1024;

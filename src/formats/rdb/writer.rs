@@ -80,8 +80,8 @@ impl<W: Write> RdbWriter<W> {
         })
     }
 
-    /// As `new`, of a file with block marks, which let a reader of a damaged file go on behind the
-    /// damage (RULES.md 23).
+    /// Like `new`, but writes block checksums, which let the reader of a damaged file resume after the
+    /// damage.
     ///
     /// # Errors
     /// As `new`.

@@ -311,10 +311,10 @@ def migrate_alone_not_inside(place):
         pipe.execute_command("MIGRATE", "127.0.0.1", target.port, "k", 0, 0)
         pipe.execute_command("MIGRATE", "127.0.0.1", target.port, "none", 0, 0)
         replies = pipe.execute(raise_on_error=False)
-        expect_like(replies[0], "MIGRATE sends what is committed*", "in a transaction")
+        expect_like(replies[0], "MIGRATE is not allowed in a transaction or script*", "in a transaction")
         expect(replies[1], "NOKEY", "no such key")
         script = f"return redis.call('MIGRATE', '127.0.0.1', '{target.port}', 'k', '0', '0')"
-        expect_like(error_of(link, "EVAL", script, 0), "MIGRATE sends what is committed*", "in a script")
+        expect_like(error_of(link, "EVAL", script, 0), "MIGRATE is not allowed in a transaction or script*", "in a script")
         expect((link.get("k"), far.dbsize()), ("v", 0), "nothing moved")
 
 

@@ -1,19 +1,20 @@
-//! Clusters of Holdfast on clocks, disks and networks that are not real (DESIGN.md section 10).
+//! Deterministic simulation of Holdfast clusters, with simulated clocks, disks and networks.
 //!
-//! One thread runs all nodes of a simulation, tick by tick, and all that is chosen comes from one seed: so a run can be repeated
-//! to the letter. `simulate --seeds N` runs many of them; `tests/seeds.rs` some in every test run.
+//! One thread runs all nodes, tick by tick. Every random choice derives from one seed, so a run can
+//! be repeated exactly. `simulate --seeds N` runs many seeds, and `tests/seeds.rs` runs a few in
+//! every test run.
 //!
-//! | file | holds |
+//! | modules | job |
 //! |---|---|
-//! | `world` | one run, from its first tick to the verdict |
-//! | `faults` | what goes wrong, and when |
-//! | `machine` | a node: its process, its disk, its clock |
-//! | `network` | what is between nodes |
-//! | `clients` | what is asked of them |
-//! | `reads` | linearizable reads of nodes that follow |
-//! | `members` | who joins and leaves |
-//! | `oracle`, `history` | what must hold |
-//! | `trace`, `chance` | what happened, and why just that |
+//! | `world` | one run, from the first tick to the final checks |
+//! | `faults` | the fault schedule |
+//! | `machine` | a node with its process, disk and clock |
+//! | `network` | the links between nodes |
+//! | `clients` | the client workload |
+//! | `reads` | linearizable reads on followers |
+//! | `members` | membership changes |
+//! | `oracle`, `history` | the correctness checks |
+//! | `trace`, `chance` | the event trace, and the seeded random choices |
 
 pub mod chance;
 pub mod clients;

@@ -1,7 +1,8 @@
-//! What must hold of the log and of the nodes' data (DESIGN.md section 10), checked as the nodes speak.
+//! Checks the invariants of the Raft log and the nodes' data as the nodes report events.
 //!
-//! The oracle keeps the committed log, as the first node that learned an entry told it, and computes by itself what of it
-//! counts and what it makes of the keys. It shares no code with the server but the reading of a batch's head.
+//! The oracle records each committed entry as the first node to apply it reported it. It then
+//! computes independently which batches take effect and what the keys must contain. It shares only
+//! the batch header parser with the server.
 
 use std::collections::BTreeMap;
 

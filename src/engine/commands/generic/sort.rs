@@ -1,7 +1,7 @@
 //! SORT: the elements of a list, set or sorted set in an order, and what other keys know of them.
 //!
-//! With STORE the log gets the outcome (DEL and RPUSH): the order of a set's elements, the keys that
-//! a pattern names and the collation are this node's own matter (RULES.md 11).
+//! With STORE, the result is logged as DEL and RPUSH, because set order, the keys that a pattern
+//! names and the collation may differ between nodes.
 
 use holdfast_formats::Element;
 use holdfast_resp::Reply;

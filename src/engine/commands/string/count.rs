@@ -168,7 +168,7 @@ fn incrbyfloat(
         Expiry::Keep,
     );
     context.changed(key, NotifyClasses::STRING, "incrbyfloat");
-    // Another processor may round differently, so replicas get the result (RULES.md 11).
+    // Another CPU may round differently, so log the result instead of the increment.
     context.log(&[b"SET", key.bytes, &text, b"KEEPTTL"]);
     reply.bulk(&text);
     Ok(())
