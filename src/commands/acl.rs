@@ -1,8 +1,8 @@
 //! The ACL command. Changes to users go through the Raft log like any other write.
 //!
 //! - here: SETUSER, DELUSER, LOAD, SAVE, HELP
-//! - `describe`: GETUSER, LIST, USERS, WHOAMI, LOG
-//! - `trial`: CAT, DRYRUN, GENPASS
+//! - `inspect`: GETUSER, LIST, USERS, WHOAMI, LOG
+//! - `tools`: CAT, DRYRUN, GENPASS
 
 mod inspect;
 mod tools;
@@ -45,7 +45,7 @@ const ACL: Command<ServerHandler> =
         ])
         .doc(
             "6.0.0",
-            "Depends on subcommand.",
+            "Depends on the subcommand",
             "Manages users and their permissions.",
             &[],
         );

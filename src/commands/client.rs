@@ -1,6 +1,10 @@
-//! CLIENT: the subcommands of connections, with what they answer of the own one.
+//! The CLIENT command.
 //!
-//! - `list` LIST and INFO · `kill` KILL · `pause` PAUSE and UNPAUSE · `tracking` client-side caching
+//! - here: ID, GETNAME, SETNAME, SETINFO, REPLY, UNBLOCK, NO-EVICT, NO-TOUCH, HELP
+//! - `list`: LIST, INFO
+//! - `kill`: KILL
+//! - `pause`: PAUSE, UNPAUSE
+//! - `tracking`: client-side caching
 
 mod kill;
 mod list;
@@ -21,7 +25,7 @@ use crate::client::session::{ReplyMode, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];
 
 const CLIENT: Command<ServerHandler> =
@@ -50,8 +54,8 @@ const CLIENT: Command<ServerHandler> =
         ])
         .doc(
             "2.4.0",
-            "Depends on subcommand.",
-            "Looks at connections and controls them.",
+            "Depends on the subcommand",
+            "Inspects and controls connections.",
             &[],
         );
 
@@ -64,14 +68,14 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const ID: Command<ServerHandler> = command("id", id).arity(Exactly(2)).doc(
     "5.0.0",
     "O(1)",
-    "Answers the id of this connection.",
+    "Returns the id of this connection.",
     &[],
 );
 
 const GETNAME: Command<ServerHandler> = command("getname", name).arity(Exactly(2)).doc(
     "2.6.9",
     "O(1)",
-    "Answers the name of this connection.",
+    "Returns the name of this connection.",
     &[],
 );
 
@@ -81,7 +85,7 @@ const SETNAME: Command<ServerHandler> = command("setname", set_name)
     .doc(
         "2.6.9",
         "O(1)",
-        "Names this connection.",
+        "Sets the name of this connection.",
         &[Argument::string("connection-name")],
     );
 
@@ -91,7 +95,7 @@ const SETINFO: Command<ServerHandler> = command("setinfo", set_info)
     .doc(
         "7.2.0",
         "O(1)",
-        "Says which library this connection uses.",
+        "Records the name or version of this connection's client library.",
         &[Argument::one_of(
             "attr",
             &[
@@ -125,7 +129,7 @@ const UNBLOCK: Command<ServerHandler> = command("unblock", unblock)
     .doc(
         "5.0.0",
         "O(log N) in the connections",
-        "Ends the wait of a blocked connection.",
+        "Wakes a blocked connection with a timeout or an error.",
         &[
             Argument::integer("client-id"),
             Argument::one_of(
@@ -150,7 +154,7 @@ const NO_EVICT: Command<ServerHandler> = command("no-evict", no_evict)
     .doc(
         "7.0.0",
         "O(1)",
-        "Keeps this connection when connections are closed to save memory.",
+        "Exempts this connection from client eviction, or ends the exemption.",
         ON_OFF,
     );
 
@@ -161,7 +165,7 @@ const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch)
     .doc(
         "7.2.0",
         "O(1)",
-        "Lets the commands of this connection leave the keys' LRU and LFU clocks alone.",
+        "Controls whether this connection's commands update the LRU and LFU clocks of keys.",
         ON_OFF,
     );
 
@@ -264,7 +268,7 @@ fn unblock(
     Ok(())
 }
 
-/// `ON` or `OFF`.
+/// Parses `ON` or `OFF`.
 fn is_on(args: &mut Args<'_>) -> Result<bool, CommandError> {
     if args.accept("ON") {
         Ok(true)
@@ -301,39 +305,39 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "CLIENT",
         &[
             "ID",
-            "    Answers the id of this connection.",
+            "    Returns the id of this connection.",
             "INFO",
-            "    Answers what LIST says of this connection.",
+            "    Returns this connection's line of CLIENT LIST.",
             "LIST [TYPE <type>] [ID <id> ...]",
-            "    Describes the connections, one a line.",
+            "    Lists the connections, one per line.",
             "KILL <ip:port>",
             "    Closes the connection from this address.",
             "KILL [ID <id>] [TYPE <type>] [ADDR <ip:port>] [LADDR <ip:port>] [USER <name>] [MAXAGE <seconds>] [SKIPME yes|no]",
-            "    Closes the connections that fit all filters.",
+            "    Closes the connections that match all filters.",
             "GETNAME",
-            "    Answers the name of this connection.",
+            "    Returns the name of this connection.",
             "SETNAME <name>",
-            "    Names this connection.",
+            "    Sets the name of this connection.",
             "SETINFO LIB-NAME|LIB-VER <value>",
-            "    Says which library this connection uses.",
+            "    Records the name or version of this connection's client library.",
             "REPLY ON|OFF|SKIP",
             "    Turns the replies to this connection off or on, or skips one.",
             "PAUSE <milliseconds> [WRITE|ALL]",
-            "    Lets commands, or those that write, wait.",
+            "    Suspends all commands, or only writes, for the given time.",
             "UNPAUSE",
-            "    Ends that.",
+            "    Ends a pause early.",
             "UNBLOCK <id> [TIMEOUT|ERROR]",
-            "    Ends the wait of a blocked connection.",
+            "    Wakes a blocked connection with a timeout or an error.",
             "NO-EVICT ON|OFF",
-            "    Keeps this connection when connections are closed to save memory.",
+            "    Exempts this connection from client eviction, or ends the exemption.",
             "NO-TOUCH ON|OFF",
-            "    Leaves the keys' LRU and LFU clocks alone.",
+            "    Controls whether this connection's commands update the LRU and LFU clocks of keys.",
             "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
-            "    Lets this connection hear of changes of what it has cached.",
+            "    Turns invalidation messages for client-side caching on or off.",
             "CACHING YES|NO",
-            "    Tells whether the keys of the next command are cached.",
+            "    In OPTIN or OPTOUT mode, sets whether the keys of the next command are tracked.",
             "TRACKINGINFO, GETREDIR",
-            "    Answer the state of client-side caching, and where its messages go.",
+            "    Return this connection's tracking settings, or the id that receives its invalidations.",
         ],
     );
     Ok(())

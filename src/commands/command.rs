@@ -1,6 +1,6 @@
-//! COMMAND: everything in it is derived from the commands' own constants.
+//! The COMMAND command. All of its replies are derived from the command definitions.
 //!
-//! - `describe` what INFO says · `docs` what DOCS says · `keys` GETKEYS and GETKEYSANDFLAGS
+//! `describe` writes the reply of COMMAND INFO, and `docs` that of COMMAND DOCS.
 
 mod describe;
 mod docs;
@@ -19,7 +19,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[COMMAND];
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
@@ -35,14 +35,14 @@ const COMMAND: Command<ServerHandler> = command("command", all)
     .doc(
         "2.8.13",
         "O(N) in the commands",
-        "Answers the facts of all commands.",
+        "Returns the arity, flags and key positions of all commands.",
         &[],
     );
 
 const COUNT: Command<ServerHandler> = command("count", count).arity(Exactly(2)).doc(
     "2.8.13",
     "O(1)",
-    "Answers the number of commands.",
+    "Returns the number of commands.",
     &[],
 );
 
@@ -54,7 +54,7 @@ const INFO: Command<ServerHandler> = command("info", info)
     .doc(
         "2.8.13",
         "O(N) in the commands",
-        "Answers the facts of these commands, or of all.",
+        "Returns the arity, flags and key positions of the given commands, or of all.",
         NAMES,
     );
 
@@ -64,7 +64,7 @@ const DOCS: Command<ServerHandler> = command("docs", docs)
     .doc(
         "7.0.0",
         "O(N) in the commands",
-        "Answers the documentation of these commands, or of all.",
+        "Returns the documentation of the given commands, or of all.",
         NAMES,
     );
 
@@ -74,7 +74,7 @@ const LIST: Command<ServerHandler> = command("list", list)
     .doc(
         "7.0.0",
         "O(N) in the commands",
-        "Answers the names of commands, all or filtered.",
+        "Lists command names, optionally filtered.",
         &[Argument::one_of(
             "filterby",
             &[
@@ -91,7 +91,7 @@ const LIST: Command<ServerHandler> = command("list", list)
 const GETKEYS: Command<ServerHandler> = command("getkeys", get_keys).arity(AtLeast(4)).doc(
     "2.8.13",
     "O(N) in the arguments",
-    "Answers the keys of a command line.",
+    "Returns the keys that a command line accesses.",
     &[],
 );
 
@@ -100,7 +100,7 @@ const GETKEYSANDFLAGS: Command<ServerHandler> = command("getkeysandflags", get_k
     .doc(
         "7.0.0",
         "O(N) in the arguments",
-        "Answers the keys of a command line, and what is done to them.",
+        "Returns the keys that a command line accesses, with their access flags.",
         &[],
     );
 
@@ -164,7 +164,7 @@ fn docs(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     Ok(())
 }
 
-/// Which commands LIST names.
+/// The filter of COMMAND LIST.
 enum Filter<'a> {
     All,
     Module,
@@ -192,10 +192,10 @@ impl<'a> Filter<'a> {
         Err(CommandError::Syntax)
     }
 
-    fn fits(&self, command: &Registered) -> bool {
+    fn accepts(&self, command: &Registered) -> bool {
         match self {
             Self::All => true,
-            // There are no modules, so none of the commands is from one.
+            // Modules are not supported, so no command comes from one.
             Self::Module => false,
             Self::Category(category) => {
                 category.is_some_and(|category| command.categories().has(category))
@@ -212,11 +212,11 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let filter = Filter::read(args)?;
     let mut names = Vec::new();
     for command in core.execution.registry().iter() {
-        names.extend(filter.fits(command).then_some(command.full_name));
+        names.extend(filter.accepts(command).then_some(command.full_name));
         let subcommands = command.subcommands.iter();
         names.extend(
             subcommands
-                .filter(|subcommand| filter.fits(subcommand))
+                .filter(|subcommand| filter.accepts(subcommand))
                 .map(|subcommand| subcommand.full_name),
         );
     }
@@ -253,7 +253,7 @@ fn get_keys_and_flags(
     for (key, flags) in found {
         reply.array(2);
         reply.bulk(key);
-        describe::write_words(reply, &flags);
+        describe::write_simple_set(reply, &flags);
     }
     Ok(())
 }
@@ -264,19 +264,19 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "COMMAND",
         &[
             "(no subcommand)",
-            "    Answers the facts of all commands.",
+            "    Returns the arity, flags and key positions of all commands.",
             "COUNT",
-            "    Answers the number of commands.",
+            "    Returns the number of commands.",
             "LIST [FILTERBY MODULE|ACLCAT|PATTERN <value>]",
-            "    Answers the names of commands.",
+            "    Lists command names, optionally filtered.",
             "INFO [<command> ...]",
-            "    Answers the facts of these commands, or of all.",
+            "    Returns the arity, flags and key positions of the given commands, or of all.",
             "DOCS [<command> ...]",
-            "    Answers the documentation of these commands, or of all.",
+            "    Returns the documentation of the given commands, or of all.",
             "GETKEYS <command line>",
-            "    Answers its keys.",
+            "    Returns the keys that a command line accesses.",
             "GETKEYSANDFLAGS <command line>",
-            "    Answers its keys, and what is done to them.",
+            "    Returns the keys that a command line accesses, with their access flags.",
         ],
     );
     Ok(())

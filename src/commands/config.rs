@@ -1,4 +1,5 @@
-//! CONFIG: GET, SET, REWRITE, RESETSTAT, HELP. The options themselves are in `config/options`.
+//! The CONFIG command: GET, SET, REWRITE, RESETSTAT and HELP. The options are defined in
+//! `holdfast_config`.
 
 use std::collections::HashSet;
 
@@ -22,7 +23,7 @@ use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::node::reconfigure;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
 
 const CONFIG: Command<ServerHandler> = command("config", no_subcommand)
@@ -30,7 +31,7 @@ const CONFIG: Command<ServerHandler> = command("config", no_subcommand)
     .subcommands(&[GET, SET, REWRITE, RESETSTAT, HELP])
     .doc(
         "2.0.0",
-        "Depends on subcommand.",
+        "Depends on the subcommand",
         "Reads and changes the configuration.",
         &[],
     );
@@ -44,7 +45,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const GET: Command<ServerHandler> = command("get", get).arity(AtLeast(3)).flags(ADMIN).doc(
     "2.0.0",
     "O(N) in the options",
-    "Answers the options whose names match the patterns, with their values.",
+    "Returns the options whose names match the patterns, with their values.",
     &[Argument::block("parameter", &[Argument::string("parameter")]).multiple()],
 );
 
@@ -55,7 +56,7 @@ const SET: Command<ServerHandler> = command("set", set)
     .doc(
         "2.0.0",
         "O(N) in the options given",
-        "Sets options, all of them or none.",
+        "Sets options atomically: if one is invalid, none changes.",
         &[Argument::block(
             "parameter_value",
             &[Argument::string("parameter"), Argument::string("value")],
@@ -69,7 +70,7 @@ const REWRITE: Command<ServerHandler> = command("rewrite", rewrite_file)
     .doc(
         "2.8.0",
         "O(N) in the options",
-        "Writes the options in force into the configuration file.",
+        "Writes the current options to the configuration file.",
         &[],
     );
 
@@ -79,7 +80,7 @@ const RESETSTAT: Command<ServerHandler> = command("resetstat", reset_statistics)
     .doc(
         "2.0.0",
         "O(N) in the commands",
-        "Starts the counters of INFO anew.",
+        "Resets the counters of INFO.",
         &[],
     );
 
@@ -90,7 +91,7 @@ const HELP: Command<ServerHandler> = command("help", help)
 
 fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let patterns = args.take_rest();
-    // Who asks for one option is answered under the name as it was asked for.
+    // An option that is requested by its exact name is returned in the client's spelling.
     let shown_as = |definition: &Definition, name: &'static str| {
         let name = name.as_bytes();
         let matches =
@@ -127,14 +128,14 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         .filter_map(|pair| Some((*pair.first()?, *pair.last()?)))
         .collect();
     check_names(core, session, &pairs)?;
-    // All or nothing: a copy is changed, and takes the place of the original in one step.
+    // Change a copy and swap it in, so that a failure changes nothing.
     let mut changed = core.config.clone();
     for &(name, value) in &pairs {
         set_one(&mut changed, core.config.clients_max, name, value)
             .map_err(|error| failed(name, error))?;
     }
-    let loaded = read_certificates(&pairs, &changed)?;
-    move_ports(core, &changed)?;
+    let loaded = reload_certificates(&pairs, &changed)?;
+    rebind(core, &changed)?;
     if let Some(loaded) = loaded {
         changed.tls.credentials.replace(loaded);
     }
@@ -155,8 +156,8 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     Ok(())
 }
 
-/// `requirepass` is the password of the default user: where ACL rules say what that user is, which the
-/// log holds, the new password goes there as well.
+/// Applies a new `requirepass` to the default user. If the Raft log holds ACL rules for that user,
+/// the new password is logged too.
 fn set_default_password(core: &mut Core) -> Result<(), CommandError> {
     if core.shard.keyspace().users.rules(DEFAULT_USER).is_none() {
         return Ok(());
@@ -166,25 +167,25 @@ fn set_default_password(core: &mut Core) -> Result<(), CommandError> {
     acl::record_user(core, DEFAULT_USER, &permissions.text())
 }
 
-/// Reads certificates and what goes with them if an option of TLS is named, be it with the value that it has: files may have
-/// changed under their names. They are in force for connections that begin afterwards.
-fn read_certificates(
+/// Reloads the certificates if any TLS option is named, even with an unchanged value, because the
+/// files may have changed. Only new connections use them.
+fn reload_certificates(
     pairs: &[(&[u8], &[u8])],
     changed: &Config,
 ) -> Result<Option<TlsContext>, CommandError> {
-    let is_of_tls = |name: &[u8]| name.to_ascii_lowercase().starts_with(b"tls-");
-    let Some((name, _)) = pairs.iter().find(|(name, _)| is_of_tls(name)) else {
+    let is_tls_option = |name: &[u8]| name.to_ascii_lowercase().starts_with(b"tls-");
+    let Some((name, _)) = pairs.iter().find(|(name, _)| is_tls_option(name)) else {
         return Ok(None);
     };
     changed.tls.load().map_err(|error| {
-        warn!(%error, "the certificates stay as they were");
+        warn!(%error, "cannot load the new TLS configuration; keeping the old one");
         let reason = "Unable to update TLS configuration. Check server logs.".to_owned();
         failed(name, SetError::Refused(reason))
     })
 }
 
-/// Lets clients connect elsewhere, if that is what changes.
-fn move_ports(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
+/// Rebinds the client listeners if their addresses or ports have changed.
+fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
     let Some(listening) = core.process.listening_mut() else {
         return Ok(());
     };
@@ -199,7 +200,7 @@ fn move_ports(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
     })
 }
 
-/// What can be said against the names alone, in Redis's order.
+/// Runs the checks that depend only on the option names, in Redis's order.
 fn check_names(
     core: &Core,
     session: &Session,
@@ -214,7 +215,7 @@ fn check_names(
         if definition.changes == Changes::AtStart {
             return Err(failed(name, SetError::Immutable));
         }
-        // An option may be given under its old name and its new one.
+        // Compare names, not options: an option may appear under both its old and its new name.
         if !seen.insert(name.to_ascii_lowercase()) {
             let reason = "duplicate parameter".to_owned();
             return Err(failed(name, SetError::Refused(reason)));
@@ -266,7 +267,7 @@ fn rewrite_file(
     rewrite_with(core, session, Added::Changed)
 }
 
-/// Rewrites the configuration file, and answers.
+/// Rewrites the configuration file and replies.
 pub(super) fn rewrite_with(
     core: &Core,
     session: &mut Session,
@@ -307,13 +308,13 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "CONFIG",
         &[
             "GET <pattern> [<pattern> ...]",
-            "    Answers the options that match, with their values.",
+            "    Returns the options that match, with their values.",
             "SET <option> <value> [<option> <value> ...]",
-            "    Sets options, all of them or none.",
+            "    Sets options atomically: if one is invalid, none changes.",
             "REWRITE",
-            "    Writes the options in force into the configuration file.",
+            "    Writes the current options to the configuration file.",
             "RESETSTAT",
-            "    Starts the counters of INFO anew.",
+            "    Resets the counters of INFO.",
         ],
     );
     Ok(())

@@ -1,4 +1,4 @@
-//! The connection itself: PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO.
+//! Connection commands: PING, ECHO, SELECT, QUIT, RESET, AUTH and HELLO.
 
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::shard::watch;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];
 
 const FLAGS: Flags = Flags::LOADING
@@ -35,7 +35,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const PING: Command<ServerHandler> = command("ping", ping)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
-    // Refused while loading: tools take its answer for the sign that data is served.
+    // Refused while loading, because tools treat PONG as the sign that data is being served.
     .flags(Flags::FAST.with(Flags::LOCAL))
     .flags(
         Flags::ALLOW_SUBSCRIBED
@@ -45,14 +45,14 @@ const PING: Command<ServerHandler> = command("ping", ping)
     .doc(
         "1.0.0",
         "O(1)",
-        "Answers PONG, or the message.",
+        "Returns PONG, or the message.",
         &[Argument::string("message").optional()],
     );
 
 const ECHO: Command<ServerHandler> = command("echo", echo).arity(Exactly(2)).flags(FLAGS).doc(
     "1.0.0",
     "O(1)",
-    "Answers its argument.",
+    "Returns its argument.",
     &[Argument::string("message")],
 );
 
@@ -90,7 +90,7 @@ const RESET: Command<ServerHandler> = command("reset", reset)
     .doc(
         "6.2.0",
         "O(1)",
-        "Brings the connection into the state of a new one.",
+        "Resets this connection to its initial state.",
         &[],
     );
 
@@ -102,7 +102,7 @@ const AUTH: Command<ServerHandler> = command("auth", auth)
     .doc(
         "1.0.0",
         "O(N) in the passwords of the user",
-        "Shows who the client is.",
+        "Authenticates this connection as a user.",
         &[
             Argument::string("username").optional(),
             Argument::string("password"),
@@ -118,7 +118,7 @@ const HELLO: Command<ServerHandler> = command("hello", hello)
     .doc(
         "6.0.0",
         "O(1)",
-        "Chooses the protocol, and may authenticate and name the connection.",
+        "Selects the protocol version, and optionally authenticates and names this connection.",
         &[Argument::block(
             "arguments",
             &[
@@ -178,7 +178,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         .pubsub_mut()
         .forget(session.id, &session.subscriptions);
     session.subscriptions = Default::default();
-    // Nothing of what it was at the leader is to go on: the end of the connection ends it there.
+    // Closing the upstream connection also discards the forwarded session on the leader.
     session.upstream = None;
     watch::clear(&mut core.shard, session);
     core.clients.remove_monitor(session.id);
@@ -221,14 +221,14 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     Ok(())
 }
 
-/// Who a client says it is.
+/// A user name and password from AUTH or HELLO.
 #[derive(Clone, Copy)]
 struct Credentials<'a> {
     user: &'a [u8],
     password: &'a [u8],
 }
 
-/// Lets the session in as a user if this is its password. ACL LOG shows the command as it was typed.
+/// Authenticates the session. `command` is the name as the client typed it, for ACL LOG.
 fn authenticate(
     core: &mut Core,
     session: &mut Session,
@@ -264,7 +264,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             _ => return Err(CommandError::HelloVersion),
         },
     };
-    // Options count in their order: what a wrong password follows has happened.
+    // Options take effect in order, so those before a wrong password stay applied.
     while let Some(option) = args.peek() {
         if args.remaining() > 2 && args.accept("AUTH") {
             let credentials = Credentials {
@@ -293,7 +293,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// The name of a client, if it can be one: printable, without blanks.
+/// Validates a client name: printable ASCII without spaces.
 pub(crate) fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
     if name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
         Ok(name)
@@ -322,7 +322,7 @@ fn write_hello(core: &Core, session: &mut Session) {
     reply.bulk(b"mode");
     reply.bulk(b"standalone");
     reply.bulk(b"role");
-    // A follower in a cluster takes writes, as it passes them on.
+    // A Raft follower reports "master", because it accepts writes and forwards them.
     reply.bulk(if core.has_primary() {
         b"replica"
     } else {

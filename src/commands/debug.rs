@@ -1,8 +1,9 @@
-//! DEBUG: what tests and administrators use to look into a node and to bring it into rare states.
-//! Refused unless `enable-debug-command` allows it.
+//! The DEBUG command, which lets tests and administrators inspect a node and force rare states. It
+//! is refused unless `enable-debug-command` allows it.
 //!
-//! - `data` all data at once: RELOAD, LOADAOF, POPULATE, DIGEST · `inspect` single values
-//! - `protocol` a reply of every type
+//! - `data`: subcommands on the whole keyspace (RELOAD, LOADAOF, POPULATE, DIGEST)
+//! - `inspect`: subcommands on single values
+//! - `protocol`: sample replies of every RESP type
 
 mod data;
 mod inspect;
@@ -24,7 +25,7 @@ use super::{ServerHandler, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];
 
 const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Group::Server, debug)
@@ -33,18 +34,18 @@ const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Gro
     .doc(
         "1.0.0",
         "Depends on the subcommand",
-        "Looks into the server, for tests and administrators.",
+        "Inspects and manipulates server internals, for tests and administrators.",
         &[],
     )
     .of_the_system();
 
-/// The longest element that may be asked to stand alone in a list.
+/// The largest value that QUICKLIST-PACKED-THRESHOLD accepts.
 const PACKED_THRESHOLD_MAX: u64 = (1 << 32) - 1;
 const PACKED_THRESHOLD_DEFAULT: usize = 1 << 30;
-/// The longest time for which DEBUG SLEEP stops the node.
+/// The longest sleep that DEBUG SLEEP allows.
 const SLEEP_SECONDS_MAX: f64 = 3600.0;
 
-/// Redis answers for all of DEBUG through one command, so that COMMAND INFO knows no subcommands.
+/// As in Redis, one handler serves all subcommands, so COMMAND INFO lists none.
 fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let subcommand = args.next()?;
     let name = subcommand.to_ascii_lowercase();
@@ -65,7 +66,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"sleep", [seconds]) => {
             let seconds = number::parse_f64(seconds).unwrap_or(0.0);
-            // The core sleeps, and everybody waits: that is what is asked for.
+            // Blocking the core thread, and so every client, is the purpose of this command.
             std::thread::sleep(Duration::from_secs_f64(
                 seconds.clamp(0.0, SLEEP_SECONDS_MAX),
             ));
@@ -75,7 +76,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             info!(message = %String::from_utf8_lossy(message), "DEBUG LOG");
             reply.ok();
         }
-        (b"panic", []) => panic!("DEBUG PANIC was asked for"),
+        (b"panic", []) => panic!("DEBUG PANIC was called"),
         (b"error", [text]) => {
             core.process
                 .stats_mut()
@@ -88,7 +89,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"digest", []) => data::digest(core, session),
         (b"reload", options) => data::reload(core, session, options)?,
-        (b"loadaof", []) => data::load_again(core, session)?,
+        (b"loadaof", []) => data::load_aof(core, session)?,
         (b"populate", options @ ([_] | [_, _] | [_, _, _])) => {
             data::populate(core, session, options)?;
         }
@@ -97,8 +98,8 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         (b"listpack", [key]) => inspect::listpack(core, session, key)?,
         (b"htstats", [database, ..]) => inspect::database_stats(core, session, database)?,
         (b"htstats-key", [key, ..]) => inspect::value_stats(core, session, key)?,
-        // What these switch in Redis does not exist here: buffers of replies that shrink with
-        // time, checksums that can be skipped, a replication id that can be lost.
+        // REPLYBUFFER, SET-SKIP-CHECKSUM-VALIDATION and CHANGE-REPL-ID are accepted but do nothing:
+        // Holdfast does not have the features that they control.
         (b"replybuffer", [what, value]) => reply_buffer(session, what, value)?,
         (b"set-skip-checksum-validation", [_]) => reply.ok(),
         (b"set-disable-deny-scripts", [on]) => {
@@ -116,7 +117,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// A switch as Redis reads it: any number but zero is on.
+/// Parses a switch as Redis does: any nonzero integer means on.
 fn is_on(text: &[u8]) -> bool {
     number::parse_i64(text).is_some_and(|number| number != 0)
 }
@@ -129,7 +130,7 @@ fn packed_threshold(text: &[u8]) -> Result<usize, CommandError> {
     }
 }
 
-/// Reads a size with a unit: `5b`, `10kb`, `1gb`.
+/// Parses a size with a unit, such as `5b`, `10kb` or `1gb`.
 fn memory_bytes(text: &[u8]) -> Option<u64> {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (number, unit) = text.split_at_checked(digits)?;
@@ -155,8 +156,8 @@ fn reply_buffer(session: &mut Session, what: &[u8], value: &[u8]) -> Result<(), 
             subcommand: "replybuffer".into(),
         });
     }
-    let is_word = value.eq_ignore_ascii_case(b"never") || value.eq_ignore_ascii_case(b"reset");
-    if is_time && !is_word && number::parse_i64(value).is_none() {
+    let is_keyword = value.eq_ignore_ascii_case(b"never") || value.eq_ignore_ascii_case(b"reset");
+    if is_time && !is_keyword && number::parse_i64(value).is_none() {
         return Err(CommandError::NotAnInteger);
     }
     session.out.reply.ok();
@@ -165,49 +166,49 @@ fn reply_buffer(session: &mut Session, what: &[u8], value: &[u8]) -> Result<(), 
 
 const HELP: &[&str] = &[
     "CHANGE-REPL-ID",
-    "    Does nothing: nodes here have no replication id.",
+    "    Does nothing. Accepted for compatibility.",
     "CONFIG-REWRITE-FORCE-ALL",
-    "    CONFIG REWRITE, which also writes the options that have their default.",
+    "    Like CONFIG REWRITE, but also writes options that have their default value.",
     "DIGEST",
-    "    A digest of all data: equal data, equal digest.",
+    "    Returns a digest of all data. Equal data has equal digests.",
     "DIGEST-VALUE <key> [<key> ...]",
-    "    Digests of single values.",
+    "    Returns the digest of each key's value.",
     "ERROR <string>",
-    "    Answers this error.",
+    "    Returns the string as an error reply.",
     "HTSTATS <dbid>",
-    "    How many keys a database holds.",
+    "    Returns the number of keys in a database.",
     "HTSTATS-KEY <key>",
-    "    How many elements the table of a value holds.",
+    "    Returns the number of elements in a value's hash table.",
     "LISTPACK <key>",
-    "    Says whether a value is stored as a listpack.",
+    "    Checks whether a value is stored as a listpack.",
     "LOADAOF",
-    "    Reads all data back from a copy, as RELOAD does.",
+    "    Serializes all data and loads it back, like RELOAD.",
     "LOG <message>",
     "    Writes a line to the server's log.",
     "OBJECT <key>",
-    "    How a value is stored.",
+    "    Returns the encoding and other storage details of a value.",
     "PANIC",
-    "    Ends the process as a bug would.",
+    "    Crashes the process with a panic.",
     "PAUSE-CRON <0|1>",
-    "    Rests the server's periodic work.",
+    "    Pauses or resumes the server's periodic tasks.",
     "POPULATE <count> [<prefix>] [<size>]",
-    "    Creates the strings <prefix>:<number>, where they do not exist.",
+    "    Creates string keys named <prefix>:<number>. Existing keys are kept.",
     "PROTOCOL <type>",
-    "    Answers a reply of this type: string, integer, double, bignum, null, array, set,",
+    "    Returns a sample reply of one type: string, integer, double, bignum, null, array, set,",
     "    map, attrib, push, verbatim, true, false.",
     "QUICKLIST-PACKED-THRESHOLD <size>",
-    "    From which size on an element of a list stands alone; 0 for the default.",
+    "    Sets the size at which a list element gets its own node. 0 restores the default.",
     "RELOAD [NOSAVE] [NOFLUSH] [MERGE]",
-    "    Writes all data as an RDB image and reads them back; with NOSAVE puts the keys of",
-    "    the RDB file on disk into the data, in place of them unless NOFLUSH is given.",
+    "    Serializes all data as RDB and loads it back. NOSAVE loads the RDB file on disk",
+    "    instead, which replaces the current data unless NOFLUSH is given.",
     "REPLYBUFFER <PEAK-RESET-TIME|RESIZING> <value>",
-    "    Does nothing: reply buffers here do not shrink with time.",
+    "    Does nothing. Accepted for compatibility.",
     "SET-ACTIVE-EXPIRE <0|1>",
-    "    Whether keys expire without being looked at.",
+    "    Turns background expiry off or on. Keys still expire when they are accessed.",
     "SET-DISABLE-DENY-SCRIPTS <0|1>",
     "    Lets scripts call every command, for tests.",
     "SLEEP <seconds>",
-    "    Stops the server for so long.",
+    "    Blocks the server for the given time.",
 ];
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ const FUNCTION: Command<ServerHandler> =
         .arity(AtLeast(2))
         .doc(
             "7.0.0",
-            "Depends on subcommand.",
+            "Depends on the subcommand",
             "Manages function libraries.",
             &[],
         )
@@ -131,7 +131,7 @@ const LOAD: Command<ServerHandler> =
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
         .doc(
             "7.0.0",
-            "O(1), and what the library does while it is loaded",
+            "O(1), plus the run time of the library's top-level code",
             "Adds a library.",
             &[
                 Argument::word("replace", "REPLACE").optional(),

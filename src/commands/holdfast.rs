@@ -1,8 +1,9 @@
-//! HOLDFAST: what this server can do with files. Paths are taken from `holdfast-files-dir` on, and nothing
-//! outside of it can be named; without that option nothing is read or written.
+//! The HOLDFAST command: import and export. Paths are relative to `holdfast-files-dir` and cannot
+//! leave it. Without that option, both are disabled.
 
 use std::path::{Component, Path, PathBuf};
 
+use holdfast_config::Config;
 use holdfast_config::{ExportOptions, ExportTarget};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -14,7 +15,7 @@ use crate::node::core::Core;
 use crate::node::transfers::jobs::{ImportOptions, Job, Present};
 use crate::shard::replication::Phase;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
 
 const HOLDFAST: Command<ServerHandler> =
@@ -23,8 +24,8 @@ const HOLDFAST: Command<ServerHandler> =
         .subcommands(&[EXPORT, IMPORT, HELP])
         .doc(
             "0.1.0",
-            "Depends on subcommand.",
-            "Writes and reads files of other servers.",
+            "Depends on the subcommand",
+            "Imports and exports Redis data files.",
             &[],
         );
 
@@ -43,8 +44,8 @@ const EXPORT: Command<ServerHandler> = command("export", export)
     .flags(FLAGS)
     .doc(
         "0.1.0",
-        "O(1), and a snapshot and as much again on a thread",
-        "Writes all data as an RDB file or an append-only directory that Redis loads.",
+        "O(1); the background export is O(N) in the keys",
+        "Exports all data as an RDB file or an append-only directory that Redis can load.",
         &[
             Argument::string("path"),
             Argument::string("version").token("TARGET").optional(),
@@ -56,8 +57,8 @@ const IMPORT: Command<ServerHandler> = command("import", import)
     .flags(FLAGS)
     .doc(
         "0.1.0",
-        "O(1), and what the commands that it stands for cost",
-        "Takes in the data of an RDB file, an append-only file, or a data directory.",
+        "O(1); the background import is O(N) in the imported data",
+        "Imports an RDB file, an append-only file or a data directory.",
         &[
             Argument::string("path"),
             Argument::one_of(
@@ -76,21 +77,21 @@ const HELP: Command<ServerHandler> = command("help", help)
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
     .doc("0.1.0", "O(1)", "Lists the subcommands.", &[]);
 
-/// The path that a client means, if the configuration lets clients name any.
-fn path(core: &Core, name: &[u8]) -> Result<PathBuf, CommandError> {
-    let dir = core.config.transfers.dir.as_ref();
+/// Resolves a client's path inside `holdfast-files-dir`.
+fn resolve_path(config: &Config, name: &[u8]) -> Result<PathBuf, CommandError> {
+    let dir = config.transfers.dir.as_ref();
     let dir = dir.ok_or(CommandError::NoFilesDir)?;
     let name = std::str::from_utf8(name).map_err(|_| CommandError::PathOutside)?;
     let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
     if name.is_empty() || !Path::new(name).components().all(is_plain) {
         return Err(CommandError::PathOutside);
     }
-    // A symbolic link would lead out of it.
-    let root = core.config.dir.join(dir);
+    // Resolve symbolic links, which could point outside the directory.
+    let root = config.dir.join(dir);
     let root = root.canonicalize().unwrap_or(root);
     let path = root.join(name);
-    let there = path.ancestors().find_map(|part| part.canonicalize().ok());
-    if there.is_some_and(|there| there.starts_with(&root)) {
+    let existing = path.ancestors().find_map(|part| part.canonicalize().ok());
+    if existing.is_some_and(|existing| existing.starts_with(&root)) {
         Ok(path)
     } else {
         Err(CommandError::PathOutside)
@@ -98,7 +99,7 @@ fn path(core: &Core, name: &[u8]) -> Result<PathBuf, CommandError> {
 }
 
 fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let path = path(core, args.next()?)?;
+    let path = resolve_path(&core.config, args.next()?)?;
     let target = if args.accept("TARGET") {
         ExportTarget::of_name(args.next()?).ok_or(CommandError::ExportTarget)?
     } else {
@@ -117,7 +118,7 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 }
 
 fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let path = path(core, args.next()?)?;
+    let path = resolve_path(&core.config, args.next()?)?;
     let present = if args.accept("FLUSH") {
         Present::Flushed
     } else if args.accept("REPLACE") {
@@ -132,8 +133,8 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if present == Present::Absent && !core.shard.keyspace().is_empty() {
         return Err(CommandError::ImportNotEmpty);
     }
-    let wish = ImportOptions { path, present };
-    if !core.transfers.jobs_mut().begin(Job::Import(wish)) {
+    let options = ImportOptions { path, present };
+    if !core.transfers.jobs_mut().begin(Job::Import(options)) {
         return Err(CommandError::TransferUnderway);
     }
     session.out.reply.simple("Background import started");
@@ -143,11 +144,11 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "EXPORT <path> [TARGET <7.0|7.4|8|stack>]",
-        "    Writes all data to <path>, from holdfast-files-dir on: an RDB file if the name ends in",
-        "    .rdb, else an append-only directory. INFO persistence tells how it goes.",
+        "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
+        "    otherwise an append-only directory. INFO persistence shows the status.",
         "IMPORT <path> [FLUSH|REPLACE]",
-        "    Takes in an RDB file, an append-only file or a data directory of Redis or Valkey: into an",
-        "    empty keyspace, after FLUSHALL, or in place of keys of the same names.",
+        "    Imports an RDB file, append-only file or data directory of Redis or Valkey. The keyspace",
+        "    must be empty, unless FLUSH empties it first or REPLACE overwrites keys of the same name.",
     ];
     write_help(session, "HOLDFAST", &lines);
     Ok(())

@@ -1,4 +1,4 @@
-//! INFO. Its sections are in `info`.
+//! The INFO command. `sections` selects the sections, and the other submodules write them.
 
 pub(crate) mod activity;
 pub(crate) mod counters;
@@ -15,7 +15,7 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[INFO];
 
 const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group::Server, info)
@@ -32,7 +32,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
     .doc(
         "1.0.0",
         "O(1)",
-        "Answers facts and counters of the server, by section.",
+        "Returns the server's status and counters, by section.",
         &[Argument::string("section").optional().multiple()],
     );
 

@@ -1,4 +1,5 @@
-//! LATENCY: what took longer than `latency-monitor-threshold`, and how long each command takes.
+//! The LATENCY command: events that reached `latency-monitor-threshold`, and per-command latency
+//! histograms.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -11,13 +12,13 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::platform::latency::{Event, History, LatencyMonitor, Summary};
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[LATENCY];
 
 const FLAGS: Flags = super::ANYTIME.with(Flags::ADMIN);
-/// Rows of a graph.
+/// The height of a graph.
 const GRAPH_ROWS: usize = 4;
-/// Columns of a graph: the newest samples.
+/// The maximum width of a graph. Each column is one of the latest samples.
 const GRAPH_COLUMNS_MAX: usize = 80;
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
@@ -30,7 +31,7 @@ const LATENCY: Command<ServerHandler> =
         .doc(
             "2.8.13",
             "Depends on the subcommand",
-            "What took long in the server.",
+            "Reports latency spikes and command latency histograms.",
             &[],
         )
         .subcommands(&[LATEST, HISTORY, GRAPH, DOCTOR, RESET, HISTOGRAM, HELP]);
@@ -92,7 +93,7 @@ const RESET: Command<ServerHandler> = command("reset", reset)
     .doc(
         "2.8.13",
         "O(1)",
-        "Forgets some events, or all.",
+        "Clears the samples of the given events, or of all.",
         &[Argument::string("event").optional().multiple()],
     );
 
@@ -106,14 +107,14 @@ const HISTOGRAM: Command<ServerHandler> = command("histogram", histogram)
     .doc(
         "7.0.0",
         "O(N) where N is the number of commands",
-        "Returns how the durations of commands are distributed.",
+        "Returns the latency histograms of the given commands, or of all.",
         &[Argument::string("command").optional().multiple()],
     );
 
 const HELP: Command<ServerHandler> = Command::<ServerHandler>::new("help", Group::Server, help)
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
-    .doc("2.8.13", "O(1)", "Explains the subcommands.", &[]);
+    .doc("2.8.13", "O(1)", "Lists the subcommands.", &[]);
 
 fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
@@ -173,7 +174,7 @@ fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// Draws the newest samples as columns, the highest as high as the drawing, each with its age.
+/// Draws the latest samples as a bar chart scaled to the largest one, labeled with their ages.
 fn draw(event: Event, history: &History, now_seconds: i64) -> String {
     let skipped = history.samples.len().saturating_sub(GRAPH_COLUMNS_MAX);
     let samples: Vec<_> = history.samples.iter().skip(skipped).collect();
@@ -195,7 +196,7 @@ fn draw(event: Event, history: &History, now_seconds: i64) -> String {
         }));
         text.push('\n');
     }
-    // The ages stand below their columns, from top to bottom.
+    // Write each age vertically below its column.
     let ages: Vec<Vec<char>> = samples
         .iter()
         .map(|sample| age(now_seconds - sample.at_seconds).chars().collect())
@@ -233,7 +234,7 @@ fn report(monitor: &LatencyMonitor, threshold_ms: u64) -> String {
             "The latency monitor is off. Turn it on with CONFIG SET latency-monitor-threshold <milliseconds>.\n"
                 .to_owned()
         } else {
-            format!("Nothing took {threshold_ms} ms or longer since the last LATENCY RESET.\n")
+            format!("No event took {threshold_ms} ms or longer since the last LATENCY RESET.\n")
         };
     }
     let mut text = format!("Events of {threshold_ms} ms or longer:\n\n");
@@ -260,15 +261,15 @@ fn report(monitor: &LatencyMonitor, threshold_ms: u64) -> String {
 const fn advice(event: Event) -> &'static str {
     match event {
         Event::Command => {
-            "SLOWLOG GET shows which; those that visit many elements stop all others meanwhile."
+            "Use SLOWLOG GET to find them. A command that visits many elements blocks all other clients."
         }
         Event::FastCommand => {
-            "A fast command that takes long points at the machine: swapping, or too few cores."
+            "When fast commands are slow, check the machine for swapping or a shortage of CPU cores."
         }
-        Event::ExpireCycle => "Many keys expire at the same moment: spread their deadlines.",
-        Event::EvictionCycle => "Memory is short: raise maxmemory, or write less.",
+        Event::ExpireCycle => "Many keys expire at the same time. Spread out their TTLs.",
+        Event::EvictionCycle => "Memory is low. Raise maxmemory, or store less data.",
         Event::Fsync => {
-            "The disk is slow at making writes durable: no write is answered meanwhile."
+            "Disk syncs are slow, and every write waits for one before it is acknowledged."
         }
     }
 }
@@ -303,7 +304,7 @@ fn histogram(
     for name in wanted {
         match find(&registry, name) {
             Some(command) => with_subcommands(command, &mut chosen),
-            // Names of commands that do not exist are passed over.
+            // Unknown command names are ignored.
             None => continue,
         }
     }
@@ -315,14 +316,14 @@ fn histogram(
     Ok(())
 }
 
-/// A command by its name, or a subcommand by `container|name`.
+/// Looks up a command by name, or a subcommand by `container|name`.
 fn find<'r>(
     registry: &'r crate::client::registry::Registry,
     name: &[u8],
 ) -> Option<&'r Registered> {
-    let mut words = name.splitn(2, |&byte| byte == b'|');
-    let command = registry.command(words.next()?)?;
-    match words.next() {
+    let mut parts = name.splitn(2, |&byte| byte == b'|');
+    let command = registry.command(parts.next()?)?;
+    match parts.next() {
         None => Some(command),
         Some(wanted) => command
             .subcommands
@@ -357,17 +358,17 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "LATENCY",
         &[
             "DOCTOR",
-            "    A report on all events, for people.",
+            "    Returns a readable report on all events.",
             "GRAPH <event>",
             "    Draws the samples of an event.",
             "HISTORY <event>",
-            "    The samples of an event: time and milliseconds.",
+            "    Returns the time and duration (ms) of each sample of an event.",
             "LATEST",
-            "    Of each event the newest sample and the longest ever.",
+            "    Returns the latest sample and the all-time maximum of each event.",
             "RESET [<event> ...]",
-            "    Forgets these events, or all.",
+            "    Clears the samples of the given events, or of all.",
             "HISTOGRAM [COMMAND ...]",
-            "    How the durations of these commands, or of all, are distributed.",
+            "    Returns the latency histograms of the given commands, or of all.",
         ],
     );
     Ok(())

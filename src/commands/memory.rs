@@ -1,4 +1,4 @@
-//! MEMORY: what memory is used for.
+//! The MEMORY command: memory usage of keys and of the process.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
@@ -11,7 +11,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::platform::allocator;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MEMORY];
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
@@ -26,7 +26,7 @@ const MEMORY: Command<ServerHandler> =
         .doc(
             "4.0.0",
             "Depends on the subcommand",
-            "What memory is used for.",
+            "Reports memory usage.",
             &[],
         )
         .subcommands(&[USAGE, STATS, DOCTOR, PURGE, MALLOC_STATS, HELP]);
@@ -51,7 +51,7 @@ const STATS: Command<ServerHandler> = command("stats", stats)
         "request_policy:all_shards",
         "response_policy:special",
     ])
-    .doc("4.0.0", "O(1)", "Returns what memory is used for.", &[]);
+    .doc("4.0.0", "O(1)", "Returns a breakdown of memory usage.", &[]);
 
 const DOCTOR: Command<ServerHandler> = command("doctor", doctor)
     .tips(&[
@@ -62,13 +62,18 @@ const DOCTOR: Command<ServerHandler> = command("doctor", doctor)
     .doc(
         "4.0.0",
         "O(1)",
-        "Returns a report on the use of memory.",
+        "Returns a readable report on memory problems.",
         &[],
     );
 
 const PURGE: Command<ServerHandler> = command("purge", purge)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
-    .doc("4.0.0", "O(1)", "Frees what is waiting to be freed.", &[]);
+    .doc(
+        "4.0.0",
+        "O(1)",
+        "Does nothing: the allocator returns free pages by itself.",
+        &[],
+    );
 
 const MALLOC_STATS: Command<ServerHandler> = command("malloc-stats", malloc_stats)
     .tips(&[
@@ -76,22 +81,18 @@ const MALLOC_STATS: Command<ServerHandler> = command("malloc-stats", malloc_stat
         "request_policy:all_shards",
         "response_policy:special",
     ])
-    .doc(
-        "4.0.0",
-        "O(1)",
-        "Returns what the allocator says of itself.",
-        &[],
-    );
+    .doc("4.0.0", "O(1)", "Returns the allocator's statistics.", &[]);
 
 const HELP: Command<ServerHandler> = command("help", help)
     .flags(Flags::LOADING.with(Flags::STALE))
-    .doc("4.0.0", "O(1)", "Explains the subcommands.", &[]);
+    .doc("4.0.0", "O(1)", "Lists the subcommands.", &[]);
 
-/// Bytes of growth since the start below which a report on fragmentation would be about noise.
+/// MEMORY DOCTOR reports nothing until usage has grown by this much since startup, because the
+/// ratios would be noise.
 const REPORT_BYTES_MIN: usize = 5 << 20;
-/// Resident over used memory, from which on a report speaks of it.
+/// MEMORY DOCTOR warns when resident memory exceeds used memory by this factor.
 const FRAGMENTATION_MAX: f64 = 1.4;
-/// The peak over used memory, from which on a report speaks of it.
+/// MEMORY DOCTOR warns when peak memory exceeds used memory by this factor.
 const PEAK_MAX: f64 = 1.5;
 
 fn signed(number: usize) -> i64 {
@@ -104,7 +105,7 @@ fn usage(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         if args.remaining() < 2 || !args.accept("SAMPLES") {
             return Err(CommandError::Syntax);
         }
-        // Sizes are known exactly here: nothing is sampled.
+        // Sizes are exact, so the sample count is only validated.
         if args.next_i64()? < 0 {
             return Err(CommandError::Syntax);
         }
@@ -118,8 +119,8 @@ fn usage(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// What MEMORY STATS and DOCTOR speak of.
-struct Picture {
+/// The figures behind MEMORY STATS and MEMORY DOCTOR.
+struct Usage {
     used: usize,
     peak: usize,
     resident: usize,
@@ -128,7 +129,7 @@ struct Picture {
     keys: usize,
 }
 
-impl Picture {
+impl Usage {
     fn of(core: &Core) -> Self {
         let databases = 0..core.shard.keyspace().databases_count();
         let used = allocator::used_bytes();
@@ -149,7 +150,7 @@ impl Picture {
         }
     }
 
-    /// What no key accounts for.
+    /// Memory that does not belong to any key.
     const fn overhead(&self) -> usize {
         self.at_start + self.clients
     }
@@ -164,20 +165,20 @@ fn ratio(part: usize, whole: usize) -> f64 {
 }
 
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.shard.keyspace().observe_all(); // it counts keys
-    let picture = Picture::of(core);
+    core.shard.keyspace().observe_all(); // The reply includes key counts.
+    let usage = Usage::of(core);
     let databases: Vec<_> = (0..core.shard.keyspace().databases_count())
         .map(DatabaseIndex)
         .filter(|&database| core.shard.keyspace().len(database) > 0)
         .collect();
     session.out.reply.map_of(|reply| {
         let mut fields = Fields { reply, count: 0 };
-        fields.bytes("peak.allocated", picture.peak);
-        fields.bytes("total.allocated", picture.used);
-        fields.bytes("startup.allocated", picture.at_start);
+        fields.bytes("peak.allocated", usage.peak);
+        fields.bytes("total.allocated", usage.used);
+        fields.bytes("startup.allocated", usage.at_start);
         fields.bytes("replication.backlog", 0);
         fields.bytes("clients.slaves", 0);
-        fields.bytes("clients.normal", picture.clients);
+        fields.bytes("clients.normal", usage.clients);
         fields.bytes("cluster.links", 0);
         fields.bytes("aof.buffer", core.shard.replication().uncommitted_bytes());
         fields.bytes("lua.caches", 0);
@@ -185,27 +186,27 @@ fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         for database in databases {
             fields.database(core, database);
         }
-        write_totals(&mut fields, &picture);
+        write_totals(&mut fields, &usage);
         fields.count
     });
     Ok(())
 }
 
-fn write_totals(fields: &mut Fields<'_>, picture: &Picture) {
-    let resident_over = picture.resident.saturating_sub(picture.used);
-    fields.bytes("overhead.total", picture.overhead());
-    fields.bytes("keys.count", picture.keys);
-    let per_key = picture.dataset().checked_div(picture.keys).unwrap_or(0);
+fn write_totals(fields: &mut Fields<'_>, usage: &Usage) {
+    let resident_over = usage.resident.saturating_sub(usage.used);
+    fields.bytes("overhead.total", usage.overhead());
+    fields.bytes("keys.count", usage.keys);
+    let per_key = usage.dataset().checked_div(usage.keys).unwrap_or(0);
     fields.bytes("keys.bytes-per-key", per_key);
-    fields.bytes("dataset.bytes", picture.dataset());
-    let net = picture.used.saturating_sub(picture.at_start);
-    fields.number("dataset.percentage", 100.0 * ratio(picture.dataset(), net));
-    fields.number("peak.percentage", 100.0 * ratio(picture.used, picture.peak));
-    // The allocator keeps no counts between its own and the process's pages.
-    fields.bytes("allocator.allocated", picture.used);
-    fields.bytes("allocator.active", picture.resident);
-    fields.bytes("allocator.resident", picture.resident);
-    let over = ratio(picture.resident, picture.used);
+    fields.bytes("dataset.bytes", usage.dataset());
+    let net = usage.used.saturating_sub(usage.at_start);
+    fields.number("dataset.percentage", 100.0 * ratio(usage.dataset(), net));
+    fields.number("peak.percentage", 100.0 * ratio(usage.used, usage.peak));
+    // The allocator does not report active and resident pages separately from the process.
+    fields.bytes("allocator.allocated", usage.used);
+    fields.bytes("allocator.active", usage.resident);
+    fields.bytes("allocator.resident", usage.resident);
+    let over = ratio(usage.resident, usage.used);
     fields.number("allocator-fragmentation.ratio", over);
     fields.bytes("allocator-fragmentation.bytes", resident_over);
     fields.number("allocator-rss.ratio", 1.0);
@@ -235,9 +236,9 @@ impl Fields<'_> {
         self.count += 1;
     }
 
-    /// Tables hold their entries themselves: beside those there is the list of deadlines.
+    /// Writes the overhead of one database: the table slots and the expiry index.
     fn database(&mut self, core: &Core, database: DatabaseIndex) {
-        const DEADLINE_BYTES: usize = 16;
+        const EXPIRY_ENTRY_BYTES: usize = 16;
         let keys = core.shard.keyspace().len(database);
         let volatile = core.shard.keyspace().volatile_len(database);
         self.reply.bulk(format!("db.{}", database.0).as_bytes());
@@ -245,7 +246,7 @@ impl Fields<'_> {
         self.reply.map(3);
         for (name, bytes) in [
             ("overhead.hashtable.main", keys * size_of::<usize>()),
-            ("overhead.hashtable.expires", volatile * DEADLINE_BYTES),
+            ("overhead.hashtable.expires", volatile * EXPIRY_ENTRY_BYTES),
             ("overhead.hashtable.slot-to-keys", 0),
         ] {
             self.reply.bulk(name.as_bytes());
@@ -259,20 +260,20 @@ fn doctor(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let picture = Picture::of(core);
+    let usage = Usage::of(core);
     let mut text = String::new();
-    if picture.used.saturating_sub(picture.at_start) < REPORT_BYTES_MIN {
-        text.push_str("So little memory is in use that there is nothing to report.\n");
+    if usage.used.saturating_sub(usage.at_start) < REPORT_BYTES_MIN {
+        text.push_str("Too little memory is in use for a meaningful report.\n");
     } else {
-        if ratio(picture.peak, picture.used) > PEAK_MAX {
+        if ratio(usage.peak, usage.used) > PEAK_MAX {
             text.push_str(
-                "The peak was far above what is used now: the process may keep more memory from the \
+                "Peak memory is far above current usage: the process may keep more memory from the \
                  operating system than it needs.\n",
             );
         }
-        if ratio(picture.resident, picture.used) > FRAGMENTATION_MAX {
+        if ratio(usage.resident, usage.used) > FRAGMENTATION_MAX {
             text.push_str(
-                "Resident memory is far above what is used: the allocator's pages are only partly filled.\n",
+                "Resident memory is far above used memory: the allocator's pages are fragmented.\n",
             );
         }
         if text.is_empty() {
@@ -288,7 +289,7 @@ fn purge(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    // The allocator gives pages back by itself.
+    // The allocator returns free pages to the operating system by itself.
     session.out.reply.ok();
     Ok(())
 }
@@ -314,15 +315,15 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "MEMORY",
         &[
             "DOCTOR",
-            "    A report on the use of memory, for people.",
+            "    Returns a readable report on memory problems.",
             "MALLOC-STATS",
-            "    What the allocator says of itself.",
+            "    Returns the allocator's statistics.",
             "PURGE",
-            "    Frees what is waiting to be freed.",
+            "    Does nothing: the allocator returns free pages by itself.",
             "STATS",
-            "    What memory is used for.",
+            "    Returns a breakdown of memory usage.",
             "USAGE <key> [SAMPLES <count>]",
-            "    The bytes that a key and its value use; nothing is sampled for it.",
+            "    Returns the bytes that a key and its value use. SAMPLES is ignored: the size is exact.",
         ],
     );
     Ok(())

@@ -1,5 +1,6 @@
-//! MIGRATE: keys to another server, and away from here once that has them. The options are read here;
-//! what happens then is in [`crate::transfer::migration`].
+//! The MIGRATE command: sends keys to another server, and deletes them here once the target has
+//! acknowledged them. This module parses the options, and [`crate::transfer::migration`] does the
+//! transfer.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::node::core::Core;
 use crate::node::exec::{blocking, reload};
 use crate::node::transfers::migrations::{Existing, Login, MigrationRequest, Originals, Target};
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
 
 const MIGRATE: Command<ServerHandler> =
@@ -34,7 +35,7 @@ const MIGRATE: Command<ServerHandler> =
         .doc(
             "2.6.0",
             "O(N) in the size of the values, most of it on another thread",
-            "Moves keys to another server: they are removed here once that has answered for them.",
+            "Moves keys to another server, and deletes them here once it has acknowledged them.",
             ARGUMENTS,
         );
 
@@ -68,14 +69,14 @@ const ARGUMENTS: &[Argument] = &[
         .multiple(),
 ];
 
-/// What stands for a timeout that is none.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout that replaces a zero or negative one.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 
 struct Options<'a> {
     originals: Originals,
     existing: Existing,
     login: Option<Login>,
-    /// The keys after KEYS, which end the options.
+    /// The arguments after KEYS, which is always the last option.
     names: Option<&'a [&'a [u8]]>,
 }
 
@@ -110,19 +111,20 @@ impl<'a> Options<'a> {
     }
 }
 
-fn migrate_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
-    let positions = key_positions(words).filter(|&at| at < words.len());
+fn migrate_keys(arguments: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    let positions = key_positions(arguments).filter(|&at| at < arguments.len());
     positions.map(|at| (at, KeySpec::TAKE.access)).collect()
 }
 
-/// The single key, or the keys after KEYS if that is empty. Values of other options are skipped.
-fn key_positions(words: &[&[u8]]) -> Range<usize> {
+/// Returns the position of the single key, or of the keys after KEYS if that key is empty. Skips
+/// the values of other options.
+fn key_positions(arguments: &[&[u8]]) -> Range<usize> {
     const KEY: usize = 3;
     let mut at = 6;
-    while let Some(word) = words.get(at) {
+    while let Some(word) = arguments.get(at) {
         match word.to_ascii_lowercase().as_slice() {
-            b"keys" if words.get(KEY).is_some_and(|key| key.is_empty()) => {
-                return at + 1..words.len();
+            b"keys" if arguments.get(KEY).is_some_and(|key| key.is_empty()) => {
+                return at + 1..arguments.len();
             }
             b"keys" => return 0..0,
             b"auth" => at += 1,
@@ -153,10 +155,10 @@ fn migrate(
     let database = number(database).ok_or(CommandError::NotAnInteger)?;
     let timeout = match u64::try_from(timeout_ms) {
         Ok(ms @ 1..) => Duration::from_millis(ms),
-        _ => TIMEOUT,
+        _ => DEFAULT_TIMEOUT,
     };
-    note_use(core, session.database, names)?;
-    // Nothing is sent before all that was executed up to here is committed.
+    touch_keys(core, session.database, names)?;
+    // Nothing is sent until all writes executed so far have committed.
     session.need = core.shard.keyspace().dirty.need_of_all();
     let target = Target {
         host: String::from_utf8_lossy(host).into_owned(),
@@ -186,13 +188,17 @@ fn migrate(
     Ok(())
 }
 
-/// Removes those that have expired, and counts the others as used.
-fn note_use(core: &mut Core, database: DatabaseIndex, names: &[&[u8]]) -> Result<(), CommandError> {
+/// Removes the expired keys, and updates the access time of the others.
+fn touch_keys(
+    core: &mut Core,
+    database: DatabaseIndex,
+    names: &[&[u8]],
+) -> Result<(), CommandError> {
     if names.is_empty() {
         return Ok(());
     }
-    let words = [&[b"TOUCH".as_slice()], names].concat();
-    reload::execute(core, database, &words)
+    let arguments = [&[b"TOUCH".as_slice()], names].concat();
+    reload::execute(core, database, &arguments)
 }
 
 #[cfg(test)]
@@ -219,10 +225,10 @@ mod tests {
                     None => vec![key],
                 };
                 let head: [&[u8]; 6] = [b"MIGRATE", b"host", b"1", key, b"0", b"5"];
-                let words = [&head[..], tail].concat();
-                let found = MIGRATE.spec.key_accesses(&words).into_iter();
-                let found: Vec<&[u8]> = found.map(|(at, _)| words[at]).collect();
-                assert_eq!(found, migrated, "{}", words.join(&b' ').escape_ascii());
+                let arguments = [&head[..], tail].concat();
+                let found = MIGRATE.spec.key_accesses(&arguments).into_iter();
+                let found: Vec<&[u8]> = found.map(|(at, _)| arguments[at]).collect();
+                assert_eq!(found, migrated, "{}", arguments.join(&b' ').escape_ascii());
             }
         }
     }

@@ -1,5 +1,5 @@
-//! The server's own commands, one file a family: those that need sessions, configuration or the
-//! state of the node. The rest are in `holdfast_engine::commands`.
+//! The handlers of server commands: those that need sessions, configuration or node state. Each
+//! module holds one command family. Data commands are in `holdfast_engine::commands`.
 
 pub mod acl;
 pub mod client;
@@ -61,7 +61,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     transactions::COMMANDS,
 ];
 
-/// What most commands of the server have in common: not from scripts, at any time, on any node.
+/// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.
 pub(crate) const ANYTIME: Flags = Flags::NO_SCRIPT
     .with(Flags::LOADING)
     .with(Flags::STALE)
@@ -81,7 +81,8 @@ pub(crate) fn write_help(session: &mut Session, container: &str, lines: &[&str])
     reply.simple("    Prints this help.");
 }
 
-/// What a container runs when it is called without a subcommand: its arity refuses that before.
+/// The handler of a container command. It never runs, because the arity check rejects a call
+/// without a subcommand.
 pub(crate) fn no_subcommand(
     _: &mut Core,
     _: &mut Session,
@@ -91,7 +92,7 @@ pub(crate) fn no_subcommand(
 }
 
 impl Registry {
-    /// Every command of the engine and of the server.
+    /// Creates a registry of all engine and server commands.
     pub fn new() -> Self {
         Self::with_server_commands(FAMILIES).0
     }

@@ -1,5 +1,5 @@
-//! SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE. Writes are durable without any of them: they take a snapshot,
-//! which lets the log forget what is in it, and which any Redis loads.
+//! SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE. Writes are durable without these commands. The first
+//! three take a snapshot, which Redis can load and which lets the Raft log be purged.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
@@ -11,7 +11,7 @@ use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::shard::snapshots::{self, AfterSave, Purpose};
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
 
 const FLAGS: Flags = Flags::ADMIN
@@ -29,7 +29,7 @@ const SAVE: Command<ServerHandler> = command("save", save)
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
-        "Writes an RDB file of all data and answers when it is on disk.",
+        "Writes a snapshot as an RDB file, and replies once it is on disk.",
         &[],
     );
 
@@ -39,7 +39,7 @@ const BGSAVE: Command<ServerHandler> = command("bgsave", bgsave)
     .doc(
         "1.0.0",
         "O(1)",
-        "Begins to write an RDB file of all data.",
+        "Starts writing a snapshot as an RDB file in the background.",
         &[Argument::word("schedule", "SCHEDULE").optional()],
     );
 
@@ -49,7 +49,7 @@ const BGREWRITEAOF: Command<ServerHandler> = command("bgrewriteaof", bgrewriteao
     .doc(
         "1.0.0",
         "O(1)",
-        "Does what BGSAVE does: the log forgets what the snapshots hold.",
+        "Starts a snapshot like BGSAVE, which lets the Raft log be purged.",
         &[],
     );
 
@@ -66,7 +66,7 @@ const LASTSAVE: Command<ServerHandler> = command("lastsave", lastsave)
     .doc(
         "1.0.0",
         "O(1)",
-        "Returns when the last RDB file was finished, in seconds since 1970.",
+        "Returns the Unix time at which the last snapshot finished.",
         &[],
     );
 
@@ -78,7 +78,7 @@ fn save(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     Ok(())
 }
 
-/// Begins a save, and lets the session wait for it.
+/// Requests a snapshot and blocks the session until it has finished.
 pub(super) fn block_for_save(
     core: &mut Core,
     session: &mut Session,
@@ -86,7 +86,7 @@ pub(super) fn block_for_save(
     after: AfterSave,
 ) {
     snapshots::request_then(&mut core.shard, after);
-    // It waits for no key: the end of the save unblocks it.
+    // The session waits for no key. The end of the snapshot unblocks it.
     blocking::block_for_work(core, session, args.all());
 }
 
@@ -94,7 +94,7 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     let may_wait = args.accept("SCHEDULE");
     args.finish()?;
     let answer = match core.shard.snapshots().underway_for() {
-        // Inside a transaction it begins behind that.
+        // Inside a transaction, the snapshot starts after EXEC.
         None if !session.may_block => "Background saving scheduled",
         None => "Background saving started",
         Some(Purpose::Save) => return Err(CommandError::SaveInProgress),

@@ -1,4 +1,4 @@
-//! SUBSCRIBE, PUBLISH and their kin, for channels, patterns and shard channels.
+//! Pub/sub commands for channels, patterns and shard channels.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{
@@ -13,7 +13,7 @@ use crate::client::session::Session;
 use crate::node::clients::push;
 use crate::node::core::Core;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
     SUBSCRIBE,
     UNSUBSCRIBE,
@@ -59,7 +59,7 @@ const SUBSCRIBE: Command<ServerHandler> = command("subscribe", subscribe)
     .doc(
         "2.0.0",
         "O(N) in the channels",
-        "Listens for messages on channels.",
+        "Subscribes to channels.",
         CHANNELS,
     );
 
@@ -70,7 +70,7 @@ const UNSUBSCRIBE: Command<ServerHandler> = command("unsubscribe", unsubscribe)
     .doc(
         "2.0.0",
         "O(N) in the channels",
-        "Stops listening on channels: on all, without arguments.",
+        "Unsubscribes from the given channels, or from all.",
         ANY_CHANNELS,
     );
 
@@ -81,7 +81,7 @@ const PSUBSCRIBE: Command<ServerHandler> = command("psubscribe", psubscribe)
     .doc(
         "2.0.0",
         "O(N) in the patterns",
-        "Listens on all channels that match patterns.",
+        "Subscribes to all channels that match the patterns.",
         PATTERNS,
     );
 
@@ -92,7 +92,7 @@ const PUNSUBSCRIBE: Command<ServerHandler> = command("punsubscribe", punsubscrib
     .doc(
         "2.0.0",
         "O(N) in the patterns",
-        "Stops listening by patterns: by all, without arguments.",
+        "Unsubscribes from the given patterns, or from all.",
         ANY_PATTERNS,
     );
 
@@ -104,7 +104,7 @@ const SSUBSCRIBE: Command<ServerHandler> = command("ssubscribe", ssubscribe)
     .doc(
         "7.0.0",
         "O(N) in the channels",
-        "Listens for messages on shard channels.",
+        "Subscribes to shard channels.",
         SHARD_CHANNELS,
     );
 
@@ -116,7 +116,7 @@ const SUNSUBSCRIBE: Command<ServerHandler> = command("sunsubscribe", sunsubscrib
     .doc(
         "7.0.0",
         "O(N) in the channels",
-        "Stops listening on shard channels.",
+        "Unsubscribes from the given shard channels, or from all.",
         ANY_SHARD_CHANNELS,
     );
 
@@ -150,8 +150,8 @@ const PUBSUB: Command<ServerHandler> = command("pubsub", no_subcommand)
     .arity(AtLeast(2))
     .doc(
         "2.8.0",
-        "Depends on subcommand",
-        "Tells about channels and patterns.",
+        "Depends on the subcommand",
+        "Reports on channels, patterns and their subscribers.",
         &[],
     )
     .subcommands(&[
@@ -207,7 +207,7 @@ const PUBSUB: Command<ServerHandler> = command("pubsub", no_subcommand)
             .doc("6.2.0", "O(1)", "Lists the subcommands.", &[]),
     ]);
 
-/// What a session can be subscribed to, with the words of the replies.
+/// The kind of a subscription.
 #[derive(Clone, Copy)]
 enum Topic {
     Channel,
@@ -216,7 +216,7 @@ enum Topic {
 }
 
 impl Topic {
-    const fn words(self) -> (&'static str, &'static str) {
+    const fn reply_kinds(self) -> (&'static str, &'static str) {
         match self {
             Self::Channel => ("subscribe", "unsubscribe"),
             Self::Pattern => ("psubscribe", "punsubscribe"),
@@ -232,7 +232,7 @@ impl Topic {
         }
     }
 
-    /// How many subscriptions the replies count: shard channels stand apart.
+    /// The subscription count in a confirmation. Shard channels are counted separately.
     fn count(self, session: &Session) -> usize {
         match self {
             Self::Channel | Self::Pattern => session.subscriptions.count(),
@@ -282,12 +282,12 @@ impl Topic {
         }
     }
 
-    /// Writes one line of the reply.
-    fn confirm(self, session: &mut Session, word: &str, name: Option<&[u8]>) {
+    /// Writes one subscribe or unsubscribe confirmation.
+    fn confirm(self, session: &mut Session, kind: &str, name: Option<&[u8]>) {
         let count = self.count(session);
         let reply = &mut session.out.reply;
         reply.push(3);
-        reply.bulk(word.as_bytes());
+        reply.bulk(kind.as_bytes());
         reply.bulk_or_null(name);
         reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
     }
@@ -295,7 +295,7 @@ impl Topic {
     fn subscribe(self, core: &mut Core, session: &mut Session, args: &mut Args<'_>) {
         for &name in args.take_rest() {
             self.add(core, session, name);
-            self.confirm(session, self.words().0, Some(name));
+            self.confirm(session, self.reply_kinds().0, Some(name));
         }
     }
 
@@ -306,10 +306,10 @@ impl Topic {
         };
         for name in &names {
             self.remove(core, session, name);
-            self.confirm(session, self.words().1, Some(name));
+            self.confirm(session, self.reply_kinds().1, Some(name));
         }
         if names.is_empty() {
-            self.confirm(session, self.words().1, None);
+            self.confirm(session, self.reply_kinds().1, None);
         }
     }
 }
@@ -337,7 +337,7 @@ fn ssubscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    // Redis, too, lets a transaction subscribe to channels and patterns only.
+    // As in Redis, a transaction may subscribe only to channels and patterns.
     if !session.may_block {
         return Err(CommandError::ShardChannelInTransaction);
     }

@@ -1,4 +1,5 @@
-//! RAFT: looks at the cluster and changes it. A change is answered when it is made; other clients are served meanwhile.
+//! The RAFT command: cluster status, membership changes and leadership transfer. A change blocks
+//! only its own client, until it has completed.
 
 use std::rc::Rc;
 
@@ -18,7 +19,7 @@ use crate::node::exec::{admission, blocking};
 use crate::shard::cluster;
 use crate::shard::leadership::{self, TransferRequest};
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
 
 const RAFT: Command<ServerHandler> =
@@ -29,8 +30,8 @@ const RAFT: Command<ServerHandler> =
         ])
         .doc(
             "0.1.0",
-            "Depends on subcommand.",
-            "Looks at the cluster of nodes and changes it.",
+            "Depends on the subcommand",
+            "Inspects and changes the Raft cluster.",
             &[],
         );
 
@@ -48,7 +49,7 @@ const fn change(
         .flags(Flags::NO_SCRIPT.with(Flags::ADMIN).with(Flags::NO_MULTI))
         .doc(
             "0.1.0",
-            "O(1), and a change of the cluster",
+            "O(1), plus the time that the cluster takes to apply the change",
             summary,
             arguments,
         )
@@ -66,14 +67,14 @@ const STATUS: Command<ServerHandler> = command("status", status)
     .doc(
         "0.1.0",
         "O(N) in the nodes",
-        "Answers what this node knows of the cluster.",
+        "Returns this node's view of the cluster.",
         &[],
     );
 
 const INIT: Command<ServerHandler> = change(
     "init",
     init,
-    "Makes a new cluster of one or two empty nodes.",
+    "Bootstraps a new cluster of one or two empty nodes.",
     &[],
 )
 .arity(Exactly(2))
@@ -82,21 +83,26 @@ const INIT: Command<ServerHandler> = change(
 const ADD: Command<ServerHandler> = change(
     "add",
     add,
-    "Makes an empty node a member that has no vote yet.",
+    "Adds an empty node as a learner, which has no vote.",
     ID_AND_ADDRESS,
 )
 .arity(Exactly(4));
 
-const PROMOTE: Command<ServerHandler> =
-    change("promote", promote, "Gives a member a vote.", ID).arity(Exactly(3));
+const PROMOTE: Command<ServerHandler> = change(
+    "promote",
+    promote,
+    "Promotes a learner to a voter, once it has caught up.",
+    ID,
+)
+.arity(Exactly(3));
 
 const REMOVE: Command<ServerHandler> =
-    change("remove", remove, "Removes a member.", ID).arity(Exactly(3));
+    change("remove", remove, "Removes a node from the cluster.", ID).arity(Exactly(3));
 
 const REPLACE: Command<ServerHandler> = change(
     "replace",
     replace,
-    "Puts an empty node in the place of a member whose directory is lost.",
+    "Replaces a member that has lost its data directory with an empty node.",
     ID_AND_ADDRESS,
 )
 .arity(Exactly(4));
@@ -104,13 +110,14 @@ const REPLACE: Command<ServerHandler> = change(
 const TRANSFER: Command<ServerHandler> = change(
     "transfer",
     transfer,
-    "Hands leadership over to another voter, without an error for any client.",
+    "Transfers leadership to another voter without failing any client's command.",
     ID,
 )
 .arity(Exactly(3));
 
-/// Nodes ask this for their clients, who have not said it.
-const ASKED: Flags = Flags::NO_SCRIPT
+/// The flags of subcommands that followers send on behalf of their clients. MONITOR and SLOWLOG
+/// skip them, because no client sent them.
+const INTERNAL: Flags = Flags::NO_SCRIPT
     .with(Flags::FAST)
     .with(Flags::SKIP_MONITOR)
     .with(Flags::SKIP_SLOWLOG)
@@ -118,35 +125,35 @@ const ASKED: Flags = Flags::NO_SCRIPT
 
 const INDEX: Command<ServerHandler> = command("index", index)
     .arity(Exactly(2))
-    .flags(ASKED)
+    .flags(INTERNAL)
     .flags(Flags::REPEATABLE)
     .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "0.1.0",
         "O(1)",
-        "Answers how many entries of the log hold all that was acknowledged.",
+        "Returns the read index: the number of log entries that cover all acknowledged writes.",
         &[],
     );
 
 const ADMITS: Command<ServerHandler> = command("admits", admits)
     .arity(Exactly(3))
-    .flags(ASKED.with(Flags::ALLOW_BUSY))
+    .flags(INTERNAL.with(Flags::ALLOW_BUSY))
     .flags(Flags::KEEPS_CACHING_CHOICE)
     .doc(
         "0.1.0",
         "O(1)",
-        "Answers as MULTI would to this command: nodes that follow ask it for their clients.",
+        "Checks whether MULTI would queue a command on this node. Used by followers.",
         &[Argument::string("command")],
     );
 
 const COUNTS: Command<ServerHandler> = command("counts", counts)
     .arity(Exactly(2))
-    .flags(ASKED.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
+    .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
     .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "0.1.0",
         "O(1)",
-        "Answers the numbers of INFO that only a leader counts.",
+        "Returns the INFO counters that only the leader has. Used by followers.",
         &[],
     );
 
@@ -185,7 +192,7 @@ fn replace(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let (id, peer_address) = id_and_address(core, args)?;
-    take_out(
+    begin_removal(
         core,
         session,
         args,
@@ -207,12 +214,13 @@ fn promote(
 
 fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let id = id(args)?;
-    take_out(core, session, args, id, Change::Remove { id });
+    begin_removal(core, session, args, id, Change::Remove { id });
     Ok(())
 }
 
-/// Begins a change that removes node `id`. If that is this one, the next leader does it: so no command of a client is cut off.
-fn take_out(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
+/// Starts a change that removes node `id`. If that is this node, it transfers leadership first and
+/// the new leader makes the change, so that no client's command is interrupted.
+fn begin_removal(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
     if id != core.shard.raft().id() || core.shard.replication().successors().is_empty() {
         return begin(core, session, args, change);
     }
@@ -245,7 +253,7 @@ fn transfer(
     Ok(())
 }
 
-/// Has the session wait for the outcome.
+/// Blocks the session until the change has completed.
 fn wait(core: &mut Core, session: &mut Session, args: &Args<'_>) {
     blocking::block_for_work(core, session, args.all());
 }
@@ -269,7 +277,7 @@ fn status(
     let phase = phase_name(core.shard.phase());
     let reply = &mut session.out.reply;
     reply.map(9);
-    let facts = [
+    let fields = [
         ("node", number(status.id)),
         ("term", number(status.term)),
         ("leader", index(status.leader)),
@@ -280,7 +288,7 @@ fn status(
     ];
     reply.bulk(b"phase");
     reply.bulk(phase.as_bytes());
-    for (name, value) in facts {
+    for (name, value) in fields {
         reply.bulk(name.as_bytes());
         reply.integer(value);
     }
@@ -308,8 +316,8 @@ fn status(
     Ok(())
 }
 
-/// Followers ask this before a linearizable read of their own: whatever was acknowledged is in these entries, and the
-/// dispatcher checks the lease after this has run.
+/// RAFT INDEX, which a follower sends before a linearizable read. Dispatch checks the leader lease
+/// after this handler has run.
 fn index(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let end = core.shard.replication().acknowledged_end();
     session
@@ -321,8 +329,8 @@ fn index(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 
 fn admits(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let registry = Rc::clone(core.execution.registry());
-    let words: Vec<&[u8]> = args.next()?.splitn(2, |&byte| byte == b'|').collect();
-    let refusal = match registry.find(&words) {
+    let names: Vec<&[u8]> = args.next()?.splitn(2, |&byte| byte == b'|').collect();
+    let refusal = match registry.find(&names) {
         Found::Command(command) => admission::check_node_state(core, session, command).err(),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => return Err(CommandError::Syntax),
     };
@@ -341,25 +349,25 @@ fn counts(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
 fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "STATUS",
-        "    Answers what this node knows of the cluster.",
+        "    Returns this node's view of the cluster.",
         "INIT",
-        "    Makes a new cluster of one or two empty nodes.",
+        "    Bootstraps a new cluster of one or two empty nodes.",
         "ADD <id> <host>:<port>[:<peer-port>]",
-        "    Makes an empty node a member without a vote.",
+        "    Adds an empty node as a learner, which has no vote.",
         "PROMOTE <id>",
-        "    Gives a member a vote, once it has caught up.",
+        "    Promotes a learner to a voter, once it has caught up.",
         "REMOVE <id>",
-        "    Removes a member.",
+        "    Removes a node from the cluster.",
         "REPLACE <id> <host>:<port>[:<peer-port>]",
-        "    Puts an empty node in the place of a member whose directory is lost.",
+        "    Replaces a member that has lost its data directory with an empty node.",
         "TRANSFER <id>",
-        "    Hands leadership over to another voter, without an error for any client.",
+        "    Transfers leadership to another voter without failing any client's command.",
         "ADMITS <command>",
-        "    Answers as MULTI would to this command: QUEUED, or why not.",
+        "    Checks whether MULTI would queue a command on this node. Used by followers.",
         "COUNTS",
-        "    Answers the numbers of INFO that only a leader counts.",
+        "    Returns the INFO counters that only the leader has. Used by followers.",
         "INDEX",
-        "    Answers how many entries of the log hold all that was acknowledged.",
+        "    Returns the read index: the number of log entries that cover all acknowledged writes.",
     ];
     write_help(session, "RAFT", &lines);
     Ok(())

@@ -1,5 +1,5 @@
-//! SYNC, PSYNC, REPLCONF: what a Redis server (or a tool) says that wants to follow this one; and
-//! REPLICAOF, which makes this one follow another.
+//! Redis replication. SYNC, PSYNC and REPLCONF serve Redis replicas and tools. REPLICAOF makes this
+//! node replicate from another server.
 
 use holdfast_config::nodes::parse_primary;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -14,10 +14,10 @@ use crate::node::core::Core;
 use crate::shard::snapshots::{self, Purpose};
 use crate::transfer::import::primary;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
 
-const ASKS: Flags = Flags::ADMIN
+const SYNC_FLAGS: Flags = Flags::ADMIN
     .with(Flags::NO_SCRIPT)
     .with(Flags::NO_ASYNC_LOADING)
     .with(Flags::NO_MULTI);
@@ -28,7 +28,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 
 const SYNC: Command<ServerHandler> = command("sync", sync)
     .arity(Exactly(1))
-    .flags(ASKS)
+    .flags(SYNC_FLAGS)
     .flags(Flags::ALLOW_REPLICA)
     .flags(Flags::SAFE_TO_RETRY)
     .doc(
@@ -40,13 +40,13 @@ const SYNC: Command<ServerHandler> = command("sync", sync)
 
 const PSYNC: Command<ServerHandler> = command("psync", psync)
     .arity(AtLeast(3))
-    .flags(ASKS)
+    .flags(SYNC_FLAGS)
     .flags(Flags::ALLOW_REPLICA)
     .flags(Flags::SAFE_TO_RETRY)
     .doc(
         "2.8.0",
         "O(N) where N is the number of keys",
-        "As SYNC, with the stream's name and offset before it. Always a full synchronisation.",
+        "Like SYNC, but first sends the replication id and offset. Always a full sync.",
         &[
             Argument::string("replicationid"),
             Argument::integer("offset"),
@@ -68,12 +68,12 @@ const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
     .doc(
         "3.0.0",
         "O(1)",
-        "What a replica tells of itself, and how far it has come.",
+        "Receives a replica's options and acknowledged offset.",
         &[],
     )
     .of_the_system();
 
-const FOLLOWS: Flags = Flags::ADMIN
+const REPLICAOF_FLAGS: Flags = Flags::ADMIN
     .with(Flags::NO_SCRIPT)
     .with(Flags::STALE)
     .with(Flags::NO_ASYNC_LOADING)
@@ -95,26 +95,26 @@ const HOST_AND_PORT: &[Argument] = &[Argument::one_of(
 
 const REPLICAOF: Command<ServerHandler> = command("replicaof", replicaof)
     .arity(Exactly(3))
-    .flags(FOLLOWS)
+    .flags(REPLICAOF_FLAGS)
     .doc(
         "5.0.0",
         "O(1)",
-        "Has a node alone copy another server and refuse writes, or ends that.",
+        "Makes a single node a read-only replica of another server, or stops replicating.",
         HOST_AND_PORT,
     );
 
 const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .arity(Exactly(3))
-    .flags(FOLLOWS)
+    .flags(REPLICAOF_FLAGS)
     .doc(
         "1.0.0",
         "O(1)",
-        "Has a node alone copy another server and refuse writes, or ends that.",
+        "Makes a single node a read-only replica of another server, or stops replicating.",
         HOST_AND_PORT,
     )
     .deprecated("5.0.0", "`REPLICAOF`");
 
-/// Makes the session a replica, which gets the next snapshot and then the stream.
+/// Makes the session a replica, which receives the next snapshot and then the replication stream.
 fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand) {
     core.clients.replicas_mut().attach(session, handshake);
     snapshots::request(&mut core.shard, Purpose::Save);
@@ -129,9 +129,10 @@ fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Sends an RDB file without keys (`redis-cli --functions-rdb`). No stream can go on from that, so the connection ends.
+/// Sends an RDB file without keys (`redis-cli --functions-rdb`). No replication stream can follow
+/// such a file, so the connection is closed.
 fn send_functions(core: &Core, session: &mut Session) {
-    let file = functions_file(core).expect("memory takes every write");
+    let file = functions_file(core).expect("writing to memory cannot fail");
     session
         .out
         .reply
@@ -151,7 +152,7 @@ fn functions_file(core: &Core) -> std::io::Result<Vec<u8>> {
 
 fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let _stream = args.next()?;
-    // No part of the stream is kept for those who come back: each gets all.
+    // There is no replication backlog, so every PSYNC is a full sync.
     args.next_i64()?;
     if session.replica.is_none() {
         attach(core, session, SyncCommand::Psync);
@@ -159,7 +160,7 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// What replicas and tools say of themselves by REPLCONF.
+/// The REPLCONF options that are accepted.
 const REPLICA_OPTIONS: [&str; 5] = [
     "listening-port",
     "ip-address",
@@ -176,7 +177,7 @@ fn replconf(
     while !args.is_done() {
         let (name, value) = (args.next()?, args.next()?);
         if name.eq_ignore_ascii_case(b"ack") {
-            // An acknowledgement is not answered: the stream is the only thing on this connection.
+            // An acknowledgement gets no reply: the connection carries only the replication stream.
             let offset = number::parse_i64(value).and_then(|offset| u64::try_from(offset).ok());
             if let (Some(replica), Some(offset)) = (&mut session.replica, offset) {
                 replica.acknowledged = replica.acknowledged.max(offset);
@@ -208,7 +209,8 @@ fn replicaof(
     if address != core.config.redis_replication.primary || core.transfers.primary().error.is_some()
     {
         primary::set_primary(core, address)?;
-        // Who hears OK may take the primary down: what came from it must be durable by then.
+        // After OK the operator may shut the primary down, so everything received from it must be
+        // durable first.
         session.need = core.shard.keyspace().dirty.need_of_all();
     } else if address.is_some() {
         session

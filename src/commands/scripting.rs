@@ -89,7 +89,7 @@ const SCRIPT: Command<ServerHandler> =
         .arity(AtLeast(2))
         .doc(
             "2.6.0",
-            "Depends on subcommand.",
+            "Depends on the subcommand",
             "Manages the script cache.",
             &[],
         )

@@ -1,5 +1,5 @@
-//! SENTINEL: what clients ask of a Redis Sentinel to find the leader. Every node answers, and says where the leader is as far
-//! as it knows.
+//! The SENTINEL command, with which Sentinel-aware clients find the leader. Every node acts as a
+//! Sentinel and reports the leader that it knows.
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -13,7 +13,7 @@ use crate::node::core::Core;
 use crate::node::topology;
 use crate::shard::cluster::is_heard;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
 
 const SENTINEL: Command<ServerHandler> =
@@ -23,7 +23,7 @@ const SENTINEL: Command<ServerHandler> =
             command("get-master-addr-by-name", address, Exactly(3)).doc(
                 "2.8.4",
                 "O(1)",
-                "Answers where the leader is.",
+                "Returns the address of the leader.",
                 NAME,
             ),
             command("masters", masters, Exactly(2)).doc(
@@ -41,37 +41,37 @@ const SENTINEL: Command<ServerHandler> =
             command("replicas", replicas, Exactly(3)).doc(
                 "5.0.0",
                 "O(N) in the nodes",
-                "Describes the nodes that follow.",
+                "Describes the followers.",
                 NAME,
             ),
             command("slaves", replicas, Exactly(3)).doc(
                 "2.8.0",
                 "O(N) in the nodes",
-                "Describes the nodes that follow.",
+                "Describes the followers.",
                 NAME,
             ),
             command("sentinels", sentinels, Exactly(3)).doc(
                 "2.8.4",
                 "O(N) in the nodes",
-                "Describes the other nodes, which answer this too.",
+                "Describes the other nodes, each of which acts as a Sentinel.",
                 NAME,
             ),
             command("ckquorum", check_quorum, Exactly(3)).doc(
                 "2.8.4",
                 "O(N) in the nodes",
-                "Answers whether enough nodes work together.",
+                "Checks whether the cluster has a quorum.",
                 NAME,
             ),
             command("myid", my_id, Exactly(2)).doc(
                 "6.2.0",
                 "O(1)",
-                "Answers the id of this node.",
+                "Returns the id of this node.",
                 &[],
             ),
             command("is-master-down-by-addr", is_down, AtLeast(4)).doc(
                 "2.8.4",
                 "O(1)",
-                "Answers whether this node has lost a leader.",
+                "Checks whether the address is that of a former leader.",
                 &[
                     Argument::string("ip"),
                     Argument::integer("port"),
@@ -83,8 +83,8 @@ const SENTINEL: Command<ServerHandler> =
         ])
         .doc(
             "2.8.4",
-            "Depends on subcommand.",
-            "Answers what clients ask of a Sentinel.",
+            "Depends on the subcommand",
+            "Lets Sentinel-aware clients find the leader.",
             &[],
         );
 
@@ -96,7 +96,7 @@ const fn command(name: &'static str, run: ServerHandler, arity: Arity) -> Comman
         .flags(ANYTIME.with(Flags::ADMIN))
 }
 
-/// The fields by which clients know a node.
+/// The name-value pairs that describe a node.
 type Fields = Vec<(&'static str, String)>;
 
 fn write_fields(session: &mut Session, fields: &Fields) {
@@ -129,7 +129,7 @@ fn node_fields(name: String, id: String, address: &Address, flags: &str) -> Fiel
     ]
 }
 
-/// A name for a node in the form of Redis: 40 hexadecimal digits.
+/// Formats a node id like a Redis run id: 40 hexadecimal digits.
 fn id_of(node: u64) -> String {
     format!("{node:040x}")
 }
@@ -148,8 +148,8 @@ fn address(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let is_known = check_name(core, args).is_ok();
-    let told = topology::port_told(core, session);
-    let address = topology::leader_address(core, told).filter(|_| is_known);
+    let port_kind = topology::port_told(core, session);
+    let address = topology::leader_address(core, port_kind).filter(|_| is_known);
     let reply = &mut session.out.reply;
     match address {
         Some(address) => {
@@ -162,21 +162,27 @@ fn address(
     Ok(())
 }
 
-/// The leader: without one the last that was known, marked as down.
-fn master_fields(core: &Core, told: Port) -> Fields {
+/// Describes the leader. Without a leader, describes the last known one, flagged as down.
+fn master_fields(core: &Core, port_kind: Port) -> Fields {
     let raft = core.shard.raft();
     let status = raft.status();
-    let known = topology::leader_address(core, told);
+    let known = topology::leader_address(core, port_kind);
     let flags = if known.is_some() {
         "master"
     } else {
         "master,s_down,o_down"
     };
     let address = known
-        .or_else(|| core.process.topology().announced_leader.get(&told).cloned())
+        .or_else(|| {
+            core.process
+                .topology()
+                .announced_leader
+                .get(&port_kind)
+                .cloned()
+        })
         .unwrap_or_default();
     let leader = status.leader.unwrap_or(0);
-    let others = topology::other_members(core, told).len();
+    let others = topology::other_members(core, port_kind).len();
     let quorum = (status.voters.len() / 2 + 1).to_string();
     let mut fields = node_fields(sentinel::master_name(core), id_of(leader), &address, flags);
     fields.extend([
@@ -212,10 +218,10 @@ fn replicas(
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
     let status = core.shard.raft().status();
-    let told = topology::port_told(core, session);
-    let leader = topology::leader_address(core, told).unwrap_or_default();
-    let mut nodes = topology::other_members(core, told);
-    nodes.push((status.id, topology::own_address(core, told)));
+    let port_kind = topology::port_told(core, session);
+    let leader = topology::leader_address(core, port_kind).unwrap_or_default();
+    let mut nodes = topology::other_members(core, port_kind);
+    nodes.push((status.id, topology::own_address(core, port_kind)));
     nodes.retain(|(id, _)| Some(*id) != status.leader);
     session.out.reply.array(nodes.len());
     for (id, address) in nodes {
@@ -276,14 +282,14 @@ fn check_quorum(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let told = topology::port_told(core, session);
-    if topology::leader_address(core, told).is_none() {
+    let port_kind = topology::port_told(core, session);
+    if topology::leader_address(core, port_kind).is_none() {
         return Err(CommandError::NoQuorum);
     }
-    // Only a leader knows who is silent.
+    // Only the leader knows which peers are unreachable.
     let peers = core.shard.raft().status().peers;
     let silent_count = peers.iter().filter(|peer| !is_heard(peer)).count();
-    let nodes = (topology::other_members(core, told).len() + 1).saturating_sub(silent_count);
+    let nodes = (topology::other_members(core, port_kind).len() + 1).saturating_sub(silent_count);
     session.out.reply.simple(format!(
         "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"
     ));
@@ -304,9 +310,9 @@ fn is_down(
     let host = String::from_utf8_lossy(args.next()?).into_owned();
     let port = u16::try_from(args.next_i64()?).unwrap_or(0);
     let asked = Address { host, port };
-    let told = topology::port_told(core, session);
-    let is_leader = topology::leader_address(core, told).as_ref() == Some(&asked);
-    let was_leader = core.process.topology().announced_leader.get(&told) == Some(&asked);
+    let port_kind = topology::port_told(core, session);
+    let is_leader = topology::leader_address(core, port_kind).as_ref() == Some(&asked);
+    let was_leader = core.process.topology().announced_leader.get(&port_kind) == Some(&asked);
     let reply = &mut session.out.reply;
     reply.array(3);
     reply.integer(i64::from(was_leader && !is_leader));
@@ -318,19 +324,19 @@ fn is_down(
 fn help(_core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "GET-MASTER-ADDR-BY-NAME <name>",
-        "    Answers where the leader is.",
+        "    Returns the address of the leader.",
         "MASTERS, MASTER <name>",
         "    Describe the leader.",
         "REPLICAS <name>, SLAVES <name>",
-        "    Describe the nodes that follow.",
+        "    Describe the followers.",
         "SENTINELS <name>",
-        "    Describes the other nodes.",
+        "    Describes the other nodes, each of which acts as a Sentinel.",
         "CKQUORUM <name>",
-        "    Answers whether enough nodes work together.",
+        "    Checks whether the cluster has a quorum.",
         "MYID",
-        "    Answers the id of this node.",
+        "    Returns the id of this node.",
         "IS-MASTER-DOWN-BY-ADDR <ip> <port> <epoch> <runid>",
-        "    Answers whether this node has lost that leader.",
+        "    Checks whether the address is that of a former leader.",
     ];
     write_help(session, "SENTINEL", &lines);
     Ok(())

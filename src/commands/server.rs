@@ -1,5 +1,10 @@
-//! The node as a whole: TIME, ROLE, WAIT, MONITOR, SHUTDOWN, LOLWUT, in `following` READONLY, READWRITE, FAILOVER,
-//! and what answers for parts that are not offered: CLUSTER, MODULE.
+//! Commands on the node as a whole.
+//!
+//! - here: TIME, ROLE, WAIT, MONITOR, SHUTDOWN
+//! - `wait_aof`: WAITAOF
+//! - `failover`: READONLY, READWRITE, FAILOVER
+//! - `art`: LOLWUT
+//! - `unsupported`: ASKING, CLUSTER, MODULE
 
 mod art;
 mod failover;
@@ -23,7 +28,7 @@ use crate::node::transfers::primary::LinkState;
 use crate::shard::snapshots::AfterSave;
 use crate::shard::sync_waits;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
     TIME,
     ROLE,
@@ -44,7 +49,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
     Command::new(name, Group::Server, run)
 }
 
-const FACTS: Flags = Flags::LOADING
+const STATUS_FLAGS: Flags = Flags::LOADING
     .with(Flags::STALE)
     .with(Flags::FAST)
     .with(Flags::LOCAL);
@@ -53,22 +58,22 @@ const ADMINISTRATIVE: Categories = Categories::ADMIN.with(Categories::DANGEROUS)
 const TIME: Command<ServerHandler> = command("time", time)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(1))
-    .flags(FACTS)
+    .flags(STATUS_FLAGS)
     .doc(
         "2.6.0",
         "O(1)",
-        "Answers the time of this node, in seconds and microseconds.",
+        "Returns the time of this node, in seconds and microseconds.",
         &[],
     );
 
 const ROLE: Command<ServerHandler> = command("role", role)
     .arity(Exactly(1))
-    .flags(FACTS.with(Flags::NO_SCRIPT))
+    .flags(STATUS_FLAGS.with(Flags::NO_SCRIPT))
     .categories(ADMINISTRATIVE)
     .doc(
         "2.8.12",
         "O(1)",
-        "Answers whether this node leads or follows.",
+        "Returns this node's replication role and offset.",
         &[],
     );
 
@@ -82,7 +87,7 @@ const WAIT: Command<ServerHandler> = Command::<ServerHandler>::new("wait", Group
     .doc(
         "3.0.0",
         "O(1)",
-        "Answers how many other nodes have synced the last write.",
+        "Waits until enough other nodes have synced the last write, and returns their number.",
         &[
             Argument::integer("numreplicas"),
             Argument::integer("timeout"),
@@ -96,7 +101,7 @@ const MONITOR: Command<ServerHandler> = command("monitor", monitor)
     .doc(
         "1.0.0",
         "O(1), and a line for each command of any client",
-        "Shows every command to this connection.",
+        "Streams every executed command to this connection.",
         &[],
     );
 
@@ -111,7 +116,7 @@ const SHUTDOWN: Command<ServerHandler> = command("shutdown", shutdown)
     .doc(
         "1.0.0",
         "O(N) in the uncommitted writes",
-        "Ends the process once all that was executed is committed.",
+        "Stops the server once all executed writes have committed.",
         &[
             Argument::one_of(
                 "nosave_save",
@@ -140,11 +145,11 @@ fn time(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 
 fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let offset = i64::try_from(topology::replication_offset(core)).unwrap_or(i64::MAX);
-    let told = topology::port_told(core, session);
-    let replicas = topology::shown_replicas(core, told);
+    let port_kind = topology::port_told(core, session);
+    let replicas = topology::shown_replicas(core, port_kind);
     let reply = &mut session.out.reply;
     if topology::is_shown_as_replica(core) {
-        let (leader, link, _) = topology::followed(core, told);
+        let (leader, link, _) = topology::followed(core, port_kind);
         let state = match link {
             LinkState::Down => "connect",
             LinkState::Syncing => "sync",
@@ -171,7 +176,7 @@ fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// The answer is how many other nodes have synced what was written before.
+/// Replies with the number of other nodes that have synced all earlier writes.
 fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let nodes = args.next_i64()?;
     let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
@@ -217,7 +222,7 @@ fn monitor(
     Ok(())
 }
 
-/// What was executed is committed before the process ends, in any case; SAVE asks for a snapshot besides.
+/// Executed writes are always committed before the process exits. SAVE also takes a snapshot.
 fn shutdown(
     core: &mut Core,
     session: &mut Session,

@@ -1,4 +1,4 @@
-//! SLOWLOG: the commands that took longer than `slowlog-log-slower-than`.
+//! The SLOWLOG command: commands that took longer than `slowlog-log-slower-than`.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -10,10 +10,10 @@ use crate::client::session::Session;
 use crate::client::stats::SlowlogEntry;
 use crate::node::core::Core;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG];
 
-/// Entries that SLOWLOG GET returns when it is not told how many.
+/// How many entries SLOWLOG GET returns without a count.
 const SHOWN_BY_DEFAULT: usize = 10;
 
 const ANYTIME: Flags = Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL);
@@ -28,7 +28,7 @@ const SLOWLOG: Command<ServerHandler> = command("slowlog", no_subcommand)
     .doc(
         "2.2.12",
         "Depends on the subcommand",
-        "The log of slow commands.",
+        "Inspects and clears the log of slow commands.",
         &[],
     )
     .subcommands(&[GET, LEN, RESET, HELP]);
@@ -73,7 +73,7 @@ const RESET: Command<ServerHandler> = command("reset", reset)
 const HELP: Command<ServerHandler> = command("help", help).arity(Exactly(2)).flags(ANYTIME).doc(
     "6.2.0",
     "O(1)",
-    "Explains the subcommands.",
+    "Lists the subcommands.",
     &[],
 );
 
@@ -84,14 +84,14 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             let count = holdfast_engine::number::parse_i64(count)
                 .filter(|&count| count >= -1)
                 .ok_or(CommandError::SlowlogCount)?;
-            // -1 asks for all of them.
+            // -1 means all entries.
             usize::try_from(count).unwrap_or(usize::MAX)
         }
         _ => {
             return Err(args.wrong_arguments("SLOWLOG"));
         }
     };
-    core.shard.keyspace().observe_all(); // it shows what was written
+    core.shard.keyspace().observe_all(); // Entries reveal written values.
     let entries = &core.process.stats().slowlog.entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
@@ -134,10 +134,10 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "SLOWLOG",
         &[
             "GET [<count>]",
-            "    The newest entries (default: 10, -1 for all): id, time, microseconds,",
-            "    arguments, the client's address and its name.",
+            "    Returns the newest entries (default: 10, -1 for all). Each has an id, time, duration in",
+            "    microseconds, arguments, client address and client name.",
             "LEN",
-            "    How many entries there are.",
+            "    Returns the number of entries.",
             "RESET",
             "    Removes all entries.",
         ],

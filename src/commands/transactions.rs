@@ -1,5 +1,5 @@
-//! MULTI, EXEC, DISCARD, WATCH, UNWATCH. All that EXEC runs goes into one batch: all of it or
-//! nothing survives a crash.
+//! MULTI, EXEC, DISCARD, WATCH and UNWATCH. All effects of an EXEC go into one batch, so either all
+//! or none of them survive a crash.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
@@ -11,7 +11,7 @@ use crate::node::core::Core;
 use crate::node::exec::transaction;
 use crate::shard::watch;
 
-/// The family.
+/// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];
 
 const FLAGS: Flags = Flags::NO_SCRIPT
@@ -34,7 +34,7 @@ const MULTI: Command<ServerHandler> = command("multi", multi)
     .doc(
         "1.2.0",
         "O(1)",
-        "Begins a transaction: what follows is queued until EXEC.",
+        "Begins a transaction. Later commands are queued until EXEC.",
         &[],
     );
 
@@ -49,7 +49,7 @@ const EXEC: Command<ServerHandler> = command("exec", exec)
     .doc(
         "1.2.0",
         "Depends on the queued commands",
-        "Executes the queued commands as one.",
+        "Executes the queued commands atomically.",
         &[],
     );
 
@@ -59,7 +59,7 @@ const DISCARD: Command<ServerHandler> = command("discard", discard)
     .doc(
         "2.0.0",
         "O(N) in the number of queued commands",
-        "Drops the queued commands.",
+        "Drops the queued commands and ends the transaction.",
         &[],
     );
 
@@ -72,14 +72,14 @@ const WATCH: Command<ServerHandler> = command("watch", watch)
     .doc(
         "2.2.0",
         "O(1) for each key",
-        "Makes the next transaction fail if one of these keys is changed before it.",
+        "Makes the next EXEC fail if any of these keys changes first.",
         &[Argument::key("key").multiple()],
     );
 
 const UNWATCH: Command<ServerHandler> = command("unwatch", unwatch)
     .flags(FLAGS)
     .flags(Flags::ALLOW_LEADERLESS.with(Flags::SENT_BY_FOLLOWER))
-    .doc("2.2.0", "O(1)", "Forgets the watched keys.", &[]);
+    .doc("2.2.0", "O(1)", "Stops watching all keys.", &[]);
 
 fn multi(
     _core: &mut Core,
@@ -140,7 +140,7 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         return Err(CommandError::ExecAborted);
     }
     if watch_failed {
-        // That a watched key changed is a fact about effects that may not be committed yet.
+        // The failure reveals a write that may not be committed yet, so the reply must wait.
         session.need = core.shard.keyspace().dirty.need_of_all();
         session.out.reply.null_array();
         return Ok(());

@@ -19,7 +19,7 @@ const BITS_DEFAULT: i64 = 256;
 pub(super) const CAT: Command<ServerHandler> =
     command("cat", cat).arity(AtLeast(2)).flags(ANYTIME).doc(
         "6.0.0",
-        "O(1) since the categories and commands are a fixed set.",
+        "O(N) in the commands",
         "Lists the categories, or the commands of one.",
         &[Argument::string("categoryname").optional()],
     );

@@ -1,4 +1,4 @@
-//! CLIENT KILL, in its old form by address and its new one by filters.
+//! CLIENT KILL, in its old form (one address) and its new form (filters).
 
 use std::rc::Rc;
 
@@ -50,7 +50,7 @@ pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
         )],
     );
 
-/// Which connections are to be closed: those that fit all that is given.
+/// Selects the connections to close. A connection must match every filter that is set.
 #[derive(Debug)]
 struct Filters<'a> {
     id: Option<u64>,
@@ -59,7 +59,7 @@ struct Filters<'a> {
     address: Option<&'a [u8]>,
     local_address: Option<&'a [u8]>,
     age_seconds_min: Option<u64>,
-    skips_own: bool,
+    skips_caller: bool,
 }
 
 impl<'a> Filters<'a> {
@@ -71,7 +71,7 @@ impl<'a> Filters<'a> {
             address: None,
             local_address: None,
             age_seconds_min: None,
-            skips_own: true,
+            skips_caller: true,
         };
         while !args.is_done() {
             let [name, value] = args.take(2)? else {
@@ -102,14 +102,14 @@ impl<'a> Filters<'a> {
                 let age = u64::try_from(age).ok().filter(|&age| age > 0);
                 self.age_seconds_min = Some(age.ok_or(CommandError::AgeNotPositive)?);
             }
-            b"skipme" if value.eq_ignore_ascii_case(b"yes") => self.skips_own = true,
-            b"skipme" if value.eq_ignore_ascii_case(b"no") => self.skips_own = false,
+            b"skipme" if value.eq_ignore_ascii_case(b"yes") => self.skips_caller = true,
+            b"skipme" if value.eq_ignore_ascii_case(b"no") => self.skips_caller = false,
             _ => return Err(CommandError::Syntax),
         }
         Ok(())
     }
 
-    fn fit(&self, session: &Session) -> bool {
+    fn matches(&self, session: &Session) -> bool {
         let is = |wanted: Option<&[u8]>, address: fn(&Session) -> String| {
             wanted.is_none_or(|wanted| address(session).as_bytes() == wanted)
         };
@@ -137,7 +137,7 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
             address: Some(args.next()?),
             local_address: None,
             age_seconds_min: None,
-            skips_own: false,
+            skips_caller: false,
         };
         if close(core, session, &filters) == 0 {
             return Err(CommandError::NoSuchClient);
@@ -151,7 +151,7 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     Ok(())
 }
 
-/// Closes the connections that fit; returns how many.
+/// Closes the matching connections and returns their number.
 fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
     let mut count = 0;
     let mut unsubscribed = Vec::new();
@@ -159,15 +159,17 @@ fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
         .clients
         .sessions_mut()
         .iter_mut()
-        .filter(|other| filters.fit(other))
+        .filter(|other| filters.matches(other))
     {
         if other.is_forwarded() {
             other.out.finish_as(FrameKind::Killed, 0, 0);
-            // A node that does not hear it is owed replies, and tells its client that none will come.
+            // If the send fails, the follower sees the connection close with replies pending, and
+            // tells its client that they will not arrive.
             drop(other.send(&mut core.process.stats_mut().traffic));
         }
         other.closing = Closing::Now;
-        other.upstream = None; // the leader is to hear of it before the next command of anybody
+        // Disconnect now, so that the leader learns of it before any later command.
+        other.upstream = None;
         unsubscribed.push((other.id, std::mem::take(&mut other.subscriptions)));
         other.wake();
         count += 1;
@@ -175,8 +177,8 @@ fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
     for (id, subscriptions) in &unsubscribed {
         core.clients.pubsub_mut().forget(*id, subscriptions);
     }
-    if !filters.skips_own && filters.fit(session) {
-        // Its own reply still leaves.
+    if !filters.skips_caller && filters.matches(session) {
+        // The caller still receives the reply to this command.
         session.closing = Closing::AfterReplies;
         count += 1;
     }

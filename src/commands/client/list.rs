@@ -1,4 +1,4 @@
-//! CLIENT LIST and CLIENT INFO: one line of `name=value` for each connection, as tools read it.
+//! CLIENT LIST and CLIENT INFO: one line of `name=value` pairs per connection.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags};
@@ -17,7 +17,7 @@ pub(super) const LIST: Command<ServerHandler> = command("list", list)
     .doc(
         "2.4.0",
         "O(N) in the connections",
-        "Describes the connections, one a line.",
+        "Lists the connections, one per line.",
         &[
             Argument::one_of("normal_master_replica_pubsub", TYPES)
                 .token("TYPE")
@@ -40,19 +40,19 @@ pub(super) const TYPES: &[Argument] = &[
     Argument::word("pubsub", "PUBSUB"),
 ];
 
-/// The kinds of connection that filters name.
+/// The connection types of the TYPE filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientType {
     Normal,
     PubSub,
-    /// A Redis server that follows this node.
+    /// A Redis server that replicates from this node.
     Replica,
-    /// A link to a server that this node follows: there is none.
+    /// A link to this node's primary. No session has this type.
     Master,
 }
 
 impl ClientType {
-    /// Reads a type's name.
+    /// Parses the name of a type.
     pub(super) fn read(name: &[u8]) -> Result<Self, CommandError> {
         match name.to_ascii_lowercase().as_slice() {
             b"normal" => Ok(Self::Normal),
@@ -65,7 +65,7 @@ impl ClientType {
         }
     }
 
-    /// What a connection is.
+    /// Returns the type of a connection.
     pub(super) fn of(session: &Session) -> Self {
         if session.is_replica() {
             Self::Replica

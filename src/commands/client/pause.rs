@@ -1,5 +1,5 @@
-//! CLIENT PAUSE: commands, or those that write, wait where they are until a time. The dispatcher asks
-//! [`Pause::holds`] before it runs a command; the core's tick ends a pause whose time is over.
+//! CLIENT PAUSE and CLIENT UNPAUSE. The handlers only start and end a pause. Dispatch holds back
+//! the affected commands, and the periodic timer ends a pause that has run out.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
     .doc(
         "2.9.50",
         "O(1)",
-        "Lets commands, or those that write, wait.",
+        "Suspends all commands, or only writes, for the given time.",
         &[
             Argument::integer("timeout"),
             Argument::one_of(
@@ -42,7 +42,7 @@ pub(super) const UNPAUSE: Command<ServerHandler> = command("unpause", unpause)
     .doc(
         "6.2.0",
         "O(N) in the waiting connections",
-        "Ends a pause.",
+        "Ends a pause early.",
         &[],
     );
 
@@ -58,7 +58,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         Some(_) if args.accept("WRITE") => PauseScope::Writes,
         Some(_) => return Err(CommandError::PauseMode),
     };
-    // The end must be a time in milliseconds since 1970, as it is in Redis.
+    // As in Redis, the end of the pause must be representable as a Unix time in milliseconds.
     let is_possible = core
         .shard
         .keyspace()
@@ -70,7 +70,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     core.clients
         .pause_mut()
         .start(scope, until.ok_or(CommandError::TimeoutOutOfRange)?);
-    // What a read removed would be a write.
+    // Lazy expiry is a write, so during the pause reads only hide expired keys.
     core.shard.keyspace_mut().hides_only = true;
     session.out.reply.ok();
     Ok(())

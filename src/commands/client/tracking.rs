@@ -1,4 +1,4 @@
-//! CLIENT TRACKING, CACHING, TRACKINGINFO, GETREDIR: what a client asks for that caches what it reads.
+//! Client-side caching: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 use std::cell::Cell;
 
@@ -20,7 +20,7 @@ pub(super) const TRACKING: Command<ServerHandler> = command("tracking", tracking
     .doc(
         "6.0.0",
         "O(N) in the prefixes",
-        "Lets this connection hear of changes of what it has cached.",
+        "Turns invalidation messages for client-side caching on or off.",
         &[
             Argument::one_of(
                 "status",
@@ -45,7 +45,7 @@ pub(super) const TRACKINGINFO: Command<ServerHandler> = command("trackinginfo", 
     .doc(
         "6.2.0",
         "O(1)",
-        "Answers the state of client-side caching.",
+        "Returns this connection's tracking settings.",
         &[],
     );
 
@@ -55,7 +55,7 @@ pub(super) const GETREDIR: Command<ServerHandler> = command("getredir", get_redi
     .doc(
         "6.0.0",
         "O(1)",
-        "Answers where invalidation messages go.",
+        "Returns the id of the connection that receives this connection's invalidations.",
         &[],
     );
 
@@ -65,14 +65,14 @@ pub(super) const CACHING: Command<ServerHandler> = command("caching", caching)
     .doc(
         "6.0.0",
         "O(1)",
-        "Tells whether the keys of the next command are cached.",
+        "In OPTIN or OPTOUT mode, sets whether the keys of the next command are tracked.",
         &[Argument::one_of(
             "mode",
             &[Argument::word("yes", "YES"), Argument::word("no", "NO")],
         )],
     );
 
-/// The options of CLIENT TRACKING as they were given.
+/// The parsed options of CLIENT TRACKING.
 #[derive(Debug, Default)]
 struct Options<'a> {
     redirect: Option<SessionId>,
@@ -113,7 +113,7 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    /// What the session hears of from now on, if that goes with what it heard of so far.
+    /// Returns the new tracking mode, or an error if it conflicts with the current one.
     fn mode(&self, before: Option<&Mode>) -> Result<Mode, CommandError> {
         let was_broadcast = before.map(|mode| matches!(mode, Mode::Broadcast(_)));
         if !self.broadcast && !self.prefixes.is_empty() {
@@ -145,7 +145,7 @@ impl<'a> Options<'a> {
         self.prefixes_with(before).map(Mode::Broadcast)
     }
 
-    /// The prefixes with those of before, in their order; a command that names none means all keys.
+    /// Merges the new prefixes with the existing ones, sorted. No prefix means all keys.
     fn prefixes_with(&self, before: Option<&Mode>) -> Result<Vec<Box<[u8]>>, CommandError> {
         let mut all: Vec<Box<[u8]>> = match before {
             Some(Mode::Broadcast(prefixes)) => prefixes.clone(),

@@ -1,4 +1,4 @@
-//! The ten facts of a command that COMMAND INFO answers.
+//! Writes the ten fields that COMMAND INFO returns for a command.
 
 use holdfast_engine::command::{Begin, Categories, Find, KeySpec, Spec};
 use holdfast_resp::Reply;
@@ -6,10 +6,10 @@ use holdfast_resp::Reply;
 use crate::client::keys::words_of;
 use crate::client::registry::Registered;
 
-/// Flags that Redis keeps to itself.
-const UNSHOWN: [&str; 2] = ["may_replicate", "protected"];
+/// Flags that Redis does not report.
+const HIDDEN_FLAGS: [&str; 2] = ["may_replicate", "protected"];
 
-/// Writes the facts of a command and of its subcommands.
+/// Writes the fields of a command and of its subcommands.
 pub(super) fn write(reply: &mut Reply, command: &Registered) {
     let spec = command.spec;
     let (first, last, step) = key_range(spec);
@@ -17,8 +17,11 @@ pub(super) fn write(reply: &mut Reply, command: &Registered) {
     reply.bulk(command.full_name.as_bytes());
     reply.integer(spec.arity.wire());
     let movable = spec.keys_are_movable().then_some("movablekeys");
-    let flags = spec.flags.names().filter(|name| !UNSHOWN.contains(name));
-    write_words(reply, &flags.chain(movable).collect::<Vec<_>>());
+    let flags = spec
+        .flags
+        .names()
+        .filter(|name| !HIDDEN_FLAGS.contains(name));
+    write_simple_set(reply, &flags.chain(movable).collect::<Vec<_>>());
     reply.integer(first);
     reply.integer(last);
     reply.integer(step);
@@ -32,7 +35,7 @@ pub(super) fn write(reply: &mut Reply, command: &Registered) {
         write_key_spec(reply, keys);
     }
     if command.subcommands.is_empty() {
-        reply.set(0); // as Redis 7.0 says it
+        reply.set(0); // Redis 7.0 sends an empty set here.
         return;
     }
     reply.array(command.subcommands.len());
@@ -41,10 +44,10 @@ pub(super) fn write(reply: &mut Reply, command: &Registered) {
     }
 }
 
-/// A set of words, as simple strings.
-pub(super) fn write_words(reply: &mut Reply, words: &[&str]) {
-    reply.set(words.len());
-    for word in words {
+/// Writes a set of simple strings.
+pub(super) fn write_simple_set(reply: &mut Reply, names: &[&str]) {
+    reply.set(names.len());
+    for word in names {
         reply.simple(word);
     }
 }
@@ -61,8 +64,8 @@ fn write_categories(reply: &mut Reply, all: Categories) {
     }
 }
 
-/// First key, last key and step, as clients before key specifications read them: they cover what
-/// stands at fixed places without a gap.
+/// Returns the first key, last key and step, for clients that predate key specifications. The range
+/// covers only contiguous keys at fixed positions.
 fn key_range(spec: &Spec) -> (i64, i64, i64) {
     let mut covered: Option<(i64, i64, i64)> = None;
     for keys in spec.keys {
@@ -86,23 +89,23 @@ fn key_range(spec: &Spec) -> (i64, i64, i64) {
     covered.unwrap_or_default()
 }
 
-/// What a specification says is done to its keys.
-fn access_words(keys: &KeySpec) -> Vec<&'static str> {
-    let mut words = Vec::new();
+/// Returns the access flags of a key specification.
+fn access_flags(keys: &KeySpec) -> Vec<&'static str> {
+    let mut names = Vec::new();
     if keys.not_key {
-        words.push("not_key");
+        names.push("not_key");
     } else {
-        words = words_of(keys.access);
+        names = words_of(keys.access);
     }
-    words.extend(keys.incomplete.then_some("incomplete"));
-    words.extend(keys.variable_flags.then_some("variable_flags"));
-    words
+    names.extend(keys.incomplete.then_some("incomplete"));
+    names.extend(keys.variable_flags.then_some("variable_flags"));
+    names
 }
 
 fn write_key_spec(reply: &mut Reply, keys: &KeySpec) {
     reply.map(3);
     reply.bulk(b"flags");
-    write_words(reply, &access_words(keys));
+    write_simple_set(reply, &access_flags(keys));
     reply.bulk(b"begin_search");
     match keys.begin {
         Begin::Index(index) => write_step(reply, "index", &[("index", i64::from(index))]),

@@ -1,4 +1,4 @@
-//! What COMMAND DOCS answers of a command: maps that leave out what there is nothing to say about.
+//! Writes the reply of COMMAND DOCS. Fields without a value are omitted.
 
 use holdfast_engine::command::{Argument, ArgumentKind};
 use holdfast_resp::Reply;

@@ -1,6 +1,7 @@
-//! DEBUG on all data at once. What changes them goes through the log; what only takes them through
-//! a snapshot and back leaves the log alone, and is checked to leave them as they were.
+//! DEBUG subcommands on the whole keyspace. Those that change data go through the Raft log. A round
+//! trip through an RDB image is not logged, and is checked to leave the data unchanged.
 
+use holdfast_config::Config;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{CommandError, Engine, digest, number};
 use holdfast_formats::rdb::Compression;
@@ -11,7 +12,7 @@ use crate::node::core::Core;
 use crate::node::exec::reload::{self, Present};
 use crate::storage::snapshot::{InstallError, image};
 
-/// Keys that are removed in one go before a reload.
+/// The number of expired keys to remove before a reload: all of them.
 const EXPIRED_MAX: usize = usize::MAX;
 
 /// DEBUG DIGEST.
@@ -23,29 +24,29 @@ pub(super) fn digest(core: &mut Core, session: &mut Session) {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Options {
-    saves_not: bool,
-    flushes_not: bool,
-    merges: bool,
+    no_save: bool,
+    no_flush: bool,
+    merge: bool,
 }
 
 /// DEBUG RELOAD.
 pub(super) fn reload(
     core: &mut Core,
     session: &mut Session,
-    words: &[&[u8]],
+    arguments: &[&[u8]],
 ) -> Result<(), CommandError> {
-    let options = read_options(words)?;
-    if options.saves_not {
+    let options = read_options(arguments)?;
+    if options.no_save {
         return load_file(core, session, options);
     }
-    // What was saved meets itself: without MERGE each key is there already.
+    // Without a flush, every saved key collides with itself unless MERGE is given.
     let is_empty =
         core.shard.keyspace().is_empty() && core.shard.keyspace().scripts.libraries().len() == 0;
-    if options.flushes_not && !options.merges && !is_empty {
-        return Err(CommandError::ReloadFailed("the keys exist already".into()));
+    if options.no_flush && !options.merge && !is_empty {
+        return Err(CommandError::ReloadFailed("the keys already exist".into()));
     }
-    let image = through_an_image(core)?;
-    // What is not committed must not leave in a file either: then the last one stays.
+    let image = round_trip(core)?;
+    // Uncommitted data must not reach a file either. If there is any, keep the previous file.
     if !core.config.dump_file.is_empty()
         && core
             .shard
@@ -54,47 +55,47 @@ pub(super) fn reload(
     {
         image::keep(&core.config.dir, &core.config.dump_file, &image).map_err(failed)?;
     }
-    answer_for_all(core, session);
+    reply_after_commit(core, session);
     Ok(())
 }
 
-fn read_options(words: &[&[u8]]) -> Result<Options, CommandError> {
+fn read_options(arguments: &[&[u8]]) -> Result<Options, CommandError> {
     let mut options = Options::default();
-    for word in words {
+    for word in arguments {
         match word.to_ascii_lowercase().as_slice() {
-            b"nosave" => options.saves_not = true,
-            b"noflush" => options.flushes_not = true,
-            b"merge" => options.merges = true,
+            b"nosave" => options.no_save = true,
+            b"noflush" => options.no_flush = true,
+            b"merge" => options.merge = true,
             _ => return Err(CommandError::ReloadOption),
         }
     }
     Ok(options)
 }
 
-/// DEBUG LOADAOF. The log is not read for it, as it may lack what is executed and not committed.
-pub(super) fn load_again(core: &mut Core, session: &mut Session) -> Result<(), CommandError> {
-    through_an_image(core)?;
-    answer_for_all(core, session);
+/// DEBUG LOADAOF. It does not read the Raft log, which may lack writes that are not committed yet.
+pub(super) fn load_aof(core: &mut Core, session: &mut Session) -> Result<(), CommandError> {
+    round_trip(core)?;
+    reply_after_commit(core, session);
     Ok(())
 }
 
-/// Takes all data through an RDB image and back.
-fn through_an_image(core: &mut Core) -> Result<Vec<u8>, CommandError> {
-    // Loading drops what has expired; here that is an effect like any other.
+/// Serializes all data to an RDB image, loads it back, and returns the image.
+fn round_trip(core: &mut Core) -> Result<Vec<u8>, CommandError> {
+    // Loading would silently drop expired keys, so remove them first as logged effects.
     let Engine { keyspace, effects } = core.shard.engine();
     keyspace.expire_due(effects, EXPIRED_MAX);
-    let compression = compression(core);
+    let compression = compression(&core.config);
     image::round_trip(core.shard.keyspace_mut(), compression).map_err(failed)
 }
 
-/// OK, once all that was executed is committed.
-fn answer_for_all(core: &mut Core, session: &mut Session) {
+/// Replies OK once all executed writes have committed.
+fn reply_after_commit(core: &mut Core, session: &mut Session) {
     session.need = core.shard.keyspace().dirty.need_of_all();
     session.out.reply.ok();
 }
 
-const fn compression(core: &Core) -> Compression {
-    if core.config.rdb_compression {
+const fn compression(config: &Config) -> Compression {
+    if config.rdb_compression {
         Compression::Lzf
     } else {
         Compression::None
@@ -104,13 +105,13 @@ const fn compression(core: &Core) -> Compression {
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
     let path = core.config.dir.join(&core.config.dump_file);
     let replacement = image::open(core.shard.keyspace(), &path).map_err(failed)?;
-    let present = if options.flushes_not {
+    let present = if options.no_flush {
         Present::Merged
     } else {
         Present::Flushed
     };
     reload::import(core, &replacement, present)?;
-    answer_for_all(core, session);
+    reply_after_commit(core, session);
     Ok(())
 }
 
@@ -119,7 +120,7 @@ fn failed(error: InstallError) -> CommandError {
     CommandError::ReloadFailed(error.to_string().into())
 }
 
-/// DEBUG POPULATE: through the log, unlike in Redis, as nothing here may differ between nodes.
+/// DEBUG POPULATE. Unlike in Redis the writes are replicated, because nodes must not diverge.
 pub(super) fn populate(
     core: &mut Core,
     session: &mut Session,

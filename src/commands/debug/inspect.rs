@@ -1,4 +1,4 @@
-//! DEBUG on single values: how they are stored. Looking does not count as a use of a key.
+//! DEBUG subcommands that show how single values are stored. They do not count as key accesses.
 
 use std::fmt::Write as _;
 
@@ -12,7 +12,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// Bytes of a DUMP payload that are not the value: its type before, version and checksum after.
+/// The overhead of a DUMP payload: the type byte, the version and the checksum.
 const PAYLOAD_FRAME_BYTES: usize = 11;
 
 fn find<'c>(core: &'c Core, session: &Session, key: &[u8]) -> Result<&'c Entry, CommandError> {
@@ -35,7 +35,7 @@ pub(super) fn digest_values(core: &Core, session: &mut Session, keys: &[&[u8]]) 
 
 /// DEBUG OBJECT.
 pub(super) fn object(core: &Core, session: &mut Session, key: &[u8]) -> Result<(), CommandError> {
-    // As it is stored: one that has expired, and that nobody has met yet, is shown.
+    // Show the key as stored, even if it has expired and has not been removed yet.
     let hashed = core.shard.keyspace().key(key);
     let stored = core.shard.keyspace().stored(session.database, hashed);
     if stored.is_none() {
@@ -45,10 +45,10 @@ pub(super) fn object(core: &Core, session: &mut Session, key: &[u8]) -> Result<(
     core.shard.keyspace().observe_all();
     let value = entry.value();
     let mut payload = DumpWriter::new(Compression::Lzf);
-    saved::write_value(value, payload.value()).expect("memory takes every write");
+    saved::write_value(value, payload.value()).expect("writing to memory cannot fail");
     let serialized = payload.finish().len().saturating_sub(PAYLOAD_FRAME_BYTES);
     let clock = &core.shard.keyspace().access;
-    // Instead of an address, which clients must not learn, where the key belongs: as constant.
+    // Clients must not learn memory addresses. Show the key's hash, which is just as stable.
     let place = core.shard.keyspace().key(key).place;
     let mut text = format!(
         "Value at:0x{:012x} refcount:1 encoding:{} serializedlength:{serialized} lru:{} lru_seconds_idle:{}",
@@ -83,10 +83,10 @@ fn describe_list(core: &Core, list: &ListValue, text: &mut String) {
         text,
         " ql_nodes:{nodes} ql_avg_node:{mean:.2} ql_listpack_max:{size_max} ql_compressed:0 ql_uncompressed_size:{bytes}"
     )
-    .expect("a string takes every write");
+    .expect("writing to a string cannot fail");
 }
 
-/// DEBUG LISTPACK. Redis prints the listpack where nobody looks; here nothing is printed.
+/// DEBUG LISTPACK. Redis also prints the listpack to stdout; Holdfast only checks the encoding.
 pub(super) fn listpack(core: &Core, session: &mut Session, key: &[u8]) -> Result<(), CommandError> {
     if find(core, session, key)?.value().encoding_name() != "listpack" {
         return Err(CommandError::NotAListpack);
@@ -140,7 +140,7 @@ pub(super) fn value_stats(
     Ok(())
 }
 
-/// What Redis says of a hash table, as far as it is true of a table without chains.
+/// The part of Redis's hash table statistics that applies to a table without chaining.
 fn table_text(elements: usize) -> String {
     let head = "Hash table 0 stats (main hash table):\n";
     if elements == 0 {

@@ -1,9 +1,9 @@
-//! DEBUG PROTOCOL: one reply of each type, for the authors of clients.
+//! DEBUG PROTOCOL: a sample reply of each RESP type, for testing client libraries.
 
 use holdfast_engine::CommandError;
 use holdfast_resp::{Protocol, Reply};
 
-/// Writes the reply of this type.
+/// Writes the sample reply of the given type.
 pub(super) fn write(reply: &mut Reply, kind: &[u8]) -> Result<(), CommandError> {
     match kind.to_ascii_lowercase().as_slice() {
         b"string" => reply.bulk(b"Hello World"),
@@ -44,7 +44,7 @@ fn attributed(reply: &mut Reply) {
         reply.bulk(b"key:123");
         reply.integer(90);
     }
-    // A client that does not look at attributes sees this alone.
+    // A client that ignores attributes sees only this reply.
     reply.bulk(b"Some real reply following the attribute");
 }
 

@@ -1,4 +1,4 @@
-//! The sections about what happens: persistence, stats, cpu.
+//! The INFO sections `persistence`, `stats` and `cpu`.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use crate::shard::replication::Phase;
 use crate::shard::snapshots::{self, Purpose};
 use crate::storage::export::losses::Losses;
 
-/// `# Persistence`. Every write is in the log and synced: of Redis's AOF, only what tools wait for.
+/// `# Persistence`. Every write is synced to the Raft log, so the AOF fields exist only for tools
+/// that poll them.
 pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     let is_loading = core.shard.phase() == Phase::Loading || core.transfers.is_loading_import();
     let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
@@ -59,7 +60,8 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
         loaded.load(std::sync::atomic::Ordering::Relaxed),
     );
     text.line("aof_enabled", u8::from(aof_enabled));
-    // A snapshot is what Redis does with both: a file of all data, and a log that forgets what is in it.
+    // A snapshot serves as both BGSAVE and BGREWRITEAOF: it writes all data to a file and lets the
+    // Raft log be purged.
     text.line(
         "aof_rewrite_in_progress",
         u8::from(underway == Some(Purpose::Rewrite)),
@@ -90,7 +92,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     }
 }
 
-/// The newest snapshot stands for the base of an AOF, the log behind it for the rest.
+/// Reports the latest snapshot as the AOF base, and the Raft log after it as the rest of the AOF.
 fn log_as_aof(core: &Core, text: &mut Text) {
     let saves = &core.shard.snapshots().facts;
     let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
@@ -111,7 +113,7 @@ fn log_bytes_since_snapshot(core: &Core) -> u64 {
     snapshots::log_written_bytes(&core.shard).saturating_sub(saved)
 }
 
-/// What Redis has no words for: the snapshots, and the log that they let go.
+/// Holdfast's own fields on snapshots and the Raft log.
 fn snapshots(core: &Core, text: &mut Text) {
     let saves = &core.shard.snapshots().facts;
     let log = core.shard.raft().status();
@@ -162,7 +164,7 @@ fn snapshots(core: &Core, text: &mut Text) {
     text.line("log_archive_last_error", error.replace(['\r', '\n'], " "));
 }
 
-/// Exports and imports that clients asked for.
+/// The status of HOLDFAST EXPORT and HOLDFAST IMPORT.
 fn transfers(core: &Core, text: &mut Text) {
     let transfers = core.transfers.jobs();
     let underway = transfers.underway.as_ref();
@@ -190,7 +192,7 @@ fn transfers(core: &Core, text: &mut Text) {
     }
 }
 
-/// How the last import ended.
+/// The result of the last import.
 fn imported(transfers: &Jobs, text: &mut Text) {
     text.line("import_items", transfers.items_count);
     match &transfers.last_import {
@@ -229,7 +231,7 @@ fn loading(core: &Core, text: &mut Text) {
     text.line("loading_log_entries_total", replay.total);
 }
 
-/// What goes over connections, and how fast.
+/// Network traffic totals and rates.
 fn network(stats: &Stats, text: &mut Text) {
     text.line("total_net_input_bytes", stats.traffic.received_bytes);
     text.line("total_net_output_bytes", stats.traffic.sent_bytes);

@@ -1,4 +1,4 @@
-//! The sections of counters by name: commandstats, errorstats, latencystats, keyspace.
+//! The INFO sections `commandstats`, `errorstats`, `latencystats` and `keyspace`.
 
 use holdfast_engine::keyspace::DatabaseIndex;
 
@@ -8,7 +8,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::shard::replication::Phase;
 
-/// `# Commandstats`: commands that were ever called.
+/// `# Commandstats`: one line per command that has been called.
 pub(super) fn commands(core: &Core, _: &Session, text: &mut Text) {
     for command in core.execution.registry().iter() {
         write_calls(command, text);
@@ -34,7 +34,7 @@ fn write_calls(command: &Registered, text: &mut Text) {
     );
 }
 
-/// `# Latencystats`: percentiles of the durations of commands that were ever called.
+/// `# Latencystats`: latency percentiles of each command that has been called.
 pub(super) fn latencies(core: &Core, _: &Session, text: &mut Text) {
     for command in core.execution.registry().iter() {
         write_percentiles(core, command, text);
@@ -58,7 +58,7 @@ fn write_percentiles(core: &Core, command: &Registered, text: &mut Text) {
     text.line(&name, shown.join(","));
 }
 
-/// `# Errorstats`: error replies by their code word.
+/// `# Errorstats`: error replies by error code.
 pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
     let mut errors: Vec<_> = core.process.stats().errors.iter().collect();
     errors.sort_unstable();
@@ -67,8 +67,8 @@ pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
     }
 }
 
-/// `# Keyspace`: databases that hold keys. Nothing is said while it is open whether what was
-/// executed is committed.
+/// `# Keyspace`: the non-empty databases. The section is empty while the node is stepping down,
+/// because its last writes may never commit.
 pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
     if core.shard.phase() == Phase::Frozen {
         return;

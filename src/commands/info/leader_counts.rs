@@ -1,14 +1,16 @@
-//! The numbers of INFO that only a leader can count: it alone expires and evicts keys, and remembers who caches what.
+//! The INFO counters that only the leader has, because only the leader expires keys, evicts keys
+//! and tracks cached keys.
 //!
-//! A client that uses the data through a node that follows is shown the leader's (`forward/counts.rs`); any other, and every
-//! client while no leader answers, those of the node itself.
+//! A client whose commands a follower forwards sees the leader's counters, which the follower
+//! fetches with RAFT COUNTS. Other clients see the local counters, as do all clients while the
+//! leader is unreachable.
 
 use serde::{Deserialize, Serialize};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// See the module. The fields are named as the lines of INFO.
+/// The leader's counters. Each field has the name of its INFO line.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LeaderCounts {
     pub(crate) expired_keys: u64,
@@ -21,14 +23,14 @@ pub(crate) struct LeaderCounts {
 }
 
 impl LeaderCounts {
-    /// Those that a session is shown.
+    /// Returns the counters to show to a session.
     pub(crate) fn shown_to(core: &Core, session: &Session) -> Self {
         let upstream = session.upstream.as_ref();
         let reply = upstream.and_then(|upstream| upstream.counts_reply.as_deref());
         reply.and_then(Self::read).unwrap_or_else(|| Self::of(core))
     }
 
-    /// Those of this node.
+    /// Returns this node's own counters.
     pub(crate) fn of(core: &Core) -> Self {
         let (keys, tracking) = (core.shard.keyspace().stats, core.clients.tracking());
         Self {
@@ -42,12 +44,12 @@ impl LeaderCounts {
         }
     }
 
-    /// The line that RAFT COUNTS answers.
+    /// Encodes the reply to RAFT COUNTS.
     pub(crate) fn line(&self) -> String {
-        serde_json::to_string(self).expect("numbers always have a text")
+        serde_json::to_string(self).expect("integers always serialize")
     }
 
-    /// Reads the reply to RAFT COUNTS; `None` if it is an error.
+    /// Parses the reply to RAFT COUNTS. Returns `None` for an error reply.
     fn read(reply: &[u8]) -> Option<Self> {
         serde_json::from_slice(reply.strip_prefix(b"+")?).ok()
     }

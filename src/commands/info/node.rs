@@ -1,4 +1,4 @@
-//! The sections about the node itself: server, clients, memory.
+//! The INFO sections `server`, `clients` and `memory`.
 
 use holdfast_lua::Kind;
 
@@ -13,8 +13,8 @@ use crate::platform::{allocator, process_info};
 /// `# Server`.
 pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     let system = rustix::system::uname();
-    let words = [system.sysname(), system.release(), system.machine()];
-    let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
+    let parts = [system.sysname(), system.release(), system.machine()];
+    let parts: Vec<_> = parts.iter().map(|word| word.to_string_lossy()).collect();
     let uptime = core.process.uptime_seconds();
     let config = &core.config;
     text.line("redis_version", REDIS_VERSION);
@@ -23,12 +23,12 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("redis_build_id", format_args!("holdfast-{}", version()));
     text.line("holdfast_version", version());
     text.line("redis_mode", "standalone");
-    text.line("os", words.join(" "));
+    text.line("os", parts.join(" "));
     text.line("arch_bits", usize::BITS);
     text.line("monotonic_clock", "POSIX clock_gettime");
     text.line("multiplexing_api", "epoll");
     text.line("atomicvar_api", "std");
-    // Redis's word for another compiler than GCC.
+    // Redis reports this value when it is not compiled with GCC.
     text.line("gcc_version", "0.0.0");
     text.line("process_id", std::process::id());
     text.line("process_supervised", "no");
@@ -53,7 +53,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("io_threads_active", 0);
 }
 
-/// The version of this program.
+/// Holdfast's version.
 const fn version() -> &'static str {
     env!("CARGO_PKG_VERSION")
 }
@@ -61,7 +61,7 @@ const fn version() -> &'static str {
 /// `# Clients`.
 pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     let others = core.clients.sessions().iter();
-    let all = || others_and(core, session);
+    let all = || all_sessions(core, session);
     let deadlines = others
         .filter_map(|other| other.blocked.as_ref())
         .filter(|blocked| blocked.deadline.is_some())
@@ -84,8 +84,8 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     text.line("clients_in_timeout_table", deadlines);
 }
 
-/// The session that asks is not among the others while its command runs.
-fn others_and<'c>(core: &'c Core, session: &'c Session) -> impl Iterator<Item = &'c Session> {
+/// Iterates over all sessions. The caller's session is not in the table while its command runs.
+fn all_sessions<'c>(core: &'c Core, session: &'c Session) -> impl Iterator<Item = &'c Session> {
     core.clients
         .sessions()
         .iter()
@@ -94,25 +94,25 @@ fn others_and<'c>(core: &'c Core, session: &'c Session) -> impl Iterator<Item = 
 
 /// `# Memory`.
 pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
-    // Before what is used, as in `memory::counted_bytes`: who subtracts one from the other sees no
-    // more than there is.
+    // Read this before the used memory, as eviction does, so that subtracting one from the other
+    // never overstates usage.
     let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.shard);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let resident = process_info::resident_bytes();
-    let buffers: usize = others_and(core, session)
+    let buffers: usize = all_sessions(core, session)
         .filter(|one| one.replica.is_none())
         .map(|one| one.out.len() + one.input_bytes)
         .sum();
     let replica_bytes = replicas::queued_bytes(&core.clients);
     let overhead = buffers + replica_bytes + core.process.startup_bytes();
     let dataset = used.saturating_sub(overhead);
-    let share = |part: usize, whole: usize| part as f64 / whole.max(1) as f64;
+    let fraction = |part: usize, whole: usize| part as f64 / whole.max(1) as f64;
     text.bytes("used_memory", used);
     text.bytes("used_memory_rss", resident);
     text.bytes("used_memory_peak", peak);
     text.line(
         "used_memory_peak_perc",
-        format_args!("{:.2}%", share(used, peak) * 100.0),
+        format_args!("{:.2}%", fraction(used, peak) * 100.0),
     );
     text.line("used_memory_overhead", overhead);
     text.line("used_memory_startup", core.process.startup_bytes());
@@ -120,7 +120,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     let grown = used.saturating_sub(core.process.startup_bytes());
     text.line(
         "used_memory_dataset_perc",
-        format_args!("{:.2}%", share(dataset, grown).min(1.0) * 100.0),
+        format_args!("{:.2}%", fraction(dataset, grown).min(1.0) * 100.0),
     );
     text.line("allocator_allocated", used);
     text.line("allocator_active", resident);
@@ -132,7 +132,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     let policy = core.config.settings.text("maxmemory-policy");
     let policy = String::from_utf8_lossy(policy.unwrap_or_default());
     text.line("maxmemory_policy", policy);
-    let ratio = share(resident, used);
+    let ratio = fraction(resident, used);
     let extra = resident as i128 - used as i128;
     text.line("allocator_frag_ratio", format_args!("{ratio:.2}"));
     text.line("allocator_frag_bytes", extra);
@@ -161,7 +161,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("lazyfreed_objects", core.process.lazy_free().freed_count());
 }
 
-/// What scripts and functions use.
+/// The memory use of scripts and functions.
 fn scripts(core: &Core, text: &mut Text) {
     let store = &core.shard.keyspace().scripts;
     let (eval, functions) = (

@@ -1,4 +1,4 @@
-//! The sections about the cluster: replication, in Redis's terms, and raft.
+//! The INFO sections `replication` (the cluster in Redis's terms) and `raft`.
 
 use holdfast_net::Port;
 
@@ -9,15 +9,15 @@ use crate::node::topology;
 use crate::node::transfers::primary::LinkState;
 use crate::shard::replication::Phase;
 
-/// `# Replication`: the leader is a master, the others are its replicas.
+/// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
-    let told = topology::port_told(core, session);
-    let follows = topology::is_shown_as_replica(core);
-    text.line("role", if follows { "slave" } else { "master" });
-    if follows {
-        leader(core, told, text);
+    let port_kind = topology::port_told(core, session);
+    let is_replica = topology::is_shown_as_replica(core);
+    text.line("role", if is_replica { "slave" } else { "master" });
+    if is_replica {
+        leader(core, port_kind, text);
     }
-    replicas(core, told, text);
+    replicas(core, port_kind, text);
     text.line(
         "master_failover_state",
         core.shard.leadership().failover_state(),
@@ -34,8 +34,8 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     text.line("repl_backlog_histlen", 0);
 }
 
-fn leader(core: &Core, told: Port, text: &mut Text) {
-    let (address, link, silence) = topology::followed(core, told);
+fn leader(core: &Core, port_kind: Port, text: &mut Text) {
+    let (address, link, silence) = topology::followed(core, port_kind);
     let status = if link == LinkState::Up { "up" } else { "down" };
     let offset = topology::replication_offset(core);
     text.line("master_host", address.host);
@@ -59,8 +59,8 @@ fn leader(core: &Core, told: Port, text: &mut Text) {
     text.line("replica_announced", 1);
 }
 
-fn replicas(core: &Core, told: Port, text: &mut Text) {
-    let replicas = topology::shown_replicas(core, told);
+fn replicas(core: &Core, port_kind: Port, text: &mut Text) {
+    let replicas = topology::shown_replicas(core, port_kind);
     text.line("connected_slaves", replicas.len());
     if let Some(good) = topology::good_replicas(core) {
         text.line("min_slaves_good_slaves", good);
@@ -80,7 +80,7 @@ fn replicas(core: &Core, told: Port, text: &mut Text) {
     }
 }
 
-/// The word for what a node may do.
+/// The name of a phase in INFO and RAFT STATUS.
 pub(crate) const fn phase_name(phase: Phase) -> &'static str {
     match phase {
         Phase::Loading => "loading",
@@ -90,7 +90,7 @@ pub(crate) const fn phase_name(phase: Phase) -> &'static str {
     }
 }
 
-/// `# Raft`: this node in its cluster, and its log.
+/// `# Raft`: this node's Raft state and write-ahead log statistics.
 pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     let raft = core.shard.raft();
     let status = raft.status();
@@ -114,7 +114,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("raft_applied_index", index(status.applied_index));
     text.line("raft_snapshot_index", index(status.snapshot_index));
     text.line("raft_purged_index", index(status.purged_index));
-    // -1: for ever, as the only voter.
+    // -1 means that the lease never expires, because this node is the only voter.
     text.line("raft_lease_ms", lease_ms);
     text.line("raft_voters", ids(&status.voters));
     text.line("raft_learners", ids(&status.learners));

@@ -1,9 +1,12 @@
-//! What INFO says: sections of `name:value` lines with the names that tools read. Called by the
-//! INFO command. Where Redis counts something that cannot happen here, the line says so by its zero.
+//! The table of INFO sections, and the formatting of their `name:value` lines. Field names match
+//! Redis's. A counter of something that cannot happen in Holdfast is always zero.
 //!
-//! - `node` server, clients, memory · `activity` persistence, stats, cpu · `replication` that and raft
-//! - `counters` commandstats, errorstats, latencystats, keyspace · `process` what /proc knows
-//! - `leader_counts` the numbers that only a leader has
+//! | module | sections |
+//! |---|---|
+//! | `node` | server, clients, memory |
+//! | `activity` | persistence, stats, cpu |
+//! | `replication` | replication, raft |
+//! | `counters` | commandstats, errorstats, latencystats, keyspace |
 
 use std::fmt::Display;
 
@@ -14,7 +17,7 @@ use crate::node::core::Core;
 /// One section.
 #[derive(Clone, Copy)]
 struct Section {
-    /// The name by which it is asked for.
+    /// The argument of INFO that selects the section.
     name: &'static str,
     title: &'static str,
     shown: Shown,
@@ -42,7 +45,7 @@ const fn section(
     }
 }
 
-/// All sections, in their order.
+/// All sections, in reply order.
 const SECTIONS: &[Section] = &[
     section("server", "Server", Shown::ByDefault, node::server),
     section("clients", "Clients", Shown::ByDefault, node::clients),
@@ -87,7 +90,7 @@ const SECTIONS: &[Section] = &[
     section("raft", "Raft", Shown::ByDefault, replication::raft),
 ];
 
-/// The lines of a reply.
+/// The text of an INFO reply.
 #[derive(Debug, Default)]
 pub(super) struct Text(String);
 
@@ -98,14 +101,14 @@ impl Text {
         let _ = write!(self.0, "{name}:{value}\r\n");
     }
 
-    /// A number of bytes, and once more for people.
+    /// Writes a byte count, followed by its `_human` form.
     pub(super) fn bytes(&mut self, name: &str, bytes: usize) {
         self.line(name, bytes);
         self.line(&format!("{name}_human"), human(bytes));
     }
 }
 
-/// Bytes as people read them, such as `1.50M`.
+/// Formats a byte count with a unit, such as `1.50M`.
 pub(crate) fn human(bytes: usize) -> String {
     const UNITS: [&str; 5] = ["K", "M", "G", "T", "P"];
     if bytes < 1024 {
@@ -123,7 +126,7 @@ pub(crate) fn human(bytes: usize) -> String {
     format!("{size:.2}{unit}")
 }
 
-/// The sections that are asked for; without a name those that are shown by default.
+/// Returns the text of the named sections, or of the default sections if `names` is empty.
 pub(crate) fn text(core: &Core, session: &Session, names: &[&[u8]]) -> String {
     let mut text = Text::default();
     for section in SECTIONS.iter().filter(|section| is_wanted(section, names)) {
@@ -136,7 +139,7 @@ pub(crate) fn text(core: &Core, session: &Session, names: &[&[u8]]) -> String {
     text.0
 }
 
-/// Whether the reply shows what the keyspace holds, and so depends on every effect so far.
+/// Whether the reply includes the keyspace section, and so depends on every write so far.
 pub(crate) fn shows_keyspace(names: &[&[u8]]) -> bool {
     SECTIONS
         .iter()

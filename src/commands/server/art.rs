@@ -1,4 +1,4 @@
-//! LOLWUT: a small picture, the same for the same seed, and the version below it.
+//! LOLWUT: a small picture drawn from a random seed, followed by the version.
 
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -18,7 +18,7 @@ pub(super) const LOLWUT: Command<ServerHandler> =
         .doc(
             "5.0.0",
             "O(1)",
-            "Draws a rope that holds fast, and says the version.",
+            "Draws a rope and prints the version.",
             &[Argument::integer("version").token("VERSION").optional()],
         );
 

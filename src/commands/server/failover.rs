@@ -1,4 +1,5 @@
-//! READONLY and READWRITE, which choose where a connection reads; FAILOVER, which has another node lead.
+//! READONLY and READWRITE, which select where a connection's reads run, and FAILOVER, which starts
+//! a leadership transfer.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 use holdfast_net::Address;
 
-use super::FACTS;
+use super::STATUS_FLAGS;
 use crate::client::session::{Reads, Session};
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
@@ -15,32 +16,29 @@ use crate::node::topology;
 use crate::shard::leadership::{self, TransferRequest, TransferStage};
 use crate::shard::replication::Phase;
 
-pub(super) const READONLY: Command<ServerHandler> = Command::<ServerHandler>::new(
-    "readonly",
-    Group::Cluster,
-    readonly,
-)
-.arity(AtLeast(1))
-.flags(FACTS)
-.categories(Categories::CONNECTION)
-.flags(Flags::CHANGES_CONNECTION)
-.doc(
-    "3.0.0",
-    "O(1)",
-    "Lets this connection read from the node that it is connected to, even if that follows.",
-    &[Argument::word("linearizable", "LINEARIZABLE").optional()],
-);
-
-pub(super) const READWRITE: Command<ServerHandler> =
-    Command::<ServerHandler>::new("readwrite", Group::Cluster, readwrite)
-        .arity(Exactly(1))
-        .flags(FACTS)
+pub(super) const READONLY: Command<ServerHandler> =
+    Command::<ServerHandler>::new("readonly", Group::Cluster, readonly)
+        .arity(AtLeast(1))
+        .flags(STATUS_FLAGS)
         .categories(Categories::CONNECTION)
         .flags(Flags::CHANGES_CONNECTION)
         .doc(
             "3.0.0",
             "O(1)",
-            "Lets this connection read from the leader only.",
+            "Lets this connection read from the node that it is connected to, even a follower.",
+            &[Argument::word("linearizable", "LINEARIZABLE").optional()],
+        );
+
+pub(super) const READWRITE: Command<ServerHandler> =
+    Command::<ServerHandler>::new("readwrite", Group::Cluster, readwrite)
+        .arity(Exactly(1))
+        .flags(STATUS_FLAGS)
+        .categories(Categories::CONNECTION)
+        .flags(Flags::CHANGES_CONNECTION)
+        .doc(
+            "3.0.0",
+            "O(1)",
+            "Sends this connection's reads to the leader again.",
             &[],
         );
 
@@ -56,7 +54,7 @@ pub(super) const FAILOVER: Command<ServerHandler> =
         .doc(
             "6.2.0",
             "O(1)",
-            "Begins to hand leadership over to another node, without an error for any client.",
+            "Starts a leadership transfer to another node without failing any client's command.",
             &[
                 Argument::block(
                     "target",
@@ -101,37 +99,37 @@ fn readwrite(
     Ok(())
 }
 
-/// What a FAILOVER asks for.
+/// The parsed options of FAILOVER.
 #[derive(Debug, Default)]
-struct Asked {
+struct Options {
     target: Option<Address>,
     timeout: Option<Duration>,
     is_forced: bool,
     aborts: bool,
 }
 
-fn read(args: &mut Args<'_>) -> Result<Asked, CommandError> {
-    let mut asked = Asked::default();
+fn read(args: &mut Args<'_>) -> Result<Options, CommandError> {
+    let mut options = Options::default();
     while !args.is_done() {
         if args.accept("TO") {
             let host = String::from_utf8_lossy(args.next()?).into_owned();
             let port = u16::try_from(args.next_i64()?).unwrap_or(0);
-            asked.target = Some(Address { host, port });
-            asked.is_forced |= args.accept("FORCE");
+            options.target = Some(Address { host, port });
+            options.is_forced |= args.accept("FORCE");
         } else if args.accept("TIMEOUT") {
             let ms = u64::try_from(args.next_i64()?).ok().filter(|ms| *ms > 0);
-            asked.timeout = Some(Duration::from_millis(
+            options.timeout = Some(Duration::from_millis(
                 ms.ok_or(CommandError::FailoverTimeout)?,
             ));
         } else if args.accept("FORCE") {
-            asked.is_forced = true;
+            options.is_forced = true;
         } else if args.accept("ABORT") {
-            asked.aborts = true;
+            options.aborts = true;
         } else {
             return Err(CommandError::Syntax);
         }
     }
-    Ok(asked)
+    Ok(options)
 }
 
 fn failover(
@@ -139,8 +137,8 @@ fn failover(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let asked = read(args)?;
-    if asked.aborts {
+    let options = read(args)?;
+    if options.aborts {
         let leadership = core.shard.leadership_mut();
         if leadership.stage().ok_or(CommandError::NoFailover)? == TransferStage::Told {
             return Err(CommandError::FailoverUnderWay);
@@ -155,14 +153,14 @@ fn failover(
     if core.shard.phase() != Phase::Leading {
         return Err(CommandError::FailoverOnReplica);
     }
-    if asked.is_forced && (asked.target.is_none() || asked.timeout.is_none()) {
+    if options.is_forced && (options.target.is_none() || options.timeout.is_none()) {
         return Err(CommandError::FailoverForce);
     }
     let members = topology::other_members(core, topology::port_told(core, session));
     if members.is_empty() {
         return Err(CommandError::FailoverAlone);
     }
-    let to = match &asked.target {
+    let to = match &options.target {
         None => None,
         Some(target) => {
             let found = members.iter().find(|(_, address)| address == target);
@@ -177,8 +175,8 @@ fn failover(
         &mut core.shard,
         TransferRequest {
             to,
-            timeout: asked.timeout,
-            is_forced: asked.is_forced,
+            timeout: options.timeout,
+            is_forced: options.is_forced,
             ..TransferRequest::default()
         },
     );

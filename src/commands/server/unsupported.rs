@@ -1,5 +1,6 @@
-//! Commands of parts that are not offered, as far as clients ask for them on any server: CLUSTER and ASKING answer as
-//! a Redis without cluster mode, MODULE as one that has loaded none and may load none.
+//! Commands of unsupported features, which clients may send to any server. CLUSTER and ASKING reply
+//! like Redis with cluster mode off. MODULE replies like Redis with no modules and loading
+//! disabled.
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
@@ -11,11 +12,11 @@ use crate::node::core::Core;
 
 const RANDOM: &[&str] = &["nondeterministic_output"];
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];
-/// Changes the cluster.
+/// The flags of subcommands that change the cluster.
 const CHANGE: Flags = Flags::ADMIN
     .with(Flags::STALE)
     .with(Flags::NO_ASYNC_LOADING);
-/// Tells facts to administrators.
+/// The flags of administrative subcommands that only report.
 const REPORT: Flags = Flags::ADMIN.with(Flags::STALE);
 const NODE: &[Argument] = &[Argument::string("node-id")];
 const SLOTS_LIST: &[Argument] = &[Argument::integer("slot").multiple()];
@@ -40,7 +41,7 @@ const fn container(
 ) -> Command<ServerHandler> {
     command(name, group, no_subcommand).arity(AtLeast(2)).doc(
         since,
-        "Depends on subcommand.",
+        "Depends on the subcommand",
         summary,
         &[],
     )
@@ -53,7 +54,7 @@ pub(super) const ASKING: Command<ServerHandler> = command("asking", Group::Clust
     .doc(
         "3.0.0",
         "O(1)",
-        "Answers that Redis Cluster is not enabled.",
+        "Returns an error: Redis Cluster is not supported.",
         &[],
     );
 
@@ -61,7 +62,7 @@ pub(super) const CLUSTER: Command<ServerHandler> = container(
     "cluster",
     Group::Cluster,
     "3.0.0",
-    "Redis Cluster: not enabled.",
+    "Redis Cluster commands, which are not supported.",
 )
 .subcommands(&[
     of_cluster("addslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
@@ -176,7 +177,7 @@ const fn of_cluster(
         .doc(
             since,
             "O(1)",
-            "Answers that Redis Cluster is not enabled.",
+            "Returns an error: Redis Cluster is not supported.",
             arguments,
         )
 }
@@ -190,7 +191,7 @@ pub(super) const MODULE: Command<ServerHandler> = container(
     "module",
     Group::Server,
     "4.0.0",
-    "Redis modules: none can be loaded.",
+    "Redis module commands. Modules are not supported.",
 )
 .subcommands(&[
     command("help", Group::Server, module_help)
@@ -201,7 +202,7 @@ pub(super) const MODULE: Command<ServerHandler> = container(
         .arity(Exactly(2))
         .flags(MODULES)
         .tips(UNORDERED)
-        .doc("4.0.0", "O(1)", "Answers an empty list.", &[]),
+        .doc("4.0.0", "O(1)", "Returns an empty list.", &[]),
     of_modules("load", AtLeast(3), "4.0.0", LOAD_ARGUMENTS),
     of_modules("loadex", AtLeast(3), "7.0.0", LOADEX_ARGUMENTS),
     of_modules("unload", Exactly(3), "4.0.0", &[Argument::string("name")]),
@@ -242,7 +243,7 @@ const fn of_modules(
         .doc(
             since,
             "O(1)",
-            "Answers that modules are not allowed.",
+            "Returns an error: modules are not supported.",
             arguments,
         )
 }
@@ -274,7 +275,7 @@ fn cluster_help(
         "CLUSTER",
         &[
             "INFO, NODES, SLOTS, SHARDS, MYID, KEYSLOT and all others",
-            "    Answer that Redis Cluster is not enabled.",
+            "    Return an error: Redis Cluster is not supported.",
         ],
     );
     Ok(())
@@ -290,7 +291,7 @@ fn module_help(
         "MODULE",
         &[
             "LIST",
-            "    Answers an empty list: no module can be loaded.",
+            "    Returns an empty list: modules are not supported.",
         ],
     );
     Ok(())

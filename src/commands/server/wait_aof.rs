@@ -1,5 +1,6 @@
-//! WAITAOF: on how many nodes the last writes are synced. Here every reply comes after its writes are, so
-//! this node always counts; a lone one waits for others the whole time, as WAIT does.
+//! WAITAOF: reports how many nodes have synced the last write. Every reply already waits for a
+//! sync, so the local count is always 1. As with WAIT, a single node that is asked for replicas
+//! waits for the whole timeout.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ pub(super) const WAITAOF: Command<ServerHandler> =
         .doc(
             "7.2.0",
             "O(1)",
-            "Answers whether this node, and how many others, have synced the last write.",
+            "Waits until enough nodes have synced the last write, and returns the counts.",
             &[
                 Argument::integer("numlocal"),
                 Argument::integer("numreplicas"),
