@@ -127,7 +127,7 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         .chunks_exact(2)
         .filter_map(|pair| Some((*pair.first()?, *pair.last()?)))
         .collect();
-    check_names(core, session, &pairs)?;
+    check_names(&core.config, session, &pairs)?;
     // Change a copy and swap it in, so that a failure changes nothing.
     let mut changed = core.config.clone();
     for &(name, value) in &pairs {
@@ -202,14 +202,14 @@ fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
 
 /// Runs the checks that depend only on the option names, in Redis's order.
 fn check_names(
-    core: &Core,
+    config: &Config,
     session: &Session,
     pairs: &[(&[u8], &[u8])],
 ) -> Result<(), CommandError> {
     let mut seen = HashSet::new();
     for (name, _) in pairs {
         let (_, definition) = options::find(name).ok_or_else(|| failed(name, SetError::Unknown))?;
-        if is_forbidden(core, session, definition) {
+        if is_forbidden(config, session, definition) {
             return Err(failed(name, SetError::Protected));
         }
         if definition.changes == Changes::AtStart {
@@ -224,9 +224,8 @@ fn check_names(
     Ok(())
 }
 
-fn is_forbidden(core: &Core, session: &Session, definition: &Definition) -> bool {
-    definition.changes == Changes::Protected
-        && !core.config.protected_configs.allows(&session.stream)
+fn is_forbidden(config: &Config, session: &Session, definition: &Definition) -> bool {
+    definition.changes == Changes::Protected && !config.protected_configs.allows(&session.stream)
 }
 
 fn set_one(
@@ -264,18 +263,18 @@ fn rewrite_file(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    rewrite_with(core, session, Added::Changed)
+    rewrite_with(&core.config, session, Added::Changed)
 }
 
 /// Rewrites the configuration file and replies.
 pub(super) fn rewrite_with(
-    core: &Core,
+    config: &Config,
     session: &mut Session,
     added: Added,
 ) -> Result<(), CommandError> {
-    let path = core.config.file.as_deref();
+    let path = config.file.as_deref();
     let path = path.ok_or(CommandError::ConfigWithoutFile)?;
-    rewrite::rewrite(path, &core.config.settings, added)
+    rewrite::rewrite(path, &config.settings, added)
         .map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
     session.out.reply.ok();
     Ok(())

@@ -85,7 +85,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"protocol", [kind]) => protocol::write(reply, kind)?,
         (b"config-rewrite-force-all", []) => {
-            super::config::rewrite_with(core, session, Added::All)?;
+            super::config::rewrite_with(&core.config, session, Added::All)?;
         }
         (b"digest", []) => data::digest(core, session),
         (b"reload", options) => data::reload(core, session, options)?,
@@ -93,11 +93,13 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         (b"populate", options @ ([_] | [_, _] | [_, _, _])) => {
             data::populate(core, session, options)?;
         }
-        (b"digest-value", keys) => inspect::digest_values(core, session, keys),
-        (b"object", [key, ..]) => inspect::object(core, session, key)?,
-        (b"listpack", [key]) => inspect::listpack(core, session, key)?,
-        (b"htstats", [database, ..]) => inspect::database_stats(core, session, database)?,
-        (b"htstats-key", [key, ..]) => inspect::value_stats(core, session, key)?,
+        (b"digest-value", keys) => inspect::digest_values(core.shard.keyspace(), session, keys),
+        (b"object", [key, ..]) => inspect::object(core.shard.keyspace(), session, key)?,
+        (b"listpack", [key]) => inspect::listpack(core.shard.keyspace(), session, key)?,
+        (b"htstats", [database, ..]) => {
+            inspect::database_stats(core.shard.keyspace(), session, database)?;
+        }
+        (b"htstats-key", [key, ..]) => inspect::value_stats(core.shard.keyspace(), session, key)?,
         // REPLYBUFFER, SET-SKIP-CHECKSUM-VALIDATION and CHANGE-REPL-ID are accepted but do nothing:
         // Holdfast does not have the features that they control.
         (b"replybuffer", [what, value]) => reply_buffer(session, what, value)?,

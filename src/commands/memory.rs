@@ -3,7 +3,7 @@
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::{Args, CommandError};
+use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_resp::Reply;
 
 use super::{ServerHandler, no_subcommand, write_help};
@@ -184,7 +184,7 @@ fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         fields.bytes("lua.caches", 0);
         fields.bytes("functions.caches", 0);
         for database in databases {
-            fields.database(core, database);
+            fields.database(core.shard.keyspace(), database);
         }
         write_totals(&mut fields, &usage);
         fields.count
@@ -237,10 +237,10 @@ impl Fields<'_> {
     }
 
     /// Writes the overhead of one database: the table slots and the expiry index.
-    fn database(&mut self, core: &Core, database: DatabaseIndex) {
+    fn database(&mut self, keyspace: &Keyspace, database: DatabaseIndex) {
         const EXPIRY_ENTRY_BYTES: usize = 16;
-        let keys = core.shard.keyspace().len(database);
-        let volatile = core.shard.keyspace().volatile_len(database);
+        let keys = keyspace.len(database);
+        let volatile = keyspace.volatile_len(database);
         self.reply.bulk(format!("db.{}", database.0).as_bytes());
         self.count += 1;
         self.reply.map(3);

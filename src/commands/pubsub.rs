@@ -8,7 +8,7 @@ use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::client::pubsub::ChannelKind;
+use crate::client::pubsub::{ChannelKind, PubSub};
 use crate::client::session::Session;
 use crate::node::clients::push;
 use crate::node::core::Core;
@@ -240,45 +240,23 @@ impl Topic {
         }
     }
 
-    fn add(self, core: &mut Core, session: &mut Session, name: &[u8]) {
+    fn add(self, pubsub: &mut PubSub, session: &mut Session, name: &[u8]) {
         if !self.names(session).insert(name.into()) {
             return;
         }
         match self {
-            Self::Channel => {
-                core.clients
-                    .pubsub_mut()
-                    .subscribe(ChannelKind::Plain, name, session.id)
-            }
-            Self::Shard => {
-                core.clients
-                    .pubsub_mut()
-                    .subscribe(ChannelKind::Shard, name, session.id)
-            }
-            Self::Pattern => core
-                .clients
-                .pubsub_mut()
-                .subscribe_pattern(name, session.id),
+            Self::Channel => pubsub.subscribe(ChannelKind::Plain, name, session.id),
+            Self::Shard => pubsub.subscribe(ChannelKind::Shard, name, session.id),
+            Self::Pattern => pubsub.subscribe_pattern(name, session.id),
         }
     }
 
-    fn remove(self, core: &mut Core, session: &mut Session, name: &[u8]) {
+    fn remove(self, pubsub: &mut PubSub, session: &mut Session, name: &[u8]) {
         self.names(session).swap_remove(name);
         match self {
-            Self::Channel => {
-                core.clients
-                    .pubsub_mut()
-                    .unsubscribe(ChannelKind::Plain, name, session.id)
-            }
-            Self::Shard => {
-                core.clients
-                    .pubsub_mut()
-                    .unsubscribe(ChannelKind::Shard, name, session.id)
-            }
-            Self::Pattern => core
-                .clients
-                .pubsub_mut()
-                .unsubscribe_pattern(name, session.id),
+            Self::Channel => pubsub.unsubscribe(ChannelKind::Plain, name, session.id),
+            Self::Shard => pubsub.unsubscribe(ChannelKind::Shard, name, session.id),
+            Self::Pattern => pubsub.unsubscribe_pattern(name, session.id),
         }
     }
 
@@ -292,20 +270,20 @@ impl Topic {
         reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
-    fn subscribe(self, core: &mut Core, session: &mut Session, args: &mut Args<'_>) {
+    fn subscribe(self, pubsub: &mut PubSub, session: &mut Session, args: &mut Args<'_>) {
         for &name in args.take_rest() {
-            self.add(core, session, name);
+            self.add(pubsub, session, name);
             self.confirm(session, self.reply_kinds().0, Some(name));
         }
     }
 
-    fn unsubscribe(self, core: &mut Core, session: &mut Session, args: &mut Args<'_>) {
+    fn unsubscribe(self, pubsub: &mut PubSub, session: &mut Session, args: &mut Args<'_>) {
         let names: Vec<Box<[u8]>> = match args.take_rest() {
             [] => self.names(session).iter().cloned().collect(),
             named => named.iter().map(|&name| name.into()).collect(),
         };
         for name in &names {
-            self.remove(core, session, name);
+            self.remove(pubsub, session, name);
             self.confirm(session, self.reply_kinds().1, Some(name));
         }
         if names.is_empty() {
@@ -319,7 +297,7 @@ fn subscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    Topic::Channel.subscribe(core, session, args);
+    Topic::Channel.subscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -328,7 +306,7 @@ fn psubscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    Topic::Pattern.subscribe(core, session, args);
+    Topic::Pattern.subscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -341,7 +319,7 @@ fn ssubscribe(
     if !session.may_block {
         return Err(CommandError::ShardChannelInTransaction);
     }
-    Topic::Shard.subscribe(core, session, args);
+    Topic::Shard.subscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -350,7 +328,7 @@ fn unsubscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    Topic::Channel.unsubscribe(core, session, args);
+    Topic::Channel.unsubscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -359,7 +337,7 @@ fn punsubscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    Topic::Pattern.unsubscribe(core, session, args);
+    Topic::Pattern.unsubscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -368,7 +346,7 @@ fn sunsubscribe(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    Topic::Shard.unsubscribe(core, session, args);
+    Topic::Shard.unsubscribe(core.clients.pubsub_mut(), session, args);
     Ok(())
 }
 
@@ -408,7 +386,7 @@ fn spublish(
 }
 
 fn list_channels(
-    core: &Core,
+    pubsub: &PubSub,
     session: &mut Session,
     args: &mut Args<'_>,
     kind: ChannelKind,
@@ -418,11 +396,7 @@ fn list_channels(
     }
     let wanted = args.take_rest().first().copied();
     session.out.reply.array_of(|reply| {
-        let all = core
-            .clients
-            .pubsub()
-            .channels(kind)
-            .map(|(channel, _)| channel);
+        let all = pubsub.channels(kind).map(|(channel, _)| channel);
         let matching =
             all.filter(|channel| wanted.is_none_or(|wanted| pattern::matches(wanted, channel)));
         matching.map(|channel| reply.bulk(channel)).count()
@@ -435,7 +409,7 @@ fn channels(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    list_channels(core, session, args, ChannelKind::Plain)
+    list_channels(core.clients.pubsub(), session, args, ChannelKind::Plain)
 }
 
 fn shardchannels(
@@ -443,20 +417,25 @@ fn shardchannels(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    list_channels(core, session, args, ChannelKind::Shard)
+    list_channels(core.clients.pubsub(), session, args, ChannelKind::Shard)
 }
 
-fn count_subscribers(core: &Core, session: &mut Session, args: &mut Args<'_>, kind: ChannelKind) {
+fn count_subscribers(
+    pubsub: &PubSub,
+    session: &mut Session,
+    args: &mut Args<'_>,
+    kind: ChannelKind,
+) {
     let channels = args.take_rest();
     session.out.reply.array(channels.len() * 2);
     for channel in channels {
         session.out.reply.bulk(channel);
-        write_count(session, core.clients.pubsub().subscribers(kind, channel));
+        write_count(session, pubsub.subscribers(kind, channel));
     }
 }
 
 fn numsub(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    count_subscribers(core, session, args, ChannelKind::Plain);
+    count_subscribers(core.clients.pubsub(), session, args, ChannelKind::Plain);
     Ok(())
 }
 
@@ -465,7 +444,7 @@ fn shardnumsub(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    count_subscribers(core, session, args, ChannelKind::Shard);
+    count_subscribers(core.clients.pubsub(), session, args, ChannelKind::Shard);
     Ok(())
 }
 

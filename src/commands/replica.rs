@@ -4,7 +4,7 @@
 use holdfast_config::nodes::parse_primary;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
-use holdfast_engine::{Args, CommandError, number};
+use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
@@ -123,7 +123,7 @@ fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand) {
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     match session.replica {
         Some(_) => {}
-        None if session.syncs_functions_only => send_functions(core, session),
+        None if session.syncs_functions_only => send_functions(core.shard.keyspace(), session),
         None => attach(core, session, SyncCommand::Sync),
     }
     Ok(())
@@ -131,20 +131,20 @@ fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), 
 
 /// Sends an RDB file without keys (`redis-cli --functions-rdb`). No replication stream can follow
 /// such a file, so the connection is closed.
-fn send_functions(core: &Core, session: &mut Session) {
-    let file = functions_file(core).expect("writing to memory cannot fail");
+fn send_functions(keyspace: &Keyspace, session: &mut Session) {
+    let file = functions_file(keyspace).expect("writing to memory cannot fail");
     session
         .out
         .reply
         .raw(format!("${}\r\n", file.len()).as_bytes());
     session.out.reply.raw(&file);
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    session.need = keyspace.dirty.need_of_libraries();
     session.closing = Closing::AfterReplies;
 }
 
-fn functions_file(core: &Core) -> std::io::Result<Vec<u8>> {
+fn functions_file(keyspace: &Keyspace) -> std::io::Result<Vec<u8>> {
     let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf)?;
-    for library in core.shard.keyspace().scripts.libraries() {
+    for library in keyspace.scripts.libraries() {
         writer.function(&library.code)?;
     }
     writer.finish()

@@ -7,6 +7,7 @@ use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError};
 
 use super::command;
+use crate::client::Clients;
 use crate::client::describe::redirection;
 use crate::client::session::{Session, SessionId};
 use crate::client::tracking::options::{Choice, Mode, TrackingOptions};
@@ -84,7 +85,7 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn read(core: &Core, args: &mut Args<'a>) -> Result<Self, CommandError> {
+    fn read(clients: &Clients, args: &mut Args<'a>) -> Result<Self, CommandError> {
         let mut options = Self::default();
         while !args.is_done() {
             if args.remaining() > 1 && args.accept("REDIRECT") {
@@ -92,7 +93,7 @@ impl<'a> Options<'a> {
                     return Err(CommandError::RedirectionTwice);
                 }
                 let id = SessionId(u64::try_from(args.next_i64()?).unwrap_or(0));
-                if !core.clients.sessions().contains(id) {
+                if !clients.sessions().contains(id) {
                     return Err(CommandError::RedirectionUnknown);
                 }
                 options.redirect = Some(id);
@@ -186,7 +187,7 @@ fn tracking(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let status = args.next()?;
-    let options = Options::read(core, args)?;
+    let options = Options::read(&core.clients, args)?;
     if status.eq_ignore_ascii_case(b"off") {
         tracking::end_tracking(core, session);
     } else if status.eq_ignore_ascii_case(b"on") {

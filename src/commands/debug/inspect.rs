@@ -6,50 +6,56 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::list::{ListValue, NodeBytes};
-use holdfast_engine::{CommandError, number, saved};
+use holdfast_engine::{CommandError, Keyspace, number, saved};
 use holdfast_formats::rdb::{Compression, DumpWriter};
 
 use crate::client::session::Session;
-use crate::node::core::Core;
 
 /// The overhead of a DUMP payload: the type byte, the version and the checksum.
 const PAYLOAD_FRAME_BYTES: usize = 11;
 
-fn find<'c>(core: &'c Core, session: &Session, key: &[u8]) -> Result<&'c Entry, CommandError> {
-    let key = core.shard.keyspace().key(key);
-    core.shard
-        .keyspace()
+fn find<'c>(
+    keyspace: &'c Keyspace,
+    session: &Session,
+    key: &[u8],
+) -> Result<&'c Entry, CommandError> {
+    let key = keyspace.key(key);
+    keyspace
         .peek(session.database, key)
         .ok_or(CommandError::NoSuchKey)
 }
 
 /// DEBUG DIGEST-VALUE.
-pub(super) fn digest_values(core: &Core, session: &mut Session, keys: &[&[u8]]) {
+pub(super) fn digest_values(keyspace: &Keyspace, session: &mut Session, keys: &[&[u8]]) {
     session.out.reply.array(keys.len());
     for key in keys {
-        let found = find(core, session, key);
+        let found = find(keyspace, session, key);
         let digest = found.map_or(Digest::default(), |entry| digest::of_value(entry.value()));
         session.out.reply.simple(digest.to_string());
     }
 }
 
 /// DEBUG OBJECT.
-pub(super) fn object(core: &Core, session: &mut Session, key: &[u8]) -> Result<(), CommandError> {
+pub(super) fn object(
+    keyspace: &Keyspace,
+    session: &mut Session,
+    key: &[u8],
+) -> Result<(), CommandError> {
     // Show the key as stored, even if it has expired and has not been removed yet.
-    let hashed = core.shard.keyspace().key(key);
-    let stored = core.shard.keyspace().stored(session.database, hashed);
+    let hashed = keyspace.key(key);
+    let stored = keyspace.stored(session.database, hashed);
     if stored.is_none() {
-        find(core, session, key)?;
+        find(keyspace, session, key)?;
     }
     let entry = stored.ok_or(CommandError::NoSuchKey)?;
-    core.shard.keyspace().observe_all();
+    keyspace.observe_all();
     let value = entry.value();
     let mut payload = DumpWriter::new(Compression::Lzf);
     saved::write_value(value, payload.value()).expect("writing to memory cannot fail");
     let serialized = payload.finish().len().saturating_sub(PAYLOAD_FRAME_BYTES);
-    let clock = &core.shard.keyspace().access;
+    let clock = &keyspace.access;
     // Clients must not learn memory addresses. Show the key's hash, which is just as stable.
-    let place = core.shard.keyspace().key(key).place;
+    let place = keyspace.key(key).place;
     let mut text = format!(
         "Value at:0x{:012x} refcount:1 encoding:{} serializedlength:{serialized} lru:{} lru_seconds_idle:{}",
         place.hash & 0xffff_ffff_ffff,
@@ -62,13 +68,13 @@ pub(super) fn object(core: &Core, session: &mut Session, key: &[u8]) -> Result<(
         },
     );
     if let ValueRef::List(list) = value {
-        describe_list(core, list, &mut text);
+        describe_list(keyspace, list, &mut text);
     }
     session.out.reply.simple(text);
     Ok(())
 }
 
-fn describe_list(core: &Core, list: &ListValue, text: &mut String) {
+fn describe_list(keyspace: &Keyspace, list: &ListValue, text: &mut String) {
     let (mut nodes, mut bytes) = (0_usize, 0);
     for node in list.nodes() {
         nodes += 1;
@@ -78,7 +84,7 @@ fn describe_list(core: &Core, list: &ListValue, text: &mut String) {
         };
     }
     let mean = list.len() as f64 / nodes.max(1) as f64;
-    let size_max = core.shard.keyspace().encodings.list_max_listpack_size;
+    let size_max = keyspace.encodings.list_max_listpack_size;
     write!(
         text,
         " ql_nodes:{nodes} ql_avg_node:{mean:.2} ql_listpack_max:{size_max} ql_compressed:0 ql_uncompressed_size:{bytes}"
@@ -87,8 +93,12 @@ fn describe_list(core: &Core, list: &ListValue, text: &mut String) {
 }
 
 /// DEBUG LISTPACK. Redis also prints the listpack to stdout; Holdfast only checks the encoding.
-pub(super) fn listpack(core: &Core, session: &mut Session, key: &[u8]) -> Result<(), CommandError> {
-    if find(core, session, key)?.value().encoding_name() != "listpack" {
+pub(super) fn listpack(
+    keyspace: &Keyspace,
+    session: &mut Session,
+    key: &[u8],
+) -> Result<(), CommandError> {
+    if find(keyspace, session, key)?.value().encoding_name() != "listpack" {
         return Err(CommandError::NotAListpack);
     }
     session
@@ -100,21 +110,21 @@ pub(super) fn listpack(core: &Core, session: &mut Session, key: &[u8]) -> Result
 
 /// DEBUG HTSTATS.
 pub(super) fn database_stats(
-    core: &Core,
+    keyspace: &Keyspace,
     session: &mut Session,
     number: &[u8],
 ) -> Result<(), CommandError> {
     let number = number::parse_i64(number).ok_or(CommandError::NotAnInteger)?;
     let database = u32::try_from(number)
         .ok()
-        .filter(|&number| number < core.shard.keyspace().databases_count())
+        .filter(|&number| number < keyspace.databases_count())
         .map(DatabaseIndex)
         .ok_or(CommandError::DebugDatabase)?;
-    core.shard.keyspace().observe_all();
+    keyspace.observe_all();
     let text = format!(
         "[Dictionary HT]\n{}[Expires HT]\n{}",
-        table_text(core.shard.keyspace().len(database)),
-        table_text(core.shard.keyspace().volatile_len(database))
+        table_text(keyspace.len(database)),
+        table_text(keyspace.volatile_len(database))
     );
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
@@ -122,11 +132,11 @@ pub(super) fn database_stats(
 
 /// DEBUG HTSTATS-KEY.
 pub(super) fn value_stats(
-    core: &Core,
+    keyspace: &Keyspace,
     session: &mut Session,
     key: &[u8],
 ) -> Result<(), CommandError> {
-    let value = find(core, session, key)?.value();
+    let value = find(keyspace, session, key)?.value();
     let elements = match (value.encoding_name(), value) {
         ("hashtable", ValueRef::Hash(hash)) => hash.len(),
         ("hashtable", ValueRef::Set(set)) => set.len(),

@@ -10,6 +10,7 @@ use crate::client::stats::Stats;
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Jobs;
 use crate::platform::process_info;
+use crate::shard::Shard;
 use crate::shard::loading;
 use crate::shard::replication::Phase;
 use crate::shard::snapshots::{self, Purpose};
@@ -83,40 +84,37 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("module_fork_in_progress", 0);
     text.line("module_fork_last_cow_size", 0);
     if aof_enabled {
-        log_as_aof(core, text);
+        log_as_aof(&core.shard, text);
     }
-    snapshots(core, text);
-    transfers(core, text);
+    snapshots(&core.shard, text);
+    transfers(core.transfers.jobs(), text);
     if is_loading {
-        loading(core, text);
+        loading(&core.shard, text);
     }
 }
 
 /// Reports the latest snapshot as the AOF base, and the Raft log after it as the rest of the AOF.
-fn log_as_aof(core: &Core, text: &mut Text) {
-    let saves = &core.shard.snapshots().facts;
+fn log_as_aof(shard: &Shard, text: &mut Text) {
+    let saves = &shard.snapshots().facts;
     let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
     let is_scheduled = saves.scheduled == Some(Purpose::Rewrite);
-    text.line("aof_current_size", base + log_bytes_since_snapshot(core));
+    text.line("aof_current_size", base + log_bytes_since_snapshot(shard));
     text.line("aof_base_size", base);
     text.line("aof_pending_rewrite", u8::from(is_scheduled));
-    text.line(
-        "aof_buffer_length",
-        core.shard.replication().uncommitted_bytes(),
-    );
+    text.line("aof_buffer_length", shard.replication().uncommitted_bytes());
     text.line("aof_pending_bio_fsync", 0);
     text.line("aof_delayed_fsync", 0);
 }
 
-fn log_bytes_since_snapshot(core: &Core) -> u64 {
-    let saved = core.shard.snapshots().facts.log_bytes_saved;
-    snapshots::log_written_bytes(&core.shard).saturating_sub(saved)
+fn log_bytes_since_snapshot(shard: &Shard) -> u64 {
+    let saved = shard.snapshots().facts.log_bytes_saved;
+    snapshots::log_written_bytes(shard).saturating_sub(saved)
 }
 
 /// Holdfast's own fields on snapshots and the Raft log.
-fn snapshots(core: &Core, text: &mut Text) {
-    let saves = &core.shard.snapshots().facts;
-    let log = core.shard.raft().status();
+fn snapshots(shard: &Shard, text: &mut Text) {
+    let saves = &shard.snapshots().facts;
+    let log = shard.raft().status();
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let error = saves.last_error.as_deref().unwrap_or_default();
     text.line("snapshot_last_index", index(log.snapshot_index));
@@ -152,7 +150,7 @@ fn snapshots(core: &Core, text: &mut Text) {
     text.line("log_purged_index", index(log.purged_index));
     text.line("log_last_index", index(log.last_log_index));
     text.line("log_disk_bytes", log.wal.disk_bytes);
-    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(core));
+    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(shard));
     let Some(archive) = log.wal.archive else {
         return;
     };
@@ -165,16 +163,15 @@ fn snapshots(core: &Core, text: &mut Text) {
 }
 
 /// The status of HOLDFAST EXPORT and HOLDFAST IMPORT.
-fn transfers(core: &Core, text: &mut Text) {
-    let transfers = core.transfers.jobs();
-    let underway = transfers.underway.as_ref();
+fn transfers(jobs: &Jobs, text: &mut Text) {
+    let underway = jobs.underway.as_ref();
     let path = underway.map_or_else(String::new, |(job, _)| job.path().display().to_string());
     let seconds = underway.map_or(-1, |(_, since)| i128::from(since.elapsed().as_secs()));
     text.line("transfer_in_progress", u8::from(underway.is_some()));
     text.line("transfer_path", path);
     text.line("transfer_time_sec", seconds);
-    imported(transfers, text);
-    match &transfers.last_export {
+    imported(jobs, text);
+    match &jobs.last_export {
         None => text.line("export_last_status", "none"),
         Some(Err(error)) => {
             text.line("export_last_status", "err");
@@ -193,9 +190,9 @@ fn transfers(core: &Core, text: &mut Text) {
 }
 
 /// The result of the last import.
-fn imported(transfers: &Jobs, text: &mut Text) {
-    text.line("import_items", transfers.items_count);
-    match &transfers.last_import {
+fn imported(jobs: &Jobs, text: &mut Text) {
+    text.line("import_items", jobs.items_count);
+    match &jobs.last_import {
         None => text.line("import_last_status", "none"),
         Some(Err(error)) => {
             text.line("import_last_status", "err");
@@ -213,12 +210,12 @@ fn imported(transfers: &Jobs, text: &mut Text) {
     }
 }
 
-fn loading(core: &Core, text: &mut Text) {
+fn loading(shard: &Shard, text: &mut Text) {
     let (snapshot, replay) = (
-        core.shard.loading().snapshot_read(),
-        loading::log_replayed(&core.shard),
+        shard.loading().snapshot_read(),
+        loading::log_replayed(shard),
     );
-    text.line("loading_start_time", core.shard.loading().start_seconds);
+    text.line("loading_start_time", shard.loading().start_seconds);
     text.line("loading_total_bytes", snapshot.total);
     text.line("loading_rdb_used_mem", 0);
     text.line("loading_loaded_bytes", snapshot.done);
@@ -226,7 +223,7 @@ fn loading(core: &Core, text: &mut Text) {
         "loading_loaded_perc",
         format_args!("{:.2}", snapshot.percent()),
     );
-    text.line("loading_eta_seconds", loading::eta_seconds(&core.shard));
+    text.line("loading_eta_seconds", loading::eta_seconds(shard));
     text.line("loading_log_entries", replay.done);
     text.line("loading_log_entries_total", replay.total);
 }

@@ -1,5 +1,6 @@
 //! The INFO sections `commandstats`, `errorstats`, `latencystats` and `keyspace`.
 
+use holdfast_config::Config;
 use holdfast_engine::keyspace::DatabaseIndex;
 
 use super::sections::Text;
@@ -37,16 +38,16 @@ fn write_calls(command: &Registered, text: &mut Text) {
 /// `# Latencystats`: latency percentiles of each command that has been called.
 pub(super) fn latencies(core: &Core, _: &Session, text: &mut Text) {
     for command in core.execution.registry().iter() {
-        write_percentiles(core, command, text);
+        write_percentiles(&core.config, command, text);
         for subcommand in &command.subcommands {
-            write_percentiles(core, subcommand, text);
+            write_percentiles(&core.config, subcommand, text);
         }
     }
 }
 
-fn write_percentiles(core: &Core, command: &Registered, text: &mut Text) {
+fn write_percentiles(config: &Config, command: &Registered, text: &mut Text) {
     let durations = &command.calls.durations;
-    let percentiles = &core.config.latency_percentiles;
+    let percentiles = &config.latency_percentiles;
     if durations.count() == 0 || percentiles.is_empty() {
         return;
     }
@@ -70,15 +71,16 @@ pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
 /// `# Keyspace`: the non-empty databases. The section is empty while the node is stepping down,
 /// because its last writes may never commit.
 pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
+    let keyspace = core.shard.keyspace();
     if core.shard.phase() == Phase::Frozen {
         return;
     }
-    for number in 0..core.shard.keyspace().databases_count() {
+    for number in 0..keyspace.databases_count() {
         let index = DatabaseIndex(number);
-        let keys = core.shard.keyspace().len(index);
+        let keys = keyspace.len(index);
         if keys > 0 {
-            let expires = core.shard.keyspace().volatile_len(index);
-            let mean_ms = core.shard.keyspace().mean_ttl_ms(index);
+            let expires = keyspace.volatile_len(index);
+            let mean_ms = keyspace.mean_ttl_ms(index);
             text.line(
                 &format!("db{number}"),
                 format_args!("keys={keys},expires={expires},avg_ttl={mean_ms}"),

@@ -4,6 +4,7 @@ use holdfast_lua::Kind;
 
 use super::leader_counts::LeaderCounts;
 use super::sections::{Text, human};
+use crate::client::Clients;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
@@ -61,7 +62,7 @@ const fn version() -> &'static str {
 /// `# Clients`.
 pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     let others = core.clients.sessions().iter();
-    let all = || all_sessions(core, session);
+    let all = || all_sessions(&core.clients, session);
     let deadlines = others
         .filter_map(|other| other.blocked.as_ref())
         .filter(|blocked| blocked.deadline.is_some())
@@ -85,11 +86,11 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
 }
 
 /// Iterates over all sessions. The caller's session is not in the table while its command runs.
-fn all_sessions<'c>(core: &'c Core, session: &'c Session) -> impl Iterator<Item = &'c Session> {
-    core.clients
-        .sessions()
-        .iter()
-        .chain(std::iter::once(session))
+fn all_sessions<'c>(
+    clients: &'c Clients,
+    session: &'c Session,
+) -> impl Iterator<Item = &'c Session> {
+    clients.sessions().iter().chain(std::iter::once(session))
 }
 
 /// `# Memory`.
@@ -99,7 +100,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.shard);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let resident = process_info::resident_bytes();
-    let buffers: usize = all_sessions(core, session)
+    let buffers: usize = all_sessions(&core.clients, session)
         .filter(|one| one.replica.is_none())
         .map(|one| one.out.len() + one.input_bytes)
         .sum();
