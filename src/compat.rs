@@ -1,6 +1,8 @@
 //! The paths under which release 0.1.0 exported its items. They keep working, hidden from the
 //! documentation. Code in this repository uses the current paths.
 
+mod methods;
+
 pub use holdfast_net::{self as net, tls};
 
 pub use crate::platform::version::REDIS_VERSION;
@@ -165,7 +167,8 @@ pub mod snapshot {
 
     pub mod files {
         pub use crate::storage::snapshot::files::{
-            Generation, adopt, list, place_of, remove_temporaries, restore_first_name,
+            Generation, adopt, list, position_of as place_of, remove_temporaries,
+            restore_from_dump as restore_first_name,
         };
     }
 
@@ -174,7 +177,7 @@ pub mod snapshot {
     }
 
     pub mod reading {
-        pub use crate::storage::snapshot::reader::{LoadProgress, Occasion, load};
+        pub use crate::storage::snapshot::reader::{LoadProgress, ReadMode as Occasion, load};
     }
 
     pub mod reload {

@@ -11,7 +11,7 @@ use crate::client::session::Session;
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::topology;
-use crate::shard::cluster::is_heard;
+use crate::shard::cluster::is_responsive;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
@@ -226,7 +226,7 @@ fn replicas(
     session.out.reply.array(nodes.len());
     for (id, address) in nodes {
         let peer = status.peers.iter().find(|peer| peer.id == id);
-        let is_down = peer.is_some_and(|peer| !is_heard(peer));
+        let is_down = peer.is_some_and(|peer| !is_responsive(peer));
         let flags = if is_down {
             "slave,s_down,disconnected"
         } else {
@@ -288,7 +288,7 @@ fn check_quorum(
     }
     // Only the leader knows which peers are unreachable.
     let peers = core.shard.raft().status().peers;
-    let silent_count = peers.iter().filter(|peer| !is_heard(peer)).count();
+    let silent_count = peers.iter().filter(|peer| !is_responsive(peer)).count();
     let nodes = (topology::other_members(core, port_kind).len() + 1).saturating_sub(silent_count);
     session.out.reply.simple(format!(
         "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"

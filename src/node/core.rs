@@ -92,7 +92,7 @@ impl Core {
         let replication = self.shard.replication();
         replication.may_serve()
             && !replication.is_full()
-            && !replication.others_lack_room()
+            && !replication.is_quorum_out_of_space()
             && !self.transfers.is_loading_import()
             && !self.is_receiving_data()
             && !self.is_quiesced()

@@ -102,7 +102,7 @@ pub(crate) fn leader_address(core: &Core, told: Port) -> Option<Address> {
     if core.shard.phase() == Phase::Leading {
         return Some(own_address(core, told));
     }
-    let (_, node) = core.shard.replication().leader_now()?;
+    let (_, node) = core.shard.replication().live_leader()?;
     Some(Address::parse(&node.client_address, told))
 }
 
@@ -217,7 +217,7 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
         Err(TOO_FEW_REPLICAS)
     } else if let Some(shortage) = core.shard.replication().log_shortage() {
         Err(write_refusal(shortage))
-    } else if core.shard.replication().others_lack_room() {
+    } else if core.shard.replication().is_quorum_out_of_space() {
         Err(OTHER_DISKS_FULL)
     } else {
         Ok(())

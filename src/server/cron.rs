@@ -27,7 +27,7 @@ pub(super) async fn run(shared: Shared) {
 }
 
 fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
-    core.shard.clock_mut().reconsider();
+    core.shard.clock_mut().resync_if_confirmed();
     core.tick();
     core.process.stats_mut().sample_rates();
     core.shard.replication_mut().propose_again();

@@ -143,7 +143,7 @@ impl ServerError {
     /// A snapshot did not load. The number of a database may be what is damaged in it.
     fn of_snapshot(path: PathBuf, source: InstallError) -> Self {
         match source {
-            InstallError::Database(number) => match reader::check(&path, reader::Occasion::Start) {
+            InstallError::Database(number) => match reader::check(&path, reader::ReadMode::Start) {
                 Ok(()) => Self::TooFewDatabases(number),
                 Err(source) => Self::Snapshot { path, source },
             },
@@ -174,7 +174,7 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
         source,
     };
     files::remove_temporaries(&config.dir).map_err(failed)?;
-    files::restore_first_name(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
+    files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
     let start = |beginning: Beginning| run_from(&config, identity, peers, umasks, beginning);
     let result = start(Beginning::with(generations.first(), Loss::Nothing));
@@ -255,7 +255,7 @@ fn run_from(
     options.clients = Some(clients);
     let segment_bytes = options.wal.segment_bytes;
     if let Some(generation) = &generation {
-        let place = files::place_of(generation).map_err(|source| ServerError::Snapshot {
+        let place = files::position_of(generation).map_err(|source| ServerError::Snapshot {
             path: generation.path.clone(),
             source,
         })?;
@@ -280,7 +280,7 @@ fn run_from(
     let mut core = Core::new(config.clone(), shard, Execution::new(commands::FAMILIES));
     if let Some(peers) = peers {
         core.clients.sessions_mut().number_for(identity.node_id);
-        core.shard.clock_mut().compare_with(peers.clocks.clone());
+        core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
     let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.shard

@@ -66,13 +66,13 @@ pub(super) fn accept_loss(
         }
     }
     for generation in generations {
-        if let Err(source) = reader::check(&generation.path, reader::Occasion::Start) {
+        if let Err(source) = reader::check(&generation.path, reader::ReadMode::Start) {
             let path = generation.path.clone();
             last = ServerError::Snapshot { path, source };
             error!(error = %last, "the snapshot does not help");
             continue;
         }
-        files::give_up_behind(&config.dir, generation, &config.dump_file)
+        files::set_aside_newer(&config.dir, generation, &config.dump_file)
             .map_err(ServerError::Directory)?;
         match start(Beginning::with(Some(generation), Loss::All)) {
             Err(error) if error.is_damage() => last = error,

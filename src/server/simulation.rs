@@ -32,7 +32,7 @@ use crate::storage::snapshot::reader::{self, LoadProgress};
 pub use crate::shard::cluster::check_payload;
 
 /// What the nodes send to each other where the log does not reach.
-pub const SNAPSHOT_FILES: SnapshotFiles = crate::storage::snapshot::SENT_FILES;
+pub const SNAPSHOT_FILES: SnapshotFiles = crate::storage::snapshot::TRANSFER_FILES;
 
 /// A batch, as the log holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub fn newest_snapshot(dir: &Path) -> Result<Option<SnapshotPosition>, String> {
     let Some(generation) = found.first() else {
         return Ok(None);
     };
-    let place = files::place_of(generation).map_err(|error| error.to_string())?;
+    let place = files::position_of(generation).map_err(|error| error.to_string())?;
     Ok(Some(place.position))
 }
 
@@ -173,7 +173,7 @@ impl Node {
         let owner = self.replication.owner();
         let loaded = reader::load(
             path,
-            reader::Occasion::Start,
+            reader::ReadMode::Start,
             &encodings,
             owner,
             &progress,
@@ -184,7 +184,7 @@ impl Node {
             return Err(format!("{} is of another entry", path.display()));
         }
         self.keyspace.install(replacement);
-        self.replication.start_from(&place);
+        self.replication.resume_from(&place);
         self.keyspace.set_now_ms(place.log_time_ms);
         self.snapshots.loaded(generation, place.log_id);
         Ok(())
@@ -259,7 +259,7 @@ impl Node {
         }
         let learned = self
             .replication
-            .learn(event, &mut self.keyspace, &self.table);
+            .apply_event(event, &mut self.keyspace, &self.table);
         let change = learned.map_err(|error| error.to_string())?;
         self.act_on(change);
         Ok(())
@@ -279,7 +279,7 @@ impl Node {
     /// What follows once all that Raft had to say was taken in.
     pub fn learned(&mut self) {
         self.release();
-        self.replication.close(&mut self.keyspace);
+        self.replication.seal(&mut self.keyspace);
         self.begin_save_if_due();
     }
 
@@ -322,7 +322,7 @@ impl Node {
 
     /// What happens ten times a second without a command.
     pub fn look_after(&mut self) {
-        let change = self.replication.watch_lease(&self.keyspace);
+        let change = self.replication.check_lease(&self.keyspace);
         self.act_on(change);
         self.replication.propose_again();
         self.release();
@@ -330,7 +330,7 @@ impl Node {
 
     /// Lets all nodes compare a part of their keys.
     pub fn compare(&mut self) {
-        let executed = self.replication.executed(&self.keyspace);
+        let executed = self.replication.executed_seq(&self.keyspace);
         if !self.may_serve()
             || executed == self.compared.0
             || !self.replication.effects.is_empty()
@@ -382,7 +382,7 @@ impl Node {
     /// Who leads, if that is another node which was heard of late.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        self.replication.leader_now().map(|(id, _)| *id)
+        self.replication.live_leader().map(|(id, _)| *id)
     }
 
     /// What a leader answers to `RAFT INDEX`; `None` if it may not say.
@@ -434,7 +434,7 @@ impl Node {
 
     /// A turn has ended: what it filled is proposed.
     pub fn close_turn(&mut self) {
-        self.replication.close(&mut self.keyspace);
+        self.replication.seal(&mut self.keyspace);
         self.begin_save_if_due();
     }
 
@@ -479,7 +479,7 @@ impl Node {
             return;
         }
         self.is_save_requested = false;
-        let need = self.replication.executed(&self.keyspace);
+        let need = self.replication.executed_seq(&self.keyspace);
         let term = self.replication.term();
         self.saving = Some(Saving::begin(&self.dir, &mut self.keyspace, need, term));
         self.place_save();
@@ -496,8 +496,10 @@ impl Node {
         if self.replication.term() != saving.term {
             return self.drop_save();
         }
-        if self.replication.committed_all(saving.need) {
-            saving.place = self.replication.place(self.keyspace.encodings.seed.0);
+        if self.replication.is_applied_through(saving.need) {
+            saving.place = self
+                .replication
+                .log_position(self.keyspace.encodings.seed.0);
             if saving.place.is_none() {
                 self.drop_save();
             }

@@ -51,12 +51,12 @@ impl LeaderClock {
     }
 
     /// From here on this clock is compared with those of other nodes.
-    pub fn compare_with(&mut self, others: PeerClocks) {
+    pub fn set_peer_clocks(&mut self, others: PeerClocks) {
         self.others = Some(others);
     }
 
     /// Goes on from `floor_ms`, the newest time in the log, if it is behind that.
-    pub fn rise_to(&mut self, floor_ms: i64) {
+    pub fn advance_to(&mut self, floor_ms: i64) {
         let now = Instant::now();
         self.anchor_us = self.us_at(now).max(floor_ms.saturating_mul(US_PER_MS));
         self.anchor = now;
@@ -80,7 +80,7 @@ impl LeaderClock {
     }
 
     /// Believes the wall clock once another node agrees with it. To be called about every second.
-    pub(crate) fn reconsider(&mut self) {
+    pub(crate) fn resync_if_confirmed(&mut self) {
         if !self.is_doubted {
             return;
         }
@@ -147,7 +147,7 @@ pub(crate) struct ClockTooFarAhead;
 /// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
 pub(crate) fn start_term(shard: &mut Shard, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
     let log_time_ms = shard.replication.log_time_ms();
-    shard.clock.rise_to(log_time_ms);
+    shard.clock.advance_to(log_time_ms);
     let is_single_node = !shard.has_other_members();
     let plausible = if is_single_node || ahead_max == Duration::MAX {
         ahead_max
@@ -222,7 +222,7 @@ mod tests {
     fn the_log_is_never_behind() {
         let far = wall_ms() + 1_000_000;
         let mut clock = LeaderClock::start();
-        clock.rise_to(far);
+        clock.advance_to(far);
         assert!(clock.now_ms() >= far);
     }
 
@@ -236,15 +236,15 @@ mod tests {
         assert_eq!(ahead.map(|ahead| ahead.as_secs() / 60), Some(60));
 
         let others = PeerClocks::new(wall_ms);
-        clock.compare_with(others.clone());
+        clock.set_peer_clocks(others.clone());
         assert!(clock.unconfirmed(log_time_ms, AGREEMENT).is_some());
         assert_eq!(clock.unconfirmed(wall_ms() - 1000, AGREEMENT), None);
         clock.hold_at(log_time_ms);
         others.heard(2, log_time_ms);
-        clock.reconsider();
+        clock.resync_if_confirmed();
         assert!(clock.now_ms() < log_time_ms + 60_000, "nobody agrees");
         others.heard(3, wall_ms() + 1000);
-        clock.reconsider();
+        clock.resync_if_confirmed();
         assert!(clock.now_ms() >= wall_ms() - 10);
         assert_eq!(clock.unconfirmed(log_time_ms, AGREEMENT), None);
     }
@@ -254,7 +254,7 @@ mod tests {
         let mut clock = LeaderClock::start();
         clock.anchor_us -= 3_600_000_000; // the wall clock is an hour ahead of where it was
         let before = clock.now_ms();
-        clock.rise_to(before - 5);
+        clock.advance_to(before - 5);
         let gained = clock.now_ms() - before;
         assert!((0..60_000).contains(&gained), "{gained} ms at once");
     }

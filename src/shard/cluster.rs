@@ -136,7 +136,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         seed: identity.hash_seed,
         dir: config.dir.clone(),
         check_payload,
-        snapshots: snapshot::SENT_FILES,
+        snapshots: snapshot::TRANSFER_FILES,
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
@@ -217,7 +217,7 @@ fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
 }
 
 /// Whether a member has answered its leader of late.
-pub(crate) fn is_heard(peer: &PeerStatus) -> bool {
+pub(crate) fn is_responsive(peer: &PeerStatus) -> bool {
     peer.silence
         .is_some_and(|silence| silence < crate::client::forwarding::LEADER_WAIT_MAX)
 }
@@ -227,7 +227,7 @@ pub(crate) fn healthy_voters(status: &Status) -> impl Iterator<Item = &PeerStatu
     status
         .peers
         .iter()
-        .filter(|peer| is_heard(peer) && !peer.is_full && status.voters.contains(&peer.id))
+        .filter(|peer| is_responsive(peer) && !peer.is_full && status.voters.contains(&peer.id))
 }
 
 #[cfg(test)]

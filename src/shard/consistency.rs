@@ -33,7 +33,7 @@ impl Default for ConsistencyCheck {
 /// Adds the next digest to the open batch if one is due. Returns whether it did.
 pub(crate) fn log_digest_if_due(shard: &mut Shard) -> bool {
     let check = &mut shard.consistency;
-    let is_unchanged = shard.replication.executed(&shard.keyspace) == check.batch;
+    let is_unchanged = shard.replication.executed_seq(&shard.keyspace) == check.batch;
     let effects = &mut shard.replication.effects;
     if check.at.elapsed() < INTERVAL || is_unchanged || !effects.is_empty() {
         return false;

@@ -136,7 +136,7 @@ pub(crate) fn end_time_slice(
 
 /// Seals the open batch before the event-loop iteration ends.
 pub(crate) fn seal_early(shard: &mut Shard) {
-    shard.replication.close_early(&mut shard.keyspace);
+    shard.replication.seal_early(&mut shard.keyspace);
 }
 
 /// Chooses how to wait for the batch that was just sealed. `commands_total` counts every command
@@ -166,7 +166,7 @@ pub(crate) fn are_few(waiters_count: usize) -> bool {
 
 /// Whether to busy-poll for the next commit.
 pub(crate) fn should_busy_poll(shard: &mut Shard) -> bool {
-    shard.replication.decides_alone() && shard.group_commit.busy_poll.is_due()
+    shard.replication.commits_locally() && shard.group_commit.busy_poll.is_due()
 }
 
 /// Whether the open batch should wait for the rest of its group of writers. Single nodes only:
@@ -174,7 +174,7 @@ pub(crate) fn should_busy_poll(shard: &mut Shard) -> bool {
 pub(crate) fn awaits_writers(shard: &Shard) -> bool {
     let group_commit = &shard.group_commit;
     let batch = shard.keyspace.dirty.filling();
-    shard.replication.decides_alone()
+    shard.replication.commits_locally()
         && group_commit.is_double_buffering()
         && !group_commit.double_buffer.is_filled(batch)
 }

@@ -181,7 +181,7 @@ fn disk_problem(replication: &Replication, sync_max: Duration) -> Option<&'stati
     if healthy_voters(&status).count() <= status.voters.len() / 2 {
         return None;
     }
-    if replication.lacks_room() {
+    if replication.is_log_full() {
         return Some("the log cannot grow");
     }
     let hangs = !sync_max.is_zero() && status.wal.sync_running > sync_max;

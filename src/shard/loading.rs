@@ -168,7 +168,7 @@ pub(crate) fn install(
     generation: Generation,
 ) {
     shard.keyspace.install(data);
-    shard.replication.start_from(position);
+    shard.replication.resume_from(position);
     shard.keyspace.set_now_ms(position.log_time_ms);
     shard.snapshots.loaded(generation, position.log_id);
     let loading = &mut shard.loading;

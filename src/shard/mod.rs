@@ -127,7 +127,7 @@ impl Shard {
 
     /// Seals the open batch and proposes it to Raft, unless too many batches are in flight.
     pub(crate) fn seal_batch(&mut self) {
-        self.replication.close(&mut self.keyspace);
+        self.replication.seal(&mut self.keyspace);
     }
 
     /// Applies one Raft event.
@@ -136,12 +136,12 @@ impl Shard {
     /// The log has failed or this node has diverged from it: the process must exit.
     pub(crate) fn apply(&mut self, event: Event) -> Result<Option<Change>, ReplicationError> {
         self.replication
-            .learn(event, &mut self.keyspace, &self.replay_table)
+            .apply_event(event, &mut self.keyspace, &self.replay_table)
     }
 
     /// Fences a leader whose lease has expired, and resumes it when the lease is renewed.
     pub(crate) fn check_lease(&mut self) -> Option<Change> {
-        self.replication.watch_lease(&self.keyspace)
+        self.replication.check_lease(&self.keyspace)
     }
 
     /// Rolls back the open batch, which an interrupted script has left incomplete.

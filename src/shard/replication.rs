@@ -1,8 +1,8 @@
 //! The one write path: effects of a turn become a batch, batches become log entries, and what the
 //! log commits decides which replies may leave. DESIGN.md section 2; RULES.md 1-8.
 //!
-//! The dispatcher executes commands into `effects`; the turn's closer calls [`Replication::close`];
-//! the core hands every event of Raft to [`Replication::learn`] and acts on the [`Change`]s.
+//! The dispatcher executes commands into `effects`; the turn's closer calls [`Replication::seal`];
+//! the core hands every event of Raft to [`Replication::apply_event`] and acts on the [`Change`]s.
 //! What always holds: the keyspace is the committed prefix plus `queue` plus `effects`; the queue
 //! is in the order of the log and has no gap.
 //!
@@ -212,11 +212,11 @@ impl Replication {
     }
 
     /// Whether this node leads and its log cannot grow beyond the reserve. Clients' writes are then refused.
-    pub fn lacks_room(&self) -> bool {
+    pub fn is_log_full(&self) -> bool {
         self.log_shortage().is_some()
     }
 
-    /// Why the log cannot grow, if this node [lacks room](Self::lacks_room).
+    /// Why the log cannot grow, if this node [lacks room](Self::is_log_full).
     pub(crate) fn log_shortage(&self) -> Option<Shortage> {
         self.raft
             .log_shortage()
@@ -224,12 +224,12 @@ impl Replication {
     }
 
     /// Whether this node leads, and each majority has another one whose disk is so.
-    pub(crate) fn others_lack_room(&self) -> bool {
+    pub(crate) fn is_quorum_out_of_space(&self) -> bool {
         self.phase == Phase::Leading && self.raft.are_other_disks_full()
     }
 
     /// The node that leads and where it is, if that is another one, known, and heard of late.
-    pub fn leader_now(&self) -> Option<&(u64, Node)> {
+    pub fn live_leader(&self) -> Option<&(u64, Node)> {
         self.leader.present(&self.raft)
     }
 
@@ -347,14 +347,14 @@ impl Replication {
         match self.phase {
             Phase::Leading => true,
             Phase::Following => {
-                self.has_replayed_log() && (self.is_at_boundary() || self.leader_now().is_some())
+                self.has_replayed_log() && (self.is_at_boundary() || self.live_leader().is_some())
             }
             Phase::Loading | Phase::Frozen => false,
         }
     }
 
     /// The last batch that the keyspace contains, at a boundary.
-    pub fn executed(&self, keyspace: &Keyspace) -> u64 {
+    pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
         if self.queue.is_empty() {
             self.committed_seq
         } else {
@@ -364,12 +364,12 @@ impl Replication {
 
     /// Whether the keyspace holds nothing that could still be undone.
     pub fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
-        self.effects.is_empty() && self.executed(keyspace) <= self.committed()
+        self.effects.is_empty() && self.executed_seq(keyspace) <= self.committed()
     }
 
     /// Whether all batches up to `need` have come back from the log, so that their places in it are known. Whoever asks waits for
     /// that: those that are decided are on their way.
-    pub fn committed_all(&self, need: u64) -> bool {
+    pub fn is_applied_through(&self, need: u64) -> bool {
         let is_back = self.committed_seq >= need;
         if !is_back && self.decided_seq >= need {
             self.raft.hurry();
@@ -378,7 +378,7 @@ impl Replication {
     }
 
     /// Where the last committed batch stands in the log.
-    pub(crate) fn place(&self, hash_seed: u64) -> Option<LogPosition> {
+    pub(crate) fn log_position(&self, hash_seed: u64) -> Option<LogPosition> {
         Some(LogPosition {
             log_id: self.owner.name(),
             position: self.raft.snapshot_position(self.applied_index?)?,
@@ -389,7 +389,7 @@ impl Replication {
     }
 
     /// The keyspace holds what a snapshot held: the log goes on from there.
-    pub(crate) fn start_from(&mut self, place: &LogPosition) {
+    pub(crate) fn resume_from(&mut self, place: &LogPosition) {
         self.lineage = Lineage::from(place.batch);
         self.tip = place.batch;
         self.log_time_ms = self.log_time_ms.max(place.log_time_ms);
@@ -414,7 +414,7 @@ impl Replication {
     }
 
     /// Whether batches are decided by this node's own log, going by the last ones.
-    pub(crate) const fn decides_alone(&self) -> bool {
+    pub(crate) const fn commits_locally(&self) -> bool {
         self.decided_seq > 0 && self.decided_seq >= self.committed_seq
     }
 
@@ -457,7 +457,7 @@ impl Replication {
     ///
     /// # Errors
     /// The process must stop: it can neither serve nor follow.
-    pub fn learn(
+    pub fn apply_event(
         &mut self,
         event: Event,
         keyspace: &mut Keyspace,

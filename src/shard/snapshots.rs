@@ -337,7 +337,7 @@ fn on_failure(shard: &mut Shard, dir: &Path, error: &SaveError) {
     stats.last_error = Some(error.to_string());
     stats.failed_in_a_row_count += 1;
     error!(%error, "ALARM: the snapshot failed; the log is not purged");
-    if error.is_for_space() {
+    if error.is_disk_full() {
         shard.raft().snapshot_lacked_space();
         disk_space::keep_newest_only(shard, dir);
     }

@@ -61,7 +61,7 @@ pub(crate) fn take_finished(
     let now = Instant::now();
     let mut finished = Vec::new();
     shard.sync_waits.waits.retain_mut(|wait| {
-        if wait.index.is_none() && replication.committed_all(wait.required_seq) {
+        if wait.index.is_none() && replication.is_applied_through(wait.required_seq) {
             wait.index = replication.applied_index();
         }
         let count = wait

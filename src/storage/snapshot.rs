@@ -40,9 +40,9 @@ use tracing::debug;
 use aux_fields::AuxFields;
 
 /// What nodes send to each other where the log does not reach.
-pub(crate) const SENT_FILES: SnapshotFiles = SnapshotFiles {
+pub(crate) const TRANSFER_FILES: SnapshotFiles = SnapshotFiles {
     path: files::path_of,
-    check: |path| reader::check(path, reader::Occasion::Transfer).map_err(io::Error::other),
+    check: |path| reader::check(path, reader::ReadMode::Transfer).map_err(io::Error::other),
     check_place: |path, cluster, at| {
         files::check_place(path, cluster, at).map_err(io::Error::other)
     },
@@ -91,7 +91,7 @@ pub enum InstallError {
     },
     /// A block mark does not say what is before it.
     #[error("the block mark at byte {at} does not say what is before it")]
-    Marker {
+    Mark {
         /// Where it begins.
         at: u64,
     },

@@ -104,7 +104,7 @@ pub(crate) async fn run(shared: Shared) {
 async fn carry_out(shared: Shared, order: MigrationRequest) {
     let (id, originals) = (order.id, order.originals);
     until(&shared, |core| {
-        core.shard.replication().committed_all(order.need)
+        core.shard.replication().is_applied_through(order.need)
             || core.transfers.migrations().is_void(id)
     })
     .await;

@@ -20,7 +20,7 @@ pub(crate) fn queue(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    if command.has(Flags::LOCAL) || core.shard.replication().leader_now().is_none() {
+    if command.has(Flags::LOCAL) || core.shard.replication().live_leader().is_none() {
         return None;
     }
     if let Some(flow) = reach(core, session) {
@@ -55,7 +55,7 @@ pub(crate) fn select(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let (leader, _) = core.shard.replication().leader_now()?;
+    let (leader, _) = core.shard.replication().live_leader()?;
     let upstream = session.upstream.get_or_insert_default();
     if upstream.is_linked()
         || upstream.pause_before(*leader).is_some()

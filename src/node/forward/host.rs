@@ -17,7 +17,7 @@ impl Host for Core {
 
     fn leader(&self) -> KnownLeader {
         let replication = self.shard.replication();
-        match replication.leader_now() {
+        match replication.live_leader() {
             Some((id, _)) => KnownLeader::Other(*id),
             None if replication.phase() == Phase::Leading => KnownLeader::ThisNode,
             None => KnownLeader::NoneFor(replication.leaderless_for()),

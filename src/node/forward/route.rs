@@ -100,7 +100,7 @@ fn read_here_or_pass(
         (Reads::Stale, Run::Engine(Handler::Read(_)))
             if !core.shard.replication().has_replayed_log() =>
         {
-            let refusal = match core.shard.replication().leader_now() {
+            let refusal = match core.shard.replication().live_leader() {
                 Some(_) => Refusal::Loading,
                 None => Refusal::NoLeader,
             };
@@ -189,7 +189,7 @@ fn is_about_leader(
         }
         // Without a leader there is still what runs here. A pause is one of the data: nobody changes them meanwhile.
         _ if command.has(Flags::PREFERS_LEADER) => {
-            return core.shard.replication().leader_now().is_some();
+            return core.shard.replication().live_leader().is_some();
         }
         // These change the data, which only a leader may do.
         "debug" => {
@@ -218,7 +218,7 @@ fn concerns_leader(core: &Core, session: &Session) -> bool {
     let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
     let is_about_here =
         !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
-            || transaction.is_broken && core.shard.replication().leader_now().is_none();
+            || transaction.is_broken && core.shard.replication().live_leader().is_none();
     !is_about_here && !core.shard.watches().has_failed(session.id)
 }
 

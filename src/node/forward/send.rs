@@ -54,7 +54,7 @@ pub(crate) fn reach_with(core: &mut Core, session: &Session, upstream: &mut Upst
     if upstream.is_linked() {
         return Reached::Yes;
     }
-    let leader = core.shard.replication().leader_now().map(|(id, _)| *id);
+    let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
     let pause = leader.and_then(|leader| upstream.pause_before(leader));
     if let Some(leader) = leader
         && pause.is_none()

@@ -95,7 +95,7 @@ async fn linger(shared: &Shared) {
 fn growable_batch_bytes(core: &Core) -> Option<usize> {
     let replication = core.shard.replication();
     let may_grow = core.clients.commit_waiters_count() < core.clients.sessions().len();
-    (may_grow && replication.may_close()).then(|| replication.effects.bytes())
+    (may_grow && replication.may_seal()).then(|| replication.effects.bytes())
 }
 
 /// Waits until Raft has events, following the idle strategy of each sealed batch.

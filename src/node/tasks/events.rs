@@ -114,7 +114,7 @@ fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationE
 }
 
 fn on_leader_known(core: &mut Core) {
-    if core.shard.replication().leader_now().is_some() {
+    if core.shard.replication().live_leader().is_some() {
         // CLIENT PAUSE does not outlive the leadership in which it was issued.
         pause::end(core);
     }

@@ -116,7 +116,7 @@ fn must_evict(core: &Core) -> bool {
         // A copy has the keys that its primary has.
         && !core.has_primary()
         // The DELs would use up the log's reserve, and writes are refused anyway.
-        && !core.shard.replication().lacks_room()
+        && !core.shard.replication().is_log_full()
 }
 
 #[inline]

@@ -174,7 +174,7 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
         }
     };
     // On a full disk the DELs take from the log's reserve: a slice a tick is enough of that.
-    core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().lacks_room();
+    core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().is_log_full();
     blocking::serve_touched_keys(core);
     let took = began.elapsed();
     core.process.stats_mut().expiry_took += took;

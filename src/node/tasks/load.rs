@@ -18,11 +18,11 @@ use crate::shard::loading;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::position::LogPosition;
-use crate::storage::snapshot::reader::{self, Occasion};
+use crate::storage::snapshot::reader::{self, ReadMode};
 
 /// Loads this node's own snapshot. Returns whether startup can continue.
 pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool {
-    let loaded = read(shared, generation.path.clone(), Occasion::Start).await;
+    let loaded = read(shared, generation.path.clone(), ReadMode::Start).await;
     let core = &mut *shared.borrow_mut();
     match loaded {
         Ok((data, position)) => {
@@ -44,7 +44,7 @@ pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool 
 pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, ticket: InstallTicket) {
     loading::restart(&mut shared.borrow_mut().shard);
     completion::propagate(&mut shared.borrow_mut());
-    let loaded = read(shared, path.clone(), Occasion::Transfer).await;
+    let loaded = read(shared, path.clone(), ReadMode::Transfer).await;
     let core = &mut *shared.borrow_mut();
     let adopted = loaded.and_then(|(data, position)| {
         if position.position.index != index {
@@ -73,7 +73,7 @@ pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, tick
 async fn read(
     shared: &Shared,
     path: PathBuf,
-    occasion: Occasion,
+    occasion: ReadMode,
 ) -> Result<(Replacement, LogPosition), InstallError> {
     let (sender, receiver) = oneshot::channel();
     {

@@ -184,7 +184,7 @@ pub(crate) fn shut_down_if_isolated(core: &mut Core) {
         Phase::Frozen => true,
         Phase::Following => {
             snapshots.is_requested()
-                && replication.leader_now().is_none()
+                && replication.live_leader().is_none()
                 && !replication.is_at_boundary()
         }
         Phase::Leading | Phase::Loading => false,

@@ -22,16 +22,16 @@ impl Replication {
     }
 
     /// Lets it be closed again.
-    pub(crate) const fn let_close(&mut self) {
+    pub(crate) const fn allow_seal(&mut self) {
         self.is_held_open = false;
     }
 
     /// Whether there is something to propose, and it can be now.
-    pub(crate) fn may_close(&self) -> bool {
-        self.may_close_within(self.in_flight_max())
+    pub(crate) fn may_seal(&self) -> bool {
+        self.may_seal_within(self.in_flight_max())
     }
 
-    fn may_close_within(&self, in_flight_max: usize) -> bool {
+    fn may_seal_within(&self, in_flight_max: usize) -> bool {
         !self.effects.is_empty()
             && !self.is_held_open
             && self.phase == Phase::Leading
@@ -41,16 +41,16 @@ impl Replication {
 
     /// Ends a turn: proposes what it filled, unless enough is in flight already. In that case the
     /// batch goes on filling and leaves when one of those is committed.
-    pub fn close(&mut self, keyspace: &mut Keyspace) {
-        if self.may_close() {
+    pub fn seal(&mut self, keyspace: &mut Keyspace) {
+        if self.may_seal() {
             self.propose_effects(keyspace);
         }
     }
 
     /// Proposes a batch that is worth a sync of its own before its turn ends. The one before may be durable by now, which the
     /// core hears only between turns: so on a node that is alone, too, it does not wait for that.
-    pub(crate) fn close_early(&mut self, keyspace: &mut Keyspace) {
-        if self.may_close_within(self.limits.batches_in_flight_max) {
+    pub(crate) fn seal_early(&mut self, keyspace: &mut Keyspace) {
+        if self.may_seal_within(self.limits.batches_in_flight_max) {
             self.propose_effects(keyspace);
         }
     }

@@ -14,7 +14,7 @@ const FENCE_AFTER: Duration = Duration::from_millis(240);
 
 impl Replication {
     /// Fences a leader whose lease is over, and lets it go on when it has one again. Called some times a second.
-    pub fn watch_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
+    pub fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
         if self.lease.is_valid_in(self.term) {
             self.lease_over_since = None;
             return match self.phase {

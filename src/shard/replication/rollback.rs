@@ -28,7 +28,7 @@ impl Replication {
             let progress = Arc::new(LoadProgress::default());
             match reader::load(
                 &generation.path,
-                reader::Occasion::Start,
+                reader::ReadMode::Start,
                 &encodings,
                 self.owner,
                 &progress,

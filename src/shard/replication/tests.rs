@@ -57,7 +57,7 @@ impl Node {
 
     fn learn(&mut self, event: Event) -> Option<Change> {
         self.replication
-            .learn(event, &mut self.keyspace, &self.table)
+            .apply_event(event, &mut self.keyspace, &self.table)
             .expect("the node is well")
     }
 
@@ -65,7 +65,7 @@ impl Node {
     fn propose(&mut self) -> (u64, Event) {
         let set: [&[u8]; 3] = [b"SET", b"key", b"value"];
         self.replication.effects.push(DatabaseIndex(0), &set);
-        self.replication.close(&mut self.keyspace);
+        self.replication.seal(&mut self.keyspace);
         let batch = self.replication.queue.back().expect("it is in flight");
         let payload = batch.entries.last().expect("it has a part").clone();
         (batch.id.seq, Event::Decided { payload })
@@ -81,7 +81,7 @@ fn what_is_durable_here_is_decided_before_it_is_delivered() {
     assert_eq!(node.learn(decided), Some(Change::Committed));
     assert_eq!(node.replication.committed(), second);
     assert!(
-        !node.replication.committed_all(first),
+        !node.replication.is_applied_through(first),
         "a snapshot's place is where the log has been delivered to"
     );
     // The two of them no longer count as being in flight.
@@ -90,7 +90,7 @@ fn what_is_durable_here_is_decided_before_it_is_delivered() {
     node.propose();
     let in_flight_count = node.replication.queue.len();
     assert_eq!(in_flight_count, 3, "one at a time, where the log decides");
-    node.learn_until(|replication| replication.committed_all(last));
+    node.learn_until(|replication| replication.is_applied_through(last));
     assert_eq!(node.replication.committed(), last);
 }
 
@@ -107,7 +107,7 @@ fn readers_on_other_nodes_wait_for_what_is_decided_and_not_delivered() {
     assert_eq!(node.replication.acknowledged_end(), before);
     node.learn(decided);
     assert_eq!(node.replication.acknowledged_end(), before + 1);
-    node.learn_until(|replication| replication.committed_all(batch));
+    node.learn_until(|replication| replication.is_applied_through(batch));
     assert_eq!(node.replication.acknowledged_end(), before + 1);
 }
 

@@ -133,7 +133,7 @@ pub(crate) fn start(
         writer: Some(sender),
         empty_buffers,
         progress,
-        uncommitted_seq: Some(shard.replication.executed(&shard.keyspace)),
+        uncommitted_seq: Some(shard.replication.executed_seq(&shard.keyspace)),
         term: shard.replication.term(),
         start: StartingPoint {
             changes_count: shard.keyspace.changes_count,
@@ -159,10 +159,13 @@ pub(crate) fn fix_position(shard: &mut Shard) {
     if shard.replication.term() != capture.term {
         return abort(shard);
     }
-    if !shard.replication.committed_all(seq) {
+    if !shard.replication.is_applied_through(seq) {
         return;
     }
-    let Some(position) = shard.replication.place(shard.keyspace.encodings.seed.0) else {
+    let Some(position) = shard
+        .replication
+        .log_position(shard.keyspace.encodings.seed.0)
+    else {
         return abort(shard);
     };
     capture.uncommitted_seq = None;

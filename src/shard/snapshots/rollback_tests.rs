@@ -81,10 +81,10 @@ impl Node {
             self.events.drain(&mut batch);
             for event in batch.drain(..) {
                 self.replication
-                    .learn(event, &mut self.keyspace, &self.table)
+                    .apply_event(event, &mut self.keyspace, &self.table)
                     .expect("an event of a node that is well");
             }
-            self.replication.close(&mut self.keyspace);
+            self.replication.seal(&mut self.keyspace);
         }
     }
 
@@ -111,14 +111,16 @@ impl Node {
         for number in numbers {
             self.execute(&format!("SET key:{} value-{number}", number % 50));
             self.execute(&format!("RPUSH list:{} {number}", number % 3));
-            self.replication.close(&mut self.keyspace);
+            self.replication.seal(&mut self.keyspace);
         }
         self.until(|replication| replication.uncommitted_bytes() == 0);
         digest::of_keyspace(&self.keyspace)
     }
 
     fn snapshot(&mut self) -> Published {
-        let place = self.replication.place(self.keyspace.encodings.seed.0);
+        let place = self
+            .replication
+            .log_position(self.keyspace.encodings.seed.0);
         let job = Job {
             dir: self.dir().to_owned(),
             dump_file: String::new(),
@@ -217,7 +219,7 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     node.keyspace.users.note_seeded(b"0123");
     let beside = AuxFields::of(&node.keyspace);
     let seed = node.keyspace.encodings.seed.0;
-    let place = node.replication.place(seed).expect("an entry");
+    let place = node.replication.log_position(seed).expect("an entry");
     let published = node.snapshot();
     let sum = Sum {
         keys_count: published.keys_count,
@@ -240,7 +242,7 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
 fn a_writer_that_is_left_alone_leaves_nothing_behind() {
     let mut node = Node::start();
     node.commit(0..10);
-    let place = node.replication.place(0);
+    let place = node.replication.log_position(0);
     let job = Job {
         dir: node.dir().to_owned(),
         dump_file: "dump.rdb".to_owned(),

@@ -176,7 +176,7 @@ pub(crate) fn link(dir: &Path, generation: &Generation, name: &str) -> io::Resul
 ///
 /// # Errors
 /// What the operating system says.
-pub fn restore_first_name(dir: &Path, second: &str, owner: Owner) -> io::Result<()> {
+pub fn restore_from_dump(dir: &Path, second: &str, owner: Owner) -> io::Result<()> {
     let second = dir.join(second);
     let Ok(place) = read_place(&second) else {
         return Ok(()); // no snapshot, or none at all
@@ -199,7 +199,7 @@ pub fn restore_first_name(dir: &Path, second: &str, owner: Owner) -> io::Result<
 ///
 /// # Errors
 /// What the operating system says.
-pub(crate) fn give_up_behind(dir: &Path, kept: &Generation, second: &str) -> io::Result<()> {
+pub(crate) fn set_aside_newer(dir: &Path, kept: &Generation, second: &str) -> io::Result<()> {
     let second = dir.join(second);
     let is_newer = read_place(&second).is_ok_and(|place| place.position.index > kept.index);
     let newer = list(dir)?.into_iter().filter(|one| one.index > kept.index);
@@ -292,7 +292,7 @@ fn sync_directory(dir: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// It does not begin as a snapshot, or belongs to another entry than its name says.
-pub fn place_of(generation: &Generation) -> Result<LogPosition, InstallError> {
+pub fn position_of(generation: &Generation) -> Result<LogPosition, InstallError> {
     let place = read_place(&generation.path)?;
     if place.position.index == generation.index {
         Ok(place)

@@ -57,7 +57,7 @@ impl<R: Read> Read for Watched<'_, R> {
 
 /// Why a snapshot is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Occasion {
+pub enum ReadMode {
     /// Clients wait for it.
     Start,
     /// A leader has sent it, and serves meanwhile, maybe on this machine: the reading gives way, and fills no page cache.
@@ -70,7 +70,7 @@ pub enum Occasion {
 /// It is damaged, incomplete, or of another log; `into` is of no further use then.
 pub fn load(
     path: &Path,
-    occasion: Occasion,
+    occasion: ReadMode,
     encodings: &Encodings,
     owner: Owner,
     progress: &Arc<LoadProgress>,
@@ -110,10 +110,10 @@ pub fn load(
     Ok((into, read.place))
 }
 
-fn stream_for(occasion: Occasion, file: File) -> Box<dyn Read> {
+fn stream_for(occasion: ReadMode, file: File) -> Box<dyn Read> {
     match occasion {
-        Occasion::Start => Box::new(file),
-        Occasion::Transfer => {
+        ReadMode::Start => Box::new(file),
+        ReadMode::Transfer => {
             super::give_way();
             Box::new(ReadOnce::new(file))
         }
@@ -168,7 +168,7 @@ fn located(path: &Path, error: InstallError) -> InstallError {
     let is_damage = matches!(
         error,
         InstallError::Format(_)
-            | InstallError::Marker { .. }
+            | InstallError::Mark { .. }
             | InstallError::NoChecksum
             | InstallError::Count { .. }
     );
@@ -226,7 +226,7 @@ pub(crate) fn verify(
 ///
 /// # Errors
 /// It is damaged or incomplete.
-pub(crate) fn check(path: &Path, occasion: Occasion) -> Result<(), InstallError> {
+pub(crate) fn check(path: &Path, occasion: ReadMode) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     let read = || {
@@ -351,6 +351,6 @@ impl Blocks {
             start: end,
             keys_count,
         };
-        right.then_some(()).ok_or(InstallError::Marker { at })
+        right.then_some(()).ok_or(InstallError::Mark { at })
     }
 }

@@ -121,7 +121,7 @@ pub enum SaveError {
 
 impl SaveError {
     /// Whether the disk, or what this user may have of it, is full.
-    pub(crate) fn is_for_space(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
         matches!(self, Self::Io { source, .. } if full.contains(&source.kind()))
     }

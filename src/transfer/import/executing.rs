@@ -109,7 +109,7 @@ async fn execute_all(
 /// Whether writes may be executed now.
 pub(super) fn has_room_for_items(core: &Core) -> bool {
     !core.shard.replication().is_full()
-        && !core.shard.replication().lacks_room()
+        && !core.shard.replication().is_log_full()
         && !core.is_quiesced()
         && core.process.eviction().headroom() != eviction::Headroom::Coming
 }

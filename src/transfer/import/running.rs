@@ -98,13 +98,13 @@ async fn import(shared: &Shared, wish: &ImportOptions) -> Result<Counts, ImportE
     }
     let (need, term) = {
         let core = shared.borrow();
-        let need = core.shard.replication().executed(core.shard.keyspace());
+        let need = core.shard.replication().executed_seq(core.shard.keyspace());
         // What is in the batch that is being filled comes after all that is at a boundary.
         (need + 1, core.shard.replication().term())
     };
     until(shared, |core| {
         let is_idle = core.shard.replication().uncommitted_bytes() == 0;
-        core.shard.replication().committed_all(need)
+        core.shard.replication().is_applied_through(need)
             || is_idle
             || core.shard.replication().term() != term
     })

@@ -86,7 +86,7 @@ fn run_slice(core: &mut Core) -> bool {
 }
 
 fn end_suspended(core: &mut Core, suspended: Suspended) {
-    core.shard.replication_mut().let_close();
+    core.shard.replication_mut().allow_seal();
     core.tick();
     core.execution.start_timing(Instant::now());
     let Suspended {

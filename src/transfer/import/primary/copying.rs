@@ -168,7 +168,7 @@ impl Copier<'_> {
         let mut core = self.shared.borrow_mut();
         core.transfers.primary_mut().heard_at = Some(Instant::now());
         let need = match core.shard.replication().effects.is_empty() {
-            true => core.shard.replication().executed(core.shard.keyspace()),
+            true => core.shard.replication().executed_seq(core.shard.keyspace()),
             false => core.shard.keyspace().dirty.filling(),
         };
         self.uncommitted.pop_back_if(|(batch, _)| *batch == need);
