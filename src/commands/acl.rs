@@ -197,7 +197,8 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         CommandError::AclNotSaved
     })?;
-    // Otherwise the next start would treat the file as edited and undo the changes made since this save.
+    // Otherwise the next start would treat the file as edited and undo the changes made since this
+    // save.
     acl::record_config_digest(core, &configured::digest_of_file(&text))?;
     session.out.reply.ok();
     Ok(())
