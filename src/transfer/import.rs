@@ -6,10 +6,11 @@
 //! finished says so in a file, and is not served before one was finished; what cannot be kept ends
 //! the import, it is never left out silently.
 
-mod executing;
+mod execute;
+mod files;
 mod modules;
+pub(crate) mod online;
 pub(crate) mod primary;
-pub(crate) mod running;
 mod scripts;
 pub(crate) mod source;
 
@@ -28,7 +29,7 @@ use crate::node::exec::{completion, reload};
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::snapshots::{self, Purpose};
 use crate::storage::marker::Marker;
-use executing::{Tally, read_and_execute};
+use execute::{Tally, read_and_execute};
 use source::{Commands, SourceError};
 
 /// How often the log tells how far it is.

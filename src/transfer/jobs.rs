@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::node::core::Shared;
 use crate::node::transfers::jobs::Job;
 use crate::transfer::export;
-use crate::transfer::import::running;
+use crate::transfer::import::online;
 
 /// Runs errands until the process ends.
 pub(crate) async fn run(shared: Shared) {
@@ -16,7 +16,7 @@ pub(crate) async fn run(shared: Shared) {
     while let Some(job) = receiver.recv().await {
         match job {
             Job::Export(wish) => export::run(Rc::clone(&shared), wish).await,
-            Job::Import(wish) => running::run(Rc::clone(&shared), wish).await,
+            Job::Import(wish) => online::run(Rc::clone(&shared), wish).await,
         }
         shared.borrow_mut().transfers.jobs_mut().underway = None;
     }

@@ -7,7 +7,7 @@
 //! What always holds: clients write nothing meanwhile; the primary is told only offsets that are durable here; an image takes
 //! the place of nothing but a copy, never of what this node has acknowledged to a client.
 
-mod copying;
+mod apply;
 mod link;
 mod stream;
 
@@ -43,7 +43,7 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 async fn copy_until_failure(shared: &Shared) {
-    let Err(error) = copying::copy(shared).await else {
+    let Err(error) = apply::copy(shared).await else {
         return;
     };
     let mut core = shared.borrow_mut();

@@ -7,7 +7,6 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -15,12 +14,13 @@ use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuil
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::FormatError;
-use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, Manifest, ManifestError};
+use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
 use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Record};
 use thiserror::Error;
 use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
+use super::files::files_of;
 use super::modules::{Absent, Arriving, KEY_METADATA, tell_skipped};
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Counts;
@@ -28,8 +28,6 @@ use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user}
 
 /// Items are handed over in batches of about this size.
 const BATCH_BYTES: usize = 256 << 10;
-/// A server that ends writes `dump.rdb` last, though its append-only file counts: so much later is no sign of another state.
-const DUMP_LATER_MAX: Duration = Duration::from_mins(1);
 /// What an item costs beside its bytes.
 const ITEM_BYTES: usize = size_of::<Item>();
 
@@ -233,98 +231,12 @@ fn refuse_commands(path: &Path) -> Result<(), SourceError> {
     }
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> SourceError {
+pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> SourceError {
     let path = path.to_owned();
     move |source| SourceError::Io {
         path: path.clone(),
         source,
     }
-}
-
-/// The files of a path, in the order in which they count.
-fn files_of(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
-    let files = files_that_count(path)?;
-    refuse_older_than_dump(path, &files)?;
-    Ok(files)
-}
-
-/// A server that was set to keep no append-only file any more leaves its last one behind, and writes `dump.rdb`.
-fn refuse_older_than_dump(path: &Path, files: &[PathBuf]) -> Result<(), SourceError> {
-    let dump = path.join("dump.rdb");
-    if !path.is_dir() || files.contains(&dump) || !dump.exists() {
-        return Ok(());
-    }
-    let written = |path: &PathBuf| {
-        let modified = path.metadata().and_then(|metadata| metadata.modified());
-        modified.map_err(failed(path))
-    };
-    let mut last = std::time::SystemTime::UNIX_EPOCH;
-    for file in files {
-        last = last.max(written(file)?);
-    }
-    match written(&dump)?.duration_since(last) {
-        Ok(later) if later > DUMP_LATER_MAX => Err(SourceError::TwoAges {
-            dump,
-            files: files.last().cloned().unwrap_or_default(),
-            later_seconds: later.as_secs(),
-        }),
-        _ => Ok(()),
-    }
-}
-
-fn files_that_count(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
-    if !path.metadata().map_err(failed(path))?.is_dir() {
-        return match path.extension() {
-            Some(extension) if extension == "manifest" => files_of_manifest(path),
-            _ => Ok(vec![path.to_owned()]),
-        };
-    }
-    for dir in [path.to_owned(), path.join("appendonlydir")] {
-        if let Some(manifest) = manifest_in(&dir)? {
-            return files_of_manifest(&manifest);
-        }
-    }
-    // Where both are, the append-only file is what a server would have read.
-    for name in ["appendonly.aof", "dump.rdb"] {
-        let file = path.join(name);
-        if file.exists() {
-            return Ok(vec![file]);
-        }
-    }
-    Err(SourceError::Nothing(path.to_owned()))
-}
-
-fn manifest_in(dir: &Path) -> Result<Option<PathBuf>, SourceError> {
-    if !dir.is_dir() {
-        return Ok(None);
-    }
-    for entry in dir.read_dir().map_err(failed(dir))? {
-        let path = entry.map_err(failed(dir))?.path();
-        let is_manifest = path.extension().is_some_and(|found| found == "manifest");
-        let is_temporary = path
-            .file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"temp-"));
-        if is_manifest && !is_temporary {
-            return Ok(Some(path));
-        }
-    }
-    Ok(None)
-}
-
-fn files_of_manifest(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
-    use std::os::unix::ffi::OsStrExt;
-    let text = std::fs::read(path).map_err(failed(path))?;
-    let manifest = Manifest::parse(&text).map_err(|source| SourceError::Manifest {
-        path: path.to_owned(),
-        source,
-    })?;
-    let dir = path.parent().unwrap_or(Path::new("."));
-    if manifest.base.is_none() {
-        warn!(path = %path.display(), "the manifest names no base: the data begin with the commands of its other files");
-    }
-    let files = manifest.base.iter().chain(&manifest.incremental);
-    let paths = files.map(|file| dir.join(std::ffi::OsStr::from_bytes(&file.name)));
-    Ok(paths.collect())
 }
 
 /// The way from the files to the core.

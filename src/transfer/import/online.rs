@@ -7,7 +7,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 
-use super::executing::read_and_execute;
+use super::execute::read_and_execute;
 use super::source::{self, Commands, SourceError};
 use super::{BATCHES_WAITING_MAX, ImportError, until};
 use crate::node::core::{Core, Shared};

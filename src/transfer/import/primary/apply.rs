@@ -28,8 +28,8 @@ use crate::node::transfers::jobs::Present;
 use crate::node::transfers::primary::LinkState;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
-use crate::transfer::import::executing::{self, TURN_MAX, read_and_execute};
-use crate::transfer::import::running::look_through;
+use crate::transfer::import::execute::{self, TURN_MAX, read_and_execute};
+use crate::transfer::import::online::look_through;
 use crate::transfer::import::source::{self, Commands};
 use crate::transfer::import::{self, BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
 
@@ -283,7 +283,7 @@ fn give_own_names(core: &Core, units: &mut [Unit]) {
 }
 
 fn takes_units(core: &Core) -> bool {
-    core.shard.replication().may_serve() && executing::has_room_for_items(core)
+    core.shard.replication().may_serve() && execute::has_room_for_items(core)
 }
 
 fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(), ImportError> {
@@ -304,7 +304,7 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
     let nesting = core.execution.enter_command();
     let executed = commands.iter().try_for_each(|(command, words)| {
         session.out.reply.truncate(0);
-        executing::at_its_time(core, session.database, words, |core| {
+        execute::at_its_time(core, session.database, words, |core| {
             call::call(core, session, command, words, Caller::default())
         });
         match session.out.reply.joined() {
