@@ -14,6 +14,6 @@ pub(crate) mod upstream;
 
 use std::time::Duration;
 
-/// For so long a command waits for a leader that is being elected or connected to: as long as a lease, since no other node
-/// can lead sooner.
+/// How long a command waits for a leader to be elected or connected. This is one lease, since no
+/// other node can become leader sooner.
 pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_millis(600);

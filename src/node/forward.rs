@@ -1,17 +1,26 @@
-//! Passing on: on a node that follows, the commands of its clients go to the leader and the replies come back, so that any
-//! client may use any node (RULES.md 20).
+//! Forwarding: a follower sends its clients' commands to the leader and relays the replies, so any
+//! client can use any node. See "Forwarding" in `docs/internals/invariants.md`.
 //!
-//! Each client that sends such a command gets a connection of its own to the leader, over the authenticated link between
-//! nodes. There its commands run in an ordinary session, which is told who the client is. MULTI and what it queues stay here
-//! until EXEC; commands about this node are executed here, in their place among the others.
+//! Each such client gets its own connection to the leader, over the authenticated peer transport.
+//! Its commands run there in an ordinary session that has the client's identity. A transaction is
+//! queued on the follower until EXEC. Commands about the follower itself run locally, in order with
+//! the others. `client::forwarding` holds the state of both ends.
 //!
-//! - `route` which command goes where · `consent` answers of this node to which the leader may object · `log_end` reads here
-//! - `receiver` whom the leader is to tell what another client caches · `counts` what INFO needs of the leader
-//! - `frame` how the leader marks where a reply ends · `report` what it ran for a client · `mirror` what a session knows of itself there
-//! - `upstream` the connection to the leader, what was sent over it and what is owed · `passed` the leader's side
+//! - `route`: decides whether a command runs locally, is forwarded, or waits.
+//! - `send`: connects to the leader and sends a command.
+//! - `retry`: dispatches commands again that no leader has executed.
+//! - `admission`: local replies that the leader may replace with an error.
+//! - `read_index`: linearizable reads on a follower.
+//! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
+//! - `counts`: fetches the leader's counters for INFO.
+//! - `host`: what the connection to the leader needs from this node.
+//! - `accept`: the leader's side.
 //!
-//! What always holds: replies reach the client in the order of its commands; a command is given to another leader only if it
-//! was certainly not executed; one whose outcome is not known is said to be so, and the connection ends (RULES.md 6).
+//! Invariants:
+//!
+//! - Replies reach the client in the order of its commands.
+//! - A command goes to another leader only if it was certainly not executed.
+//! - If the outcome of a write is unknown, the client is told so and its connection is closed.
 
 pub(crate) mod accept;
 mod admission;

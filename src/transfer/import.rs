@@ -1,10 +1,13 @@
-//! The data of a Redis or Valkey server into this one, through the log like any other write: `--import
-//! PATH` into a node that has none, before it serves; HOLDFAST IMPORT while it does (`running`); REPLICAOF from a server that runs (`primary`).
+//! Imports the data of a Redis or Valkey server. Everything goes through the log, like any other
+//! write. This file implements `--import`, which fills an empty node before it serves.
 //!
-//! `source` reads the files on a thread of its own, `modules` knows what is left out of them by wish; `executing` executes its items in short turns. Of
-//! `--import`, always holds: a directory into which an import was begun and not
-//! finished says so in a file, and is not served before one was finished; what cannot be kept ends
-//! the import, it is never left out silently.
+//! - `online`: HOLDFAST IMPORT, while the node serves.
+//! - `primary`: REPLICAOF, from a running server.
+//! - `source`, `files`, `modules`: find and read the input on a separate thread.
+//! - `execute`, `scripts`: execute the input in short time slices.
+//!
+//! A marker file records an unfinished `--import`, and the directory is not served until an import
+//! has finished. Unsupported data fails the import and is never dropped silently.
 
 mod execute;
 mod files;
@@ -32,42 +35,42 @@ use crate::storage::marker::Marker;
 use execute::{Tally, read_and_execute};
 use source::{Commands, SourceError};
 
-/// How often the log tells how far it is.
+/// How often progress is logged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
-/// How often it is looked whether there is room again, or all is committed.
-const POLL: Duration = Duration::from_millis(1);
-/// Batches of items that may wait for the core.
+/// How often to check whether backpressure has ended or a batch has committed.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The number of batches that may wait for the command thread.
 const BATCHES_WAITING_MAX: usize = 16;
 
-/// Why nothing was imported.
+/// Why an import failed.
 #[derive(Debug, Error)]
 pub enum ImportError {
-    /// The files cannot be read, or hold what cannot be kept.
+    /// The files cannot be read, or hold unsupported data.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// There are data already.
+    /// The keyspace is not empty.
     #[error("the data directory holds data already; an import needs an empty one")]
     NotEmpty,
-    /// A primary's data would take the place of what clients have written here.
+    /// A full synchronization would replace data that clients have written to this node.
     #[error(
-        "this node holds data of its own, which the primary's would replace; if they may go: REPLICAOF NO ONE, FLUSHALL, FUNCTION FLUSH, and REPLICAOF again"
+        "this node has data of its own that a full sync would replace; to discard it, run REPLICAOF NO ONE, FLUSHALL and FUNCTION FLUSH, then REPLICAOF again"
     )]
     OwnData,
-    /// A command that has succeeded at the primary has failed here.
+    /// A command succeeded on the primary but failed on this node.
     #[error(
-        "the primary's `{name}` failed here, so the copy ends before it, perhaps within a transaction: {error}"
+        "`{name}` from the primary failed on this node, so replication stopped before it, possibly inside a transaction: {error}"
     )]
     Diverged {
         /// The command.
         name: &'static str,
-        /// What it answered.
+        /// Its error reply.
         error: String,
     },
-    /// The file that guards an import cannot be written.
+    /// A marker file cannot be written.
     #[error("cannot write to the data directory: {0}")]
     Mark(#[source] io::Error),
     /// A command of an append-only file or a primary is unknown.
-    #[error("the command `{0}` is not known to this version")]
+    #[error("this version does not support the command `{0}`")]
     Unknown(String),
     /// A key or a command cannot be executed.
     #[error("`{name}` failed: {source}")]
@@ -77,31 +80,31 @@ pub enum ImportError {
         /// Its error.
         source: CommandError,
     },
-    /// The system has no socket or thread to spare.
-    #[error("cannot make a session to run commands in: {0}")]
+    /// A socket or thread cannot be created.
+    #[error("cannot create a session for the import: {0}")]
     Session(#[source] io::Error),
     /// `maxmemory` is reached.
     #[error("maxmemory is reached, and nothing can be evicted")]
     Memory,
-    /// A key is not what was read.
-    #[error("the key {0:?} is not what was read")]
+    /// An imported key differs from the input.
+    #[error("the imported key {0:?} differs from the input")]
     Key(String),
-    /// What is there now is not what was read.
+    /// The imported keyspace differs from the input.
     #[error(
-        "{found} keys with digest {found_digest} are there, but {expected} with {expected_digest} were read"
+        "found {found} keys with digest {found_digest}, but the input has {expected} with digest {expected_digest}"
     )]
     Differs {
         /// Keys read.
         expected: u64,
         /// Their digest.
         expected_digest: String,
-        /// Keys there.
+        /// Keys in the keyspace.
         found: u64,
         /// Their digest.
         found_digest: String,
     },
-    /// The node stopped leading.
-    #[error("the node stopped serving meanwhile")]
+    /// The node lost leadership.
+    #[error("the node lost leadership during the import")]
     Stopped,
 }
 
@@ -112,19 +115,19 @@ impl ImportError {
     }
 }
 
-/// Whether the last import into this directory was not finished.
+/// Whether the last import into this directory is unfinished.
 pub fn is_unfinished(dir: &Path) -> bool {
     Marker::UNFINISHED.is_set(dir)
 }
 
-/// All is there, and is served.
+/// Starts to serve the imported data.
 fn end_import(core: &mut Core) {
     core.transfers.finish_loading_import();
-    // The next start need not replay all of it.
+    // A snapshot spares the next start from replaying the whole import.
     snapshots::request(&mut core.shard, Purpose::Save);
 }
 
-/// Imports, and ends the process if that fails.
+/// Runs `--import`, and exits the process if it fails.
 pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
     match import_all(&shared, &path).await {
         Ok(counts) => {
@@ -138,7 +141,7 @@ pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
             end_import(&mut shared.borrow_mut());
         }
         Err(error) => {
-            error!(path = %path.display(), %error, "the import failed; nothing is served");
+            error!(path = %path.display(), %error, "import failed; exiting");
             shared
                 .borrow_mut()
                 .process
@@ -148,10 +151,10 @@ pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
 }
 
 async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
-    until(shared, |core| core.shard.replication().may_serve()).await;
+    wait_until(shared, |core| core.shard.replication().may_serve()).await;
     let dir = shared.borrow().config.dir.clone();
     if is_unfinished(&dir) {
-        info!("an earlier import was not finished: its keys are removed");
+        info!("removing the keys of an unfinished import");
         let mut core = shared.borrow_mut();
         let flushed = reload::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
         flushed.map_err(|source| ImportError::Failed {
@@ -168,33 +171,33 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
     };
     let (tally, counts) = read_and_execute(shared, settings, Present::Absent).await?;
-    until(shared, |core| {
+    wait_until(shared, |core| {
         core.shard.replication().uncommitted_bytes() == 0
     })
     .await;
-    compare(shared, &counts, &tally)?;
+    verify_keyspace(shared, &counts, &tally)?;
     Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)
 }
 
-async fn until(shared: &Shared, is_so: impl Fn(&Core) -> bool) {
-    while !is_so(&shared.borrow()) {
-        tokio::time::sleep(POLL).await;
+async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
+    while !condition(&shared.borrow()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Compares what is there with what an image held. After commands, and after deadlines that have come
-/// meanwhile, there is nothing to compare with.
-fn compare(shared: &Shared, counts: &Counts, tally: &Tally) -> Result<(), ImportError> {
-    if counts.commands > 0 || tally.has_lapsed() {
+/// Compares the keyspace with the digest of the RDB input. That is impossible if commands were
+/// executed or keys expired during the import.
+fn verify_keyspace(shared: &Shared, counts: &Counts, tally: &Tally) -> Result<(), ImportError> {
+    if counts.commands > 0 || tally.has_expired_keys() {
         return Ok(());
     }
     let core = shared.borrow();
     let digest = digest::of_keys(core.shard.keyspace());
-    differs(counts, core.shard.keyspace().keys_count(), digest)
+    verify_totals(counts, core.shard.keyspace().keys_count(), digest)
 }
 
-fn differs(counts: &Counts, keys: u64, digest: Digest) -> Result<(), ImportError> {
+fn verify_totals(counts: &Counts, keys: u64, digest: Digest) -> Result<(), ImportError> {
     if (keys, digest) == (counts.keys, counts.digest) {
         return Ok(());
     }

@@ -1,7 +1,6 @@
-//! Exports and imports that clients ask for while the node serves (`commands::holdfast`): one at a time,
-//! each a task of the core thread. INFO persistence tells of them.
+//! Runs HOLDFAST EXPORT and HOLDFAST IMPORT, one job at a time, while the node serves.
 //!
-//! Always holds: an errand that was accepted ends in `last_export` or `last_import`.
+//! Every accepted job ends with a result in `last_export` or `last_import`, which INFO shows.
 
 use std::rc::Rc;
 
@@ -10,13 +9,13 @@ use crate::node::transfers::jobs::Job;
 use crate::transfer::export;
 use crate::transfer::import::online;
 
-/// Runs errands until the process ends.
+/// Runs jobs until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let mut receiver = shared.borrow_mut().transfers.jobs_mut().take_requests();
     while let Some(job) = receiver.recv().await {
         match job {
-            Job::Export(wish) => export::run(Rc::clone(&shared), wish).await,
-            Job::Import(wish) => online::run(Rc::clone(&shared), wish).await,
+            Job::Export(options) => export::run(Rc::clone(&shared), options).await,
+            Job::Import(options) => online::run(Rc::clone(&shared), options).await,
         }
         shared.borrow_mut().transfers.jobs_mut().underway = None;
     }

@@ -1,13 +1,15 @@
-//! MIGRATE: keys that are sent to another server, and removed here once that has them.
+//! MIGRATE: sends keys to another server, and deletes them once that server has them.
 //!
-//! 1. `commands/migrate.rs` captures the keys and leaves an [`MigrationRequest`]; its session waits as a blocked one.
-//! 2. A task waits until what was captured is committed. A thread sends it (`target`), so that nobody
-//!    else waits for the network.
-//! 3. What the target has acknowledged is removed by a logged DEL, and the session is answered.
+//! 1. `commands/migrate.rs` captures the keys, queues a [`MigrationRequest`] and blocks its
+//!    session.
+//! 2. A task waits until the captured values are committed. A separate thread (`target`) then sends
+//!    them, so that other clients do not wait for the network.
+//! 3. A logged DEL removes the keys that the target has acknowledged, and the session gets its
+//!    reply.
 //!
-//! What always holds: a key goes only if the target acknowledged what it held at that moment. So commands that
-//! name such a key and may write wait meanwhile; and a key that something else changes (a script that did not
-//! declare it) stays here, which the reply says.
+//! A key is deleted only if the target has acknowledged its current value. Commands that name such
+//! a key and may write therefore wait. A key that changes anyway, through a script that did not
+//! declare it, stays on this node, and MIGRATE replies with an error.
 
 mod target;
 
@@ -21,38 +23,88 @@ use crate::client::replicas::Grouping;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, reload};
-use crate::node::transfers::migrations::{MigrationRequest, Name, Originals, Underway};
+use crate::node::transfers::migrations::{Migration, MigrationRequest, Name, Originals};
 use crate::shard::replication::Phase;
 use target::Sent;
 
-const POLL: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Removes what the target has, and answers.
+/// Runs migrations until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let mut receiver = shared
+        .borrow_mut()
+        .transfers
+        .migrations_mut()
+        .take_requests();
+    while let Some(request) = receiver.recv().await {
+        tokio::task::spawn_local(migrate(Rc::clone(&shared), request));
+    }
+}
+
+async fn migrate(shared: Shared, request: MigrationRequest) {
+    let (id, originals) = (request.id, request.originals);
+    wait_until(&shared, |core| {
+        core.shard.replication().is_applied_through(request.required_seq)
+            || core.transfers.migrations().is_aborted(id)
+    })
+    .await;
+    let may_send = {
+        let core = shared.borrow();
+        !core.transfers.migrations().is_aborted(id) && core.shard.replication().may_serve()
+    };
+    let sent = if may_send {
+        send(request).await
+    } else {
+        Sent::failed(CommandError::MigrateLeaderLost)
+    };
+    // The DEL must not run during a script, a pause or a leadership transfer.
+    wait_until(&shared, |core| {
+        !core.execution.scripts().is_busy()
+            && !core.clients.pause().is_active()
+            && !core.shard.leadership().holds_commands()
+    })
+    .await;
+    end_migration(&mut shared.borrow_mut(), id, sent, originals);
+}
+
+/// Sends the keys from a detached thread, so that shutdown does not wait for the target.
+async fn send(request: MigrationRequest) -> Sent {
+    let (sender, receiver) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("migrate".to_owned());
+    let spawned = thread.spawn(move || sender.send(target::send(&request)));
+    let failed = || Sent::failed(CommandError::MigrateNotWritten);
+    match spawned {
+        Ok(_) => receiver.await.unwrap_or_else(|_| failed()),
+        Err(_) => failed(),
+    }
+}
+
+/// Deletes the keys that the target has acknowledged, and replies to the client.
 fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Originals) {
     core.tick();
     if core.shard.keyspace().interest.any_touched() {
         blocking::serve_touched_keys(core);
     }
-    let Some(underway) = core.transfers.migrations_mut().finish(id) else {
+    let Some(migration) = core.transfers.migrations_mut().finish(id) else {
         return;
     };
-    for name in &underway.names {
+    for name in &migration.names {
         core.shard
             .keyspace_mut()
             .interest
-            .release(underway.database, name);
+            .release(migration.database, name);
     }
-    let is_void = underway.is_void || core.shard.phase() != Phase::Leading;
+    let is_aborted = migration.is_aborted || core.shard.phase() != Phase::Leading;
     let mut result = sent.failure.map_or(Ok(()), Err);
-    let mut need = 0;
-    if is_void {
+    let mut required_seq = 0;
+    if is_aborted {
         result = Err(CommandError::MigrateLeaderLost);
     } else if originals == Originals::Removed {
-        let removed = remove_migrated(core, &underway, &sent.taken);
+        let removed = remove_migrated(core, &migration, &sent.acknowledged);
         result = result.and(removed);
-        need = core.shard.keyspace().dirty.need_of_all();
+        required_seq = core.shard.keyspace().dirty.need_of_all();
     }
-    blocking::unblock_needing(core, need, id, |reply| match result {
+    blocking::unblock_needing(core, required_seq, id, |reply| match result {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.to_string()),
     });
@@ -66,81 +118,35 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
 
 fn remove_migrated(
     core: &mut Core,
-    underway: &Underway,
-    taken: &[Name],
+    migration: &Migration,
+    acknowledged: &[Name],
 ) -> Result<(), CommandError> {
-    let mut words: Vec<&[u8]> = vec![b"DEL"];
+    let mut command: Vec<&[u8]> = vec![b"DEL"];
     let mut result = Ok(());
-    for name in taken {
+    for name in acknowledged {
         let key = core.shard.keyspace().key(name);
-        let is_there = core
+        let exists = core
             .shard
             .keyspace()
-            .stored(underway.database, key)
+            .stored(migration.database, key)
             .is_some();
-        if is_there && underway.changed.contains(name) {
+        if exists && migration.changed.contains(name) {
             result = Err(CommandError::MigrateChanged);
-        } else if is_there {
-            words.push(name);
+        } else if exists {
+            command.push(name);
         }
     }
-    if words.len() > 1 {
+    if command.len() > 1 {
         core.clients.replicas_mut().set_grouping(Grouping::Atomic);
-        reload::execute(core, underway.database, &words)?;
+        reload::execute(core, migration.database, &command)?;
         blocking::serve_touched_keys(core);
         completion::propagate(core);
     }
     result
 }
 
-/// Carries orders out until the process ends.
-pub(crate) async fn run(shared: Shared) {
-    let mut receiver = shared.borrow_mut().transfers.migrations_mut().take_orders();
-    while let Some(order) = receiver.recv().await {
-        tokio::task::spawn_local(carry_out(Rc::clone(&shared), order));
-    }
-}
-
-async fn carry_out(shared: Shared, order: MigrationRequest) {
-    let (id, originals) = (order.id, order.originals);
-    until(&shared, |core| {
-        core.shard.replication().is_applied_through(order.need)
-            || core.transfers.migrations().is_void(id)
-    })
-    .await;
-    let may_send = {
-        let core = shared.borrow();
-        !core.transfers.migrations().is_void(id) && core.shard.replication().may_serve()
-    };
-    let sent = if may_send {
-        send(order).await
-    } else {
-        Sent::failed(CommandError::MigrateLeaderLost)
-    };
-    // What the DEL must not come in between.
-    until(&shared, |core| {
-        !core.execution.scripts().is_busy()
-            && !core.clients.pause().is_active()
-            && !core.shard.leadership().holds_commands()
-    })
-    .await;
-    end_migration(&mut shared.borrow_mut(), id, sent, originals);
-}
-
-/// Sends an order from a thread of its own, for which the end of the process does not wait.
-async fn send(order: MigrationRequest) -> Sent {
-    let (answer, answered) = oneshot::channel();
-    let thread = std::thread::Builder::new().name("migrate".to_owned());
-    let begun = thread.spawn(move || answer.send(target::send(&order)));
-    let failed = || Sent::failed(CommandError::MigrateNotWritten);
-    match begun {
-        Ok(_) => answered.await.unwrap_or_else(|_| failed()),
-        Err(_) => failed(),
-    }
-}
-
-async fn until(shared: &Shared, is_so: impl Fn(&Core) -> bool) {
-    while !is_so(&shared.borrow()) {
-        tokio::time::sleep(POLL).await;
+async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
+    while !condition(&shared.borrow()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

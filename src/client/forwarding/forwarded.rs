@@ -1,19 +1,19 @@
-//! The leader's side: sessions of clients that are connected to other nodes.
+//! [`ForwardedClient`]: the leader's state for a client that is connected to another node.
 
 use std::cell::RefCell;
 
 use super::report::{CallFlags, ReportedCall};
 use crate::client::registry::Registered;
 
-/// Beyond so many bytes of a report, further commands of a script are not counted at the client's node: it may run for ever.
-const OF_SCRIPT_BYTES_MAX: usize = 64 << 10;
+/// Above this report size, a script's calls are no longer reported, since it may run forever.
+const SCRIPT_REPORT_BYTES_MAX: usize = 64 << 10;
 
-/// What a session knows of the client behind another node.
+/// What the leader's session knows about a forwarded client.
 #[derive(Debug)]
 pub struct ForwardedClient {
     /// The client's own address.
     pub address: String,
-    /// What ran for it since its last reply.
+    /// The calls since the last reply.
     report: RefCell<Vec<u8>>,
 }
 
@@ -25,33 +25,33 @@ impl ForwardedClient {
         }
     }
 
-    /// Has its node count a command that ran.
+    /// Reports an executed command to the client's node.
     pub(crate) fn note_run(&self, command: &Registered, nanos: u64, how: CallFlags, error: &str) {
-        if how.in_script && self.report.borrow().len() >= OF_SCRIPT_BYTES_MAX {
+        if how.in_script && self.report.borrow().len() >= SCRIPT_REPORT_BYTES_MAX {
             return;
         }
         let name = command.full_name;
-        let ran = ReportedCall {
+        let call = ReportedCall {
             name,
             nanos,
             how,
             error,
         };
-        ran.write(&mut self.report.borrow_mut());
+        call.write(&mut self.report.borrow_mut());
     }
 
-    /// Has its node count an error, of a command that did not run.
+    /// Reports the error of a command that did not run.
     pub(crate) fn note_refusal(&self, error: &str) {
-        let ran = ReportedCall {
+        let call = ReportedCall {
             name: "",
             nanos: 0,
             how: CallFlags::default(),
             error,
         };
-        ran.write(&mut self.report.borrow_mut());
+        call.write(&mut self.report.borrow_mut());
     }
 
-    /// Has its node count a command that was not let run.
+    /// Reports a rejected call.
     pub(crate) fn note_rejected(&self, command: &Registered) {
         let how = CallFlags {
             rejected: true,
@@ -60,7 +60,7 @@ impl ForwardedClient {
         self.note_run(command, 0, how, "");
     }
 
-    /// Takes the report for the reply that is being made.
+    /// Takes the report that precedes the current reply.
     pub(crate) fn take_report(&self) -> Vec<u8> {
         self.report.take()
     }

@@ -1,32 +1,36 @@
-//! What the leader sends back for a client of another node: pieces, each with its kind and length before it. So the follower
-//! knows which reply answers which command, without looking at what replies and pushed messages say.
+//! The frames that the leader sends for a forwarded client. Each has a header with its kind and
+//! length, so the follower matches replies to commands without parsing RESP.
 
-/// Bytes before a piece: its kind, and its length in little-endian order.
+/// The size of a frame header: one byte for the kind, then the payload length in little-endian
+/// order.
 pub(crate) const HEAD_BYTES: usize = 9;
 
-/// What a piece is.
+/// What a frame contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
-    /// The whole reply to the oldest command without one.
+    /// The complete reply to the oldest unanswered command.
     Reply,
-    /// A pushed message, between two replies.
+    /// A push message between two replies.
     Push,
-    /// The sender does not lead: it has executed none of the commands that have no reply yet, and never will.
+    /// The sender is not the leader. It has executed none of the unanswered commands and never
+    /// will.
     Moved,
-    /// The oldest command without a reply as it is now: it has waited, and another node is to go on with it.
+    /// The oldest unanswered command, rewritten while it was blocked, for the next leader to
+    /// resume.
     Changed,
-    /// Empty: the oldest command without a reply waits for a key, or for whatever else it may wait for.
+    /// The oldest unanswered command is blocked. There is no payload.
     Waits,
-    /// What ran for the oldest command without a reply, for statistics: see `report`.
+    /// The calls made for the oldest unanswered command, for statistics. See `report`.
     Report,
-    /// The last: the leader has closed the client, and its own node is to do the same. Empty after CLIENT KILL. Otherwise the
-    /// leader has refused the client and executed nothing, and this is the error reply.
+    /// The last frame: the leader has closed the session, and the follower must close the client.
+    /// The payload is empty after CLIENT KILL. Otherwise it is the error with which the leader
+    /// refused the client, having executed nothing.
     Killed,
 }
 
-/// What stands before a piece of so many bytes.
-pub(crate) fn head(piece: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
-    let kind = match piece {
+/// Encodes the header of a frame with a payload of `length` bytes.
+pub(crate) fn head(frame: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
+    let kind = match frame {
         FrameKind::Reply => 1,
         FrameKind::Push => 2,
         FrameKind::Moved => 3,
@@ -36,16 +40,16 @@ pub(crate) fn head(piece: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
         FrameKind::Killed => 7,
     };
     let mut head = [kind; HEAD_BYTES];
-    if let Some(place) = head.last_chunk_mut() {
-        *place = (length as u64).to_le_bytes();
+    if let Some(field) = head.last_chunk_mut() {
+        *field = (length as u64).to_le_bytes();
     }
     head
 }
 
-/// Reads the head at the beginning of `bytes`. `None` while it is not whole.
+/// Decodes the header at the start of `bytes`. Returns `None` while it is incomplete.
 ///
 /// # Errors
-/// It is none.
+/// The frame kind is unknown.
 pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malformed> {
     let Some((kind, length)) = bytes.first_chunk::<HEAD_BYTES>().and_then(|head| {
         let (kind, length) = head.split_first()?;
@@ -53,7 +57,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
     }) else {
         return Ok(None);
     };
-    let piece = match kind {
+    let frame = match kind {
         1 => FrameKind::Reply,
         2 => FrameKind::Push,
         3 => FrameKind::Moved,
@@ -63,10 +67,10 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
         7 => FrameKind::Killed,
         _ => return Err(Malformed),
     };
-    Ok(Some((piece, length)))
+    Ok(Some((frame, length)))
 }
 
-/// No node of this version sends this.
+/// A frame of an unknown kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
@@ -75,8 +79,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_is_read_as_it_was_written() {
-        let pieces = [
+    fn a_header_round_trips() {
+        let frames = [
             FrameKind::Reply,
             FrameKind::Push,
             FrameKind::Moved,
@@ -85,10 +89,10 @@ mod tests {
             FrameKind::Report,
             FrameKind::Killed,
         ];
-        for piece in pieces {
+        for frame in frames {
             for length in [0, 1, 300, 1 << 40] {
-                let written = head(piece, length);
-                assert_eq!(read_head(&written), Ok(Some((piece, length as u64))));
+                let written = head(frame, length);
+                assert_eq!(read_head(&written), Ok(Some((frame, length as u64))));
                 assert_eq!(read_head(&written[..8]), Ok(None));
             }
         }

@@ -1,4 +1,5 @@
-//! A session on a node that follows knows its database and what it is subscribed to at the leader: that decides what it may do.
+//! Mirrors a session's database and subscriptions from the leader to the follower, which needs them
+//! to admit the session's next commands.
 
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -6,66 +7,68 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
 
-/// How a transaction leaves its session at the leader, if it runs there.
+/// How a transaction changes its session if it runs at the leader.
 #[derive(Debug, Default)]
 pub(crate) struct SessionChanges {
     database: Option<DatabaseIndex>,
-    /// The commands about subscriptions, each with its name.
+    /// The commands that change subscriptions, each with its full name.
     subscriptions: Vec<(&'static str, OwnedCommand)>,
 }
 
 impl SessionChanges {
-    /// `None` if the session stays as it is.
+    /// Returns `None` if the transaction leaves the session unchanged.
     pub(crate) fn of(
         registry: &Registry,
         databases_count: u32,
         session: &Session,
         transaction: &Transaction,
     ) -> Option<Self> {
-        let mut aftermath = Self::default();
+        let mut session_changes = Self::default();
         for owned in &transaction.commands {
-            let words: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            let Found::Command(command) = registry.find(&words) else {
+            let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
+            let Found::Command(command) = registry.find(&arguments) else {
                 continue;
             };
-            // The user may have lost the right since it was queued.
-            let is_allowed = || session.user.check(command, &words).is_ok();
-            // SSUBSCRIBE is refused inside of a transaction.
+            // The user may have lost the permission since the command was queued.
+            let is_allowed = || session.user.check(command, &arguments).is_ok();
+            // SSUBSCRIBE is refused inside a transaction.
             let subscribes =
                 command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.full_name != "ssubscribe";
             if command.full_name == "select" && is_allowed() {
-                aftermath.database = selected(databases_count, &words).or(aftermath.database);
+                session_changes.database =
+                    selected_database(databases_count, &arguments).or(session_changes.database);
             } else if subscribes && is_allowed() {
                 let change = (command.full_name, owned.clone());
-                aftermath.subscriptions.push(change);
+                session_changes.subscriptions.push(change);
             }
         }
-        (aftermath.database.is_some() || aftermath.changes_subscriptions()).then_some(aftermath)
+        (session_changes.database.is_some() || session_changes.changes_subscriptions())
+            .then_some(session_changes)
     }
 
-    /// Whether it subscribes or unsubscribes.
+    /// Whether the transaction subscribes or unsubscribes.
     pub(crate) const fn changes_subscriptions(&self) -> bool {
         !self.subscriptions.is_empty()
     }
 
-    /// The transaction has run: makes the session here like the one there.
+    /// Applies the changes to the follower's session, after the transaction has run.
     pub(crate) fn mirror(&self, session: &mut Session) {
         session.database = self.database.unwrap_or(session.database);
         for (name, owned) in &self.subscriptions {
-            let words: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            subscriptions(session, name, &words);
+            let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
+            subscriptions(session, name, &arguments);
         }
     }
 }
 
-/// The database that a SELECT names, if there is such a one.
-fn selected(databases_count: u32, words: &[&[u8]]) -> Option<DatabaseIndex> {
-    let index = holdfast_engine::number::parse_i64(words.get(1)?)?;
+/// The database that SELECT names, if it exists.
+fn selected_database(databases_count: u32, arguments: &[&[u8]]) -> Option<DatabaseIndex> {
+    let index = holdfast_engine::number::parse_i64(arguments.get(1)?)?;
     let index = u32::try_from(index).ok()?;
     (index < databases_count).then_some(DatabaseIndex(index))
 }
 
-/// Notes what a command of this name subscribes to, or ends.
+/// Applies the subscribe or unsubscribe command `name` to the follower's session.
 pub(crate) fn subscriptions(session: &mut Session, name: &str, arguments: &[&[u8]]) {
     let names = arguments.get(1..).unwrap_or_default();
     let subscriptions = &mut session.subscriptions;

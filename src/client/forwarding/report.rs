@@ -1,37 +1,37 @@
-//! What the leader ran for a client of another node, as it tells that node: so INFO, SLOWLOG and LATENCY there know what their
-//! own clients did, wherever it ran. A report stands before the reply of the command that it belongs to.
+//! The leader's report of the calls that it made for a forwarded client. With it, INFO, SLOWLOG and
+//! LATENCY on a follower cover that node's clients wherever their commands ran. A report precedes
+//! the reply of its command.
 
-/// Bytes of an error's code word, at most.
+/// The maximum length of a reported error code.
 const CODE_BYTES_MAX: usize = 64;
 
-/// One command that ran.
+/// One call in a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReportedCall<'a> {
-    /// Its full name; empty if it was refused, and there is only an error to count.
+    /// The command's full name. Empty if there is only an error to count.
     pub name: &'a str,
-    /// How long it took.
+    /// The execution time.
     pub nanos: u64,
-    /// What is to be known of it beside.
     pub how: CallFlags,
-    /// The code word of its error, if it is to be counted.
+    /// The error code to count, or empty.
     pub error: &'a str,
 }
 
 /// How a command ran.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallFlags {
-    /// A further attempt of a blocked command that was reported before. Only older leaders set this.
+    /// A retry of a blocked command that was already reported. Only older leaders set this.
     pub again: bool,
     /// A script called it.
     pub in_script: bool,
-    /// It answered an error.
+    /// It replied with an error.
     pub failed: bool,
-    /// It did not run at all.
+    /// It was rejected before execution.
     pub rejected: bool,
 }
 
 impl ReportedCall<'_> {
-    /// Appends it to a report.
+    /// Appends this call to a report.
     pub(crate) fn write(&self, report: &mut Vec<u8>) {
         let CallFlags {
             again,
@@ -56,7 +56,7 @@ impl ReportedCall<'_> {
     }
 }
 
-/// Takes the first command off a report. `None` if that is malformed.
+/// Decodes and removes the first call of a report. Returns `None` at the end or on malformed input.
 pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<ReportedCall<'a>> {
     let (how, rest) = report.split_first()?;
     let (nanos, mut rest) = rest.split_first_chunk::<8>()?;
@@ -86,8 +86,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_read_as_it_was_written() {
-        let ran = ReportedCall {
+    fn a_report_round_trips() {
+        let call = ReportedCall {
             name: "config|set",
             nanos: 1 << 40,
             how: CallFlags {
@@ -105,10 +105,10 @@ mod tests {
             error: "OOM",
         };
         let mut report = Vec::new();
-        ran.write(&mut report);
+        call.write(&mut report);
         refused.write(&mut report);
         let mut rest = &report[..];
-        assert_eq!(read(&mut rest), Some(ran));
+        assert_eq!(read(&mut rest), Some(call));
         assert_eq!(read(&mut rest), Some(refused));
         assert_eq!(read(&mut rest), None);
         assert_eq!(read(&mut &report[..5]), None);

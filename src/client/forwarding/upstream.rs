@@ -1,7 +1,8 @@
-//! The connection over which one client's commands go to the leader: what was given to it, and what is owed. Moved by the
-//! client's own task.
+//! [`Upstream`]: a follower's connection to the leader for one client, with the commands sent on it
+//! and their pending replies. The client's own task drives it.
 //!
-//! - `moving` bytes to and from the leader · `ends` what becomes of commands without a reply
+//! - `relay`: writes commands, and relays the leader's frames to the client.
+//! - `disconnect`: retries or fails the pending commands when the connection ends.
 
 mod disconnect;
 mod relay;
@@ -25,19 +26,20 @@ use crate::client::session::{OwnedCommand, Session, SessionId, Transaction};
 pub(crate) use disconnect::leave;
 pub(crate) use relay::drive;
 
-/// Bytes of commands without a reply, at most: beyond it the client is not read.
+/// Above this many bytes of unanswered commands, the client's input is not read.
 const COMMANDS_BYTES_MAX: usize = 1 << 20;
-/// Commands without a reply, at most.
-const OWED_COUNT_MAX: usize = 4096;
-/// `*-1`: the reply to a transaction that did not run.
+/// The maximum number of pending replies.
+const PENDING_COUNT_MAX: usize = 4096;
+/// The length of `*-1\r\n`, the reply to a transaction that did not run.
 const NIL_BYTES: u64 = 5;
-/// Bytes that the client has not taken; beyond it the leader is not read.
-const UNTAKEN_BYTES_MAX: usize = 256 << 10;
+/// Above this many bytes of unsent output to the client, the leader's frames are not read.
+const UNSENT_BYTES_MAX: usize = 256 << 10;
 const READ_BYTES: usize = 16 << 10;
-/// A node that cannot be reached is not tried again before.
-const UNREACHABLE_PAUSE: Duration = Duration::from_millis(50);
-/// One that does not lead may be about to hear that it does: it is tried again after this time, then after twice as much.
-const MOVED_PAUSE: Duration = Duration::from_millis(2);
+/// The backoff after a failed connection attempt.
+const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(50);
+/// The first backoff after `Moved`. It is short because the node may be about to become leader, and
+/// it doubles with each attempt.
+const MOVED_BACKOFF: Duration = Duration::from_millis(2);
 
 /// What a connection to the leader needs from the node that it runs on.
 pub(crate) trait Host {
@@ -53,8 +55,8 @@ pub(crate) trait Host {
     /// Makes the session's next transaction fail.
     fn fail_watches(&mut self, id: SessionId);
 
-    /// Counts the calls in a report from the leader. `commands` parses the command lines that it
-    /// is about, which only the slow log needs.
+    /// Counts the calls in a report from the leader. `commands` parses the command lines that the
+    /// report covers, which only the slow log needs.
     fn count_report(
         &mut self,
         session: &Session,
@@ -73,66 +75,67 @@ pub(crate) enum KnownLeader {
     NoneFor(Duration),
 }
 
-/// See the module.
+/// One client's connection to the leader, and what the follower knows of the session there.
 #[derive(Debug, Default)]
 pub struct Upstream {
     link: Link,
-    /// The node that it leads to.
+    /// The id of the node at the other end.
     leader: u64,
-    /// All commands from the oldest without a reply on.
+    /// The encoded commands, starting with the oldest unanswered one.
     commands: BytesMut,
-    /// How many of those bytes were sent.
+    /// How many bytes of `commands` have been sent.
     sent: usize,
-    owed: VecDeque<Owed>,
+    pending: VecDeque<Pending>,
     input: BytesMut,
     incoming: Option<Incoming>,
-    /// The oldest command without a reply waits at the leader.
-    is_waiting: bool,
-    /// A piece that is kept until it is whole.
-    kept: Vec<u8>,
-    /// What the oldest command without a reply has become while it waited.
-    changed: Option<OwnedCommand>,
-    state: State,
-    /// The session has watched keys there.
+    /// The oldest unanswered command is blocked at the leader.
+    is_blocked: bool,
+    /// The payload of a frame that is buffered until it is complete.
+    buffered: Vec<u8>,
+    /// The oldest unanswered command, as the leader rewrote it while it was blocked.
+    rewritten: Option<OwnedCommand>,
+    state: SessionSettings,
+    /// The session watches keys at the leader.
     watches: bool,
-    /// It is subscribed there.
+    /// The session has subscriptions at the leader.
     pub(crate) is_subscribed: bool,
-    /// It may cache what it reads, and is told from there what has changed.
-    pub(crate) tracks: bool,
-    /// CLIENT CACHING was the last that the leader has heard of it.
-    pub(crate) has_chosen: bool,
-    /// It has asked there for something else that comes without further commands, such as all commands or the stream of effects.
-    pub(crate) is_fed: bool,
-    /// It is a Redis replica: the word that INFO has for its stage.
+    /// Client tracking may be on, so the leader may send invalidations.
+    pub(crate) is_tracking: bool,
+    /// The last command that the leader received was CLIENT CACHING.
+    pub(crate) has_caching_choice: bool,
+    /// The session receives another feed from the leader, such as MONITOR or a replication stream.
+    pub(crate) has_feed: bool,
+    /// If the client is a Redis replica, its state as INFO shows it.
     pub(crate) replica: Option<&'static str>,
-    /// It has changed something there, which may not have been executed here.
+    /// The session has forwarded a write that this node may not have applied yet.
     pub(crate) has_written: bool,
-    /// What must run before anything else: it was given to a leader that did not execute it.
+    /// Commands that a leader did not execute. They run before any new command.
     pub(crate) retries: VecDeque<Retry>,
-    /// The leader has answered on this connection.
+    /// The leader has sent a frame on this connection.
     is_known: bool,
-    /// When the connection was begun.
+    /// When the connection attempt started.
     opened: Option<Instant>,
-    /// Since when the next command has waited for a leader.
-    pub(crate) waits_since: Option<Instant>,
-    /// The node that was no help.
-    failed: Option<Failed>,
-    /// Since when another node leads.
+    /// When the next command started to wait for a leader.
+    pub(crate) waiting_since: Option<Instant>,
+    /// The last node that was unreachable or not the leader.
+    backoff: Option<Backoff>,
+    /// When another node was first seen to be the leader.
     superseded_since: Option<Instant>,
-    /// The end of the leader's log, for a read that is to come, or why it is not known.
-    pub(crate) log_end: Option<Result<u64, Vec<u8>>>,
-    /// The command for which that was asked is still to come. To any later one the answer would be too old.
-    pub(crate) awaits_log_end: bool,
-    /// The leader's reply to RAFT COUNTS, for an INFO that is to come.
+    /// The read index for the parked read, or the error reply that came instead.
+    pub(crate) read_index: Option<Result<u64, Vec<u8>>>,
+    /// The read that requested the read index has not run yet. For any later read, that index would
+    /// be too old.
+    pub(crate) awaits_read_index: bool,
+    /// The leader's reply to RAFT COUNTS, for the parked INFO.
     pub(crate) counts_reply: Option<Vec<u8>>,
 }
 
-/// A node that did not help.
+/// The backoff for a node that was unreachable or not the leader.
 #[derive(Clone, Copy, Debug)]
-struct Failed {
+struct Backoff {
     node: u64,
     at: Instant,
-    /// For how long it is left alone.
+    /// How long to wait before the next attempt.
     pause: Duration,
 }
 
@@ -144,190 +147,205 @@ enum Link {
     Open(Stream),
 }
 
-/// What the session at the other end is like.
+/// The settings of the session at the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct State {
+struct SessionSettings {
     database: DatabaseIndex,
     is_resp3: bool,
     no_touch: bool,
 }
 
-/// A reply that the client is to get.
+/// A request whose reply has not arrived or has not been relayed yet.
 #[derive(Debug)]
-struct Owed {
-    what: What,
-    /// Its bytes in `commands`.
+struct Pending {
+    request: Request,
+    /// Its length in `Upstream::commands`.
     bytes: usize,
-    /// Of these, the first ones that only prepare the session at the other end.
+    /// The length of its leading commands that only update the session's settings.
     state_bytes: usize,
-    /// Replies that come before the client's: first those to the preparations.
+    /// The replies to those commands, which arrive first.
     state_replies: usize,
-    /// Then those to MULTI and to what it queued.
+    /// The replies to MULTI and the queued commands, which arrive next.
     queued_replies: usize,
-    /// It is an EXEC that must not run if watched keys have changed.
+    /// For EXEC: keys were watched.
     is_watched: bool,
-    /// It is an EXEC that changes the session, if it runs.
-    aftermath: Option<Box<SessionChanges>>,
-    /// Its reply has begun as that of a transaction that ran.
+    /// For EXEC: how the transaction changes the session if it runs.
+    session_changes: Option<Box<SessionChanges>>,
+    /// For EXEC: the start of the reply shows that the transaction ran.
     has_run: bool,
-    /// It is the EXEC of a transaction that lost a command, and must not run.
+    /// For EXEC: a queued command was refused, so the transaction must not run.
     is_broken: bool,
 }
 
-/// What a reply answers.
+/// What a pending reply answers.
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum Request {
     /// A command of the client.
     Command {
         effect: Effect,
-        /// Whether it may wait for as long as it likes.
-        may_wait: bool,
-        /// Whether the client wants no reply.
+        /// Whether it may block indefinitely.
+        may_block: bool,
+        /// Whether CLIENT REPLY suppresses its reply.
         is_silent: bool,
     },
-    /// The question whether the leader would take a command: if it would, or says nothing, this is the reply.
-    Consent { reply: Bytes, is_silent: bool },
-    /// Something of our own.
-    Silent,
-    /// The question for the end of the log.
-    LogEnd,
-    /// The question for what only a leader counts.
+    /// An admission check. The client gets `reply` unless the leader answers with an error.
+    Admission { reply: Bytes, is_silent: bool },
+    /// A command of the follower itself, whose reply is discarded.
+    Internal,
+    /// RAFT INDEX.
+    ReadIndex,
+    /// RAFT COUNTS.
     Counts,
-    /// It was answered here, and stands in its place.
+    /// A local reply that keeps its position among the leader's replies.
     Local(Bytes),
 }
 
-/// What a command without a reply may have done.
+/// What a command may have done if its reply is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     Reads,
     Writes,
-    /// A transaction of its own.
-    Executes,
+    /// EXEC, sent together with its transaction.
+    Transaction,
 }
 
-/// A command that was certainly not executed, or a reply behind it.
+/// A command that was certainly not executed, or a local reply that follows one.
 #[derive(Debug)]
 pub(crate) enum Retry {
     Command {
-        words: OwnedCommand,
+        command: OwnedCommand,
         transaction: Option<Transaction>,
         is_silent: bool,
-        /// Keys were watched for it at a leader that is none any more: it must not run.
+        /// Keys were watched at a former leader, so the transaction must not run.
         is_watched: bool,
     },
     Local(Bytes),
 }
 
-/// A piece that is being received.
+/// The frame that is being received.
 #[derive(Debug)]
 struct Incoming {
-    piece: FrameKind,
-    left: u64,
-    fate: Fate,
-    is_begun: bool,
+    kind: FrameKind,
+    remaining: u64,
+    disposition: Disposition,
+    has_started: bool,
 }
 
-/// What becomes of a piece.
+/// What to do with the payload of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    Shown,
-    Dropped,
-    /// It is dropped, and must be no error.
-    Checked,
-    Kept,
+enum Disposition {
+    Relay,
+    Discard,
+    /// Discard it, and fail the connection if it is an error reply.
+    ExpectSuccess,
+    Buffer,
 }
 
-/// Why a connection is over.
+/// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    /// There never was one.
+enum Disconnect {
+    /// The connection could not be established.
     Unreachable,
-    /// The other end does not lead, and said so.
+    /// The node answered that it is not the leader.
     Moved,
     /// What was sent may have been executed.
     Broken,
 }
 
 impl Upstream {
-    /// Whether replies are owed, so that others must wait for their turn.
+    /// Whether replies or retries are pending, which later replies must not overtake.
     pub(crate) fn has_pending(&self) -> bool {
-        !self.owed.is_empty() || !self.retries.is_empty()
+        !self.pending.is_empty() || !self.retries.is_empty()
     }
 
-    /// A command was answered or passed on: what the leader said for its sake, or still will, is not for the next one.
+    /// Ends the current command. A read index or counters that were requested for it must not be
+    /// used for the next one.
     pub(crate) fn end_command(&mut self) {
-        self.awaits_log_end = false;
+        self.awaits_read_index = false;
         self.counts_reply = None;
     }
 
-    /// Whether every reply that a leader owes has come.
-    pub(crate) fn has_nothing_owed(&self) -> bool {
-        self.owed.is_empty()
+    /// Whether no reply is pending. Retries may be.
+    pub(crate) fn has_no_pending_replies(&self) -> bool {
+        self.pending.is_empty()
     }
 
-    /// Whether a reply is owed that will come by itself.
+    /// Whether a reply is pending for a command that cannot block indefinitely.
     pub(crate) fn expects_reply(&self) -> bool {
-        let waits = |owed: &Owed| matches!(owed.what, What::Command { may_wait: true, .. });
-        self.has_pending() && !self.owed.front().is_some_and(waits)
+        let waits = |pending: &Pending| {
+            matches!(
+                pending.request,
+                Request::Command {
+                    may_block: true,
+                    ..
+                }
+            )
+        };
+        self.has_pending() && !self.pending.front().is_some_and(waits)
     }
 
-    /// Whether the leader has said that the client's command waits there.
+    /// Whether the leader has reported that the client's command is blocked.
     pub(crate) const fn is_blocked(&self) -> bool {
-        self.is_waiting
+        self.is_blocked
     }
 
-    /// The stage of a client that is a Redis replica, which the leader feeds.
+    /// The replication state of a client that is a Redis replica of the leader.
     pub(crate) const fn replica(&self) -> Option<&'static str> {
         self.replica
     }
 
-    /// Tells the leader in which protocol the client hears what comes without a command.
+    /// Tells the leader of a protocol change at once, because push messages depend on it.
     pub(crate) fn sync_protocol(&mut self, session: &Session) {
         let is_resp3 = session.out.reply.protocol() == Protocol::Resp3;
-        if self.is_linked() && self.state.is_resp3 != is_resp3 {
-            self.push(session, What::Silent, &[&[b"PING"]]);
+        if self.is_connected() && self.state.is_resp3 != is_resp3 {
+            self.push(session, Request::Internal, &[&[b"PING"]]);
         }
     }
 
-    /// Whether another command may be given to it, and it is known what the session will be like by then.
+    /// Whether another command can be queued. Nothing may follow an unanswered EXEC that changes
+    /// the session, because the resulting state is not known yet.
     pub(crate) fn has_room(&self) -> bool {
-        let is_known = self.owed.back().is_none_or(|owed| owed.aftermath.is_none());
-        is_known && self.commands.len() < COMMANDS_BYTES_MAX && self.owed.len() < OWED_COUNT_MAX
+        let is_known = self
+            .pending
+            .back()
+            .is_none_or(|pending| pending.session_changes.is_none());
+        is_known
+            && self.commands.len() < COMMANDS_BYTES_MAX
+            && self.pending.len() < PENDING_COUNT_MAX
     }
 
-    pub(crate) const fn is_linked(&self) -> bool {
+    pub(crate) const fn is_connected(&self) -> bool {
         !matches!(self.link, Link::None)
     }
 
     /// Whether the session exists at the leader.
     pub(crate) const fn is_known(&self) -> bool {
-        self.is_known && self.is_linked()
+        self.is_known && self.is_connected()
     }
 
-    /// How long this node is not to be asked again.
-    pub(crate) fn pause_before(&self, leader: u64) -> Option<Duration> {
-        let failed = self.failed.filter(|failed| failed.node == leader)?;
-        let pause = failed.pause.saturating_sub(failed.at.elapsed());
+    /// The remaining backoff before `leader` may be tried again.
+    pub(crate) fn backoff_for(&self, leader: u64) -> Option<Duration> {
+        let backoff = self.backoff.filter(|backoff| backoff.node == leader)?;
+        let pause = backoff.pause.saturating_sub(backoff.at.elapsed());
         (!pause.is_zero()).then_some(pause)
     }
 
-    /// The node that was taken for the leader does not lead, or cannot be reached.
-    fn note_failed(&mut self, end: End) {
-        let before = self.failed.filter(|failed| failed.node == self.leader);
+    /// Starts or extends the backoff for a node that is unreachable or not the leader.
+    fn back_off(&mut self, end: Disconnect) {
+        let before = self.backoff.filter(|backoff| backoff.node == self.leader);
         let pause = match (end, before) {
-            (End::Moved, None) => MOVED_PAUSE,
-            (End::Moved, Some(before)) => (before.pause * 2).min(UNREACHABLE_PAUSE),
-            _ => UNREACHABLE_PAUSE,
+            (Disconnect::Moved, None) => MOVED_BACKOFF,
+            (Disconnect::Moved, Some(before)) => (before.pause * 2).min(UNREACHABLE_BACKOFF),
+            _ => UNREACHABLE_BACKOFF,
         };
-        self.failed = Some(Failed {
+        self.backoff = Some(Backoff {
             node: self.leader,
             at: Instant::now(),
             pause,
         });
     }
 
-    /// Begins to connect to the leader.
+    /// Starts to connect to the leader.
     pub(crate) fn open(
         &mut self,
         leader: u64,
@@ -336,125 +354,129 @@ impl Upstream {
         self.link = Link::Connecting(connecting);
         self.leader = leader;
         self.is_known = false;
-        self.state = State::default();
+        self.state = SessionSettings::default();
         self.opened = Some(Instant::now());
-        self.waits_since.get_or_insert_with(Instant::now);
+        self.waiting_since.get_or_insert_with(Instant::now);
     }
 
-    /// Puts a command behind those that wait to be sent; before it what makes the session there like this one.
-    pub(crate) fn push(&mut self, session: &Session, what: What, commands: &[&[&[u8]]]) {
+    /// Queues a request, preceded by any commands that bring the leader's session up to date.
+    pub(crate) fn push(&mut self, session: &Session, request: Request, commands: &[&[&[u8]]]) {
         let before = self.commands.len();
         let state_replies = self.push_state(session);
         let state_bytes = self.commands.len() - before;
         for command in commands {
             encode_command(command, &mut self.commands);
         }
-        self.owed.push_back(Owed {
-            what,
+        self.pending.push_back(Pending {
+            request,
             bytes: self.commands.len() - before,
             state_bytes,
             state_replies,
             queued_replies: commands.len() - 1,
             is_watched: false,
-            aftermath: None,
+            session_changes: None,
             has_run: false,
             is_broken: false,
         });
     }
 
     fn push_state(&mut self, session: &Session) -> usize {
-        let wanted = State {
+        let wanted = SessionSettings {
             database: session.database,
             is_resp3: session.out.reply.protocol() == Protocol::Resp3,
             no_touch: session.no_touch,
         };
         let known = std::mem::replace(&mut self.state, wanted);
         let mut count = 0;
-        let mut say = |words: &[&[u8]]| {
-            encode_command(words, &mut self.commands);
+        let mut encode = |command: &[&[u8]]| {
+            encode_command(command, &mut self.commands);
             count += 1;
         };
         if known.is_resp3 != wanted.is_resp3 {
-            say(&[b"HELLO", if wanted.is_resp3 { b"3" } else { b"2" }]);
+            encode(&[b"HELLO", if wanted.is_resp3 { b"3" } else { b"2" }]);
         }
         if known.database != wanted.database {
-            say(&[b"SELECT", wanted.database.0.to_string().as_bytes()]);
+            encode(&[b"SELECT", wanted.database.0.to_string().as_bytes()]);
         }
         if known.no_touch != wanted.no_touch {
-            let word: &[u8] = if wanted.no_touch { b"ON" } else { b"OFF" };
-            say(&[b"CLIENT", b"NO-TOUCH", word]);
+            let mode: &[u8] = if wanted.no_touch { b"ON" } else { b"OFF" };
+            encode(&[b"CLIENT", b"NO-TOUCH", mode]);
         }
         count
     }
 
-    /// Whether keys are watched there.
+    /// Whether keys are watched at the leader.
     pub(crate) const fn watches(&self) -> bool {
         self.watches
     }
 
-    /// Notes that keys are watched there.
+    /// Records that keys are watched at the leader.
     pub(crate) const fn watch(&mut self) {
         self.watches = true;
     }
 
-    /// Has the keys there no longer watched; `executes` if EXEC does that.
+    /// Sends UNWATCH if keys are watched at the leader.
     pub(crate) fn unwatch(&mut self, session: &Session) {
-        if std::mem::take(&mut self.watches) && self.is_linked() {
-            self.push(session, What::Silent, &[&[b"UNWATCH"]]);
+        if std::mem::take(&mut self.watches) && self.is_connected() {
+            self.push(session, Request::Internal, &[&[b"UNWATCH"]]);
         }
     }
 
-    /// A command was answered here: any that the leader sees in its place has the same effect on CLIENT CACHING.
+    /// Ends the effect of CLIENT CACHING at the leader after a command has run locally. Any command
+    /// does that, so this sends a harmless one.
     pub(crate) fn end_caching_choice(&mut self, session: &Session) {
-        if std::mem::take(&mut self.has_chosen) && self.is_linked() {
-            self.push(session, What::Silent, &[&[b"HELLO"]]);
+        if std::mem::take(&mut self.has_caching_choice) && self.is_connected() {
+            self.push(session, Request::Internal, &[&[b"HELLO"]]);
         }
     }
 
-    /// EXEC is on its way: it ends the watch there.
-    pub(crate) fn ends_watch(&mut self) {
+    /// Records that the EXEC just queued ends the watch at the leader.
+    pub(crate) fn mark_exec_watched(&mut self) {
         let is_watched = std::mem::take(&mut self.watches);
-        if let Some(last) = self.owed.back_mut() {
+        if let Some(last) = self.pending.back_mut() {
             last.is_watched = is_watched;
         }
     }
 
-    /// What there is to know of the EXEC that was pushed last: how it changes the session if it executes, until which nothing
-    /// may follow it; and whether it must not.
-    pub(crate) fn executes(&mut self, aftermath: Option<SessionChanges>, is_broken: bool) {
-        if let Some(last) = self.owed.back_mut() {
-            last.aftermath = aftermath.map(Box::new);
+    /// Records how the EXEC just queued changes the session, and whether it must be aborted.
+    pub(crate) fn describe_exec(
+        &mut self,
+        session_changes: Option<SessionChanges>,
+        is_broken: bool,
+    ) {
+        if let Some(last) = self.pending.back_mut() {
+            last.session_changes = session_changes.map(Box::new);
             last.is_broken = is_broken;
         }
     }
 
-    /// Has a command that waited run once more, wherever that is now, and before those that wait behind it.
-    pub(crate) fn retry(&mut self, words: OwnedCommand, is_silent: bool) {
+    /// Schedules a formerly blocked command to be dispatched again, before all other retries.
+    pub(crate) fn retry(&mut self, command: OwnedCommand, is_silent: bool) {
         self.retries.push_front(Retry::Command {
-            words,
+            command,
             transaction: None,
             is_silent,
             is_watched: false,
         });
     }
 
-    /// Keeps a reply that was made here until its turn.
+    /// Queues a local reply behind the pending ones.
     pub(crate) fn push_local(&mut self, reply: Bytes) {
-        self.owed.push_back(Owed {
-            what: What::Local(reply),
+        self.pending.push_back(Pending {
+            request: Request::Local(reply),
             bytes: 0,
             state_bytes: 0,
             state_replies: 0,
             queued_replies: 0,
             is_watched: false,
-            aftermath: None,
+            session_changes: None,
             has_run: false,
             is_broken: false,
         });
     }
 }
 
-fn show(session: &mut Session, bytes: &[u8]) {
+fn send_to_client(session: &mut Session, bytes: &[u8]) {
     session.out.reply.raw(bytes);
     session.out.finish(0, 0);
 }

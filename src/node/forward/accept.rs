@@ -23,7 +23,8 @@ use crate::shard::replication::Phase;
 /// How long a follower may take to close the connection of a refused client.
 const REFUSAL_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// What a node says of a client whose commands it passes on. Never a password: the node has checked it.
+/// The identity of a forwarded client, sent as JSON when its connection opens. It has no password,
+/// because the follower has authenticated the client.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Introduction {
     id: u64,
@@ -34,7 +35,7 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    /// What is said of this session.
+    /// Encodes the introduction of a session.
     pub(crate) fn of(session: &Session) -> Bytes {
         let introduction = Self {
             id: session.id.0,
@@ -44,27 +45,28 @@ impl Introduction {
             library: (session.library.0.to_vec(), session.library.1.to_vec()),
         };
         serde_json::to_vec(&introduction)
-            .expect("numbers and strings always have a text")
+            .expect("numbers and strings always serialize")
             .into()
     }
 }
 
-/// Serves the clients that other nodes pass on.
+/// Accepts the clients that other nodes forward.
 pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
     while let Some(link) = links.recv().await {
         let from = link.from;
-        if let Err(error) = welcome(&shared, link) {
-            warn!(node = from, %error, "a client that was passed on cannot be served");
+        if let Err(error) = accept(&shared, link) {
+            warn!(node = from, %error, "cannot accept a forwarded client");
         }
     }
 }
 
-fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
+fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
     let introduction: Introduction = serde_json::from_slice(&link.introduction)?;
     let stream = Rc::new(Stream::of_peer(link.stream)?);
     let mut core = shared.borrow_mut();
     core.process.stats_mut().connections += 1;
-    // A node that does not lead sends the client on. A client that reconnects replaces its earlier session.
+    // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
+    // reconnects replaces its earlier session.
     if core.clients.sessions().len() >= core.config.clients_max
         && core.shard.phase() == Phase::Leading
         && !core.clients.sessions().contains(SessionId(introduction.id))
@@ -79,17 +81,13 @@ fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
         .get_mut(SessionId(introduction.id))
     {
         None => SessionId(introduction.id),
-        // Its node has lost an earlier connection of the client's, which has not been noticed here yet.
+        // The follower has lost the client's earlier connection, which still looks open here.
         Some(earlier) => {
             earlier.close_now();
             core.clients.sessions_mut().next_id()
         }
     };
-    debug!(
-        node = link.from,
-        id = id.0,
-        "serving a client of another node"
-    );
+    debug!(node = link.from, id = id.0, "accepted a forwarded client");
     let found = core
         .clients
         .users()
@@ -98,7 +96,7 @@ fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
     let is_known = found.is_some();
     let user = found.unwrap_or_else(|| Rc::clone(core.clients.users().default_user()));
     let mut session = Session::new(id, Rc::clone(&stream), user);
-    // The other node has seen the password; a user that is gone meanwhile may do nothing.
+    // The follower has checked the password. A user that was deleted since then may do nothing.
     session.is_authenticated = is_known;
     session.name = introduction.name.into();
     session.library = (introduction.library.0.into(), introduction.library.1.into());
@@ -110,10 +108,10 @@ fn welcome(shared: &Shared, link: ClientLink) -> io::Result<()> {
     Ok(())
 }
 
-/// Tells the follower that its client is beyond the leader's `maxclients`.
+/// Tells the follower that its client exceeds the leader's `maxclients`.
 ///
-/// Input is discarded until the follower closes the connection. Closing with unread input would reset it, and the follower
-/// would report the outcome of the client's write as unknown.
+/// Input is discarded until the follower closes the connection. Closing with unread input would
+/// reset the connection, and the follower would report the outcome of a write as unknown.
 async fn refuse(stream: Rc<Stream>) -> io::Result<()> {
     let frame = [
         &head(FrameKind::Killed, TOO_MANY_CLIENTS.len()),

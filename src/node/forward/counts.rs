@@ -1,24 +1,26 @@
-//! INFO on a node that follows, for a client whose commands run at the leader: what only a leader counts is fetched first
-//! (`info/leader_counts.rs`). `route` asks here.
+//! Fetches the counters that only the leader keeps, for INFO on a follower (see
+//! `commands/info/leader_counts.rs`).
 //!
-//! No connection is made for it: whoever only watches this node never waits for another.
+//! Only a session that is already connected to the leader does this, so a client that just monitors
+//! this node never waits for another node.
 
-use crate::client::forwarding::upstream::What;
+use crate::client::forwarding::upstream::Request;
 use crate::client::session::Session;
 use crate::node::exec::dispatch::Flow;
 
-/// Has INFO wait until the leader has answered, or the connection to it has ended. `None`: it may run.
-pub(crate) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> {
+/// Parks INFO until the leader has answered or the connection has ended. Returns `None` once INFO
+/// can run.
+pub(super) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> {
     let upstream = session.upstream.as_ref()?;
     if upstream.has_pending() {
         return Some(Flow::Park);
     }
     let is_wanted = shows_leader_counts(arguments.get(1..)?);
-    if !is_wanted || !upstream.is_linked() || upstream.counts_reply.is_some() {
+    if !is_wanted || !upstream.is_connected() || upstream.counts_reply.is_some() {
         return None;
     }
     let mut upstream = session.upstream.take()?;
-    upstream.push(session, What::Counts, &[&[b"RAFT", b"COUNTS"]]);
+    upstream.push(session, Request::Counts, &[&[b"RAFT", b"COUNTS"]]);
     session.upstream = Some(upstream);
     Some(Flow::Park)
 }

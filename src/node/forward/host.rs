@@ -1,10 +1,10 @@
-//! What the connection to the leader needs from this node.
+//! Implements [`Host`], through which a connection to the leader uses this node.
 
 use std::rc::Rc;
 
 use crate::client::forwarding::report;
 use crate::client::forwarding::upstream::{Host, KnownLeader};
-use crate::client::registry::{Found, Registry};
+use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::call;
@@ -42,45 +42,52 @@ impl Host for Core {
     }
 }
 
-/// Counts what a report tells as if it had run here. `words` reads the client's command, or those of its transaction, which
-/// only slow ones need.
+/// Counts the calls in a leader's report as if they had run here. `commands` parses the client's
+/// command or transaction, which only the slow log needs.
 fn count_report(
     core: &mut Core,
     session: &Session,
     mut report: &[u8],
-    words: impl Fn() -> Vec<OwnedCommand>,
+    commands: impl Fn() -> Vec<OwnedCommand>,
 ) {
     let registry = Rc::clone(core.execution.registry());
-    let mut place = 0;
-    while let Some(ran) = report::read(&mut report) {
-        if !ran.error.is_empty() {
-            core.process.stats_mut().count_error(ran.error);
+    let mut position = 0;
+    while let Some(reported) = report::read(&mut report) {
+        if !reported.error.is_empty() {
+            core.process.stats_mut().count_error(reported.error);
         }
-        let Some(command) = named(&registry, ran.name) else {
+        let Some(command) = find_by_full_name(&registry, reported.name) else {
             continue;
         };
-        if ran.how.rejected {
+        if reported.how.rejected {
             command.calls.reject();
             continue;
         }
-        if ran.how.again {
+        if reported.how.again {
             continue;
         }
-        let is_slow = core.process.stats().slowlog.takes(ran.nanos / 1000) && !ran.how.in_script;
-        let line = is_slow.then(|| words().into_iter().nth(place)).flatten();
+        let is_slow =
+            core.process.stats().slowlog.takes(reported.nanos / 1000) && !reported.how.in_script;
+        let line = is_slow
+            .then(|| commands().into_iter().nth(position))
+            .flatten();
         let line = line.unwrap_or_default();
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        call::count(core, session, command, &arguments, ran.nanos, ran.how);
-        place += usize::from(!ran.how.in_script);
+        call::count(
+            core,
+            session,
+            command,
+            &arguments,
+            reported.nanos,
+            reported.how,
+        );
+        position += usize::from(!reported.how.in_script);
     }
 }
 
-fn named<'r>(
-    registry: &'r Registry,
-    name: &str,
-) -> Option<&'r crate::client::registry::Registered> {
-    let words: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
-    match registry.find(&words) {
+fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Registered> {
+    let parts: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
+    match registry.find(&parts) {
         Found::Command(command) => Some(command),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
     }

@@ -1,39 +1,42 @@
-//! Reads on a node that follows which show all that was acknowledged before them. `route` asks here.
+//! Linearizable reads on a follower. The follower asks the leader for the end of its log (RAFT
+//! INDEX), and runs the read once it has applied that far.
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
-use super::send::reach;
+use super::send::connect;
 use crate::client::forwarding::LEADER_WAIT_MAX;
-use crate::client::forwarding::upstream::What;
+use crate::client::forwarding::upstream::Request;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::shard::read_index;
+use crate::shard::{Shard, read_index};
 
-/// Commands about this node that show all that was acknowledged before: a backup, and what DEBUG tells of single values.
-pub(crate) fn shows_data(command: &Registered, arguments: &[&[u8]]) -> bool {
-    let looks_at_key = |word: &&[u8]| {
+/// Whether a local command must see every acknowledged write: an export, or a DEBUG subcommand that
+/// inspects a key.
+pub(super) fn needs_read_index(command: &Registered, arguments: &[&[u8]]) -> bool {
+    let inspects_key = |subcommand: &&[u8]| {
         [&b"digest-value"[..], b"object", b"listpack", b"htstats-key"]
             .iter()
-            .any(|name| name.eq_ignore_ascii_case(word))
+            .any(|name| name.eq_ignore_ascii_case(subcommand))
     };
     command.full_name == "holdfast|export"
-        || command.full_name == "debug" && arguments.get(1).is_some_and(looks_at_key)
+        || command.full_name == "debug" && arguments.get(1).is_some_and(inspects_key)
 }
 
-/// Whether the answer to a read may change by time alone. Only the leader can give it then: here time is that of the last entry.
-pub(crate) fn depends_on_time(
+/// Whether the reply to a read can change with time alone. Only the leader can answer such a read,
+/// because a follower's clock is that of the last applied entry.
+pub(super) fn depends_on_time(
     keyspace: &Keyspace,
     database: DatabaseIndex,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
     if command.has(Flags::REPORTS_IDLE_TIME) {
-        return true; // they tell idle times
+        return true;
     }
     if !keyspace.has_deadlines() {
         return false;
@@ -53,23 +56,28 @@ pub(crate) fn depends_on_time(
             .any(may_expire)
 }
 
-/// Whether the session has changed something that this node may not have executed yet.
-pub(crate) fn has_written(session: &Session) -> bool {
+/// Whether the session has forwarded a write that this node may not have applied yet.
+pub(super) fn has_written(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
-    upstream.is_some_and(|upstream| upstream.has_written && upstream.is_linked())
+    upstream.is_some_and(|upstream| upstream.has_written && upstream.is_connected())
 }
 
-/// For commands about this node that depend on what the client has changed itself. They are answered without a leader, too.
-pub(crate) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
-    give_up_if_in_vain(core, session);
+/// Makes a local command wait for the session's own writes. If the read index is unavailable, the
+/// command runs anyway.
+pub(super) fn read_own_writes(
+    core: &mut Core,
+    session: &mut Session,
+    has_pending: bool,
+) -> Option<Flow> {
+    fail_if_stalled(&core.shard, session);
     if let Some(upstream) = &mut session.upstream
-        && matches!(upstream.log_end, Some(Err(_)))
+        && matches!(upstream.read_index, Some(Err(_)))
     {
-        upstream.log_end = None;
+        upstream.read_index = None;
         upstream.has_written = false;
         return None;
     }
-    let flow = read_at_log_end(core, session, owes);
+    let flow = read_at_index(core, session, has_pending);
     if flow.is_none()
         && let Some(upstream) = &mut session.upstream
     {
@@ -78,14 +86,20 @@ pub(crate) fn read_own_writes(core: &mut Core, session: &mut Session, owes: bool
     flow
 }
 
-/// A read that is to see all that was acknowledged before it: asks the leader where its log ends, and runs here once this node
-/// has executed that far.
-pub(crate) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool) -> Option<Flow> {
-    give_up_if_in_vain(core, session);
-    let end = session
-        .upstream
-        .as_mut()
-        .and_then(|upstream| upstream.log_end.take().filter(|_| upstream.awaits_log_end));
+/// Parks a read until this node has applied the leader's read index. Returns `None` once the read
+/// can run.
+pub(super) fn read_at_index(
+    core: &mut Core,
+    session: &mut Session,
+    has_pending: bool,
+) -> Option<Flow> {
+    fail_if_stalled(&core.shard, session);
+    let end = session.upstream.as_mut().and_then(|upstream| {
+        upstream
+            .read_index
+            .take()
+            .filter(|_| upstream.awaits_read_index)
+    });
     match end {
         Some(Ok(end)) if core.shard.replication().applied_end() >= end => {
             core.shard.keyspace_mut().hides_only = true;
@@ -94,7 +108,7 @@ pub(crate) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
         Some(Ok(end)) => {
             read_index::wait_for(&mut core.shard, end, session.id);
             if let Some(upstream) = &mut session.upstream {
-                upstream.log_end = Some(Ok(end));
+                upstream.read_index = Some(Ok(end));
             }
             return Some(Flow::Park);
         }
@@ -109,34 +123,35 @@ pub(crate) fn read_at_log_end(core: &mut Core, session: &mut Session, owes: bool
         }
         None => {}
     }
-    if owes {
+    if has_pending {
         return Some(Flow::Park);
     }
-    if let Some(flow) = reach(core, session) {
+    if let Some(flow) = connect(core, session) {
         return Some(flow);
     }
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.push(session, What::LogEnd, &[&[b"RAFT", b"INDEX"]]);
-        upstream.awaits_log_end = true;
+        upstream.push(session, Request::ReadIndex, &[&[b"RAFT", b"INDEX"]]);
+        upstream.awaits_read_index = true;
         session.upstream = Some(upstream);
     }
     Some(Flow::Park)
 }
 
-/// The entries that a read waits for do not come once their leader has gone and no other follows, or while this node takes none.
-fn give_up_if_in_vain(core: &Core, session: &mut Session) {
+/// Fails a read whose entries will not arrive: there is no leader, or this node has stopped
+/// applying the log.
+fn fail_if_stalled(shard: &Shard, session: &mut Session) {
     let Some(upstream) = &mut session.upstream else {
         return;
     };
-    if !matches!(upstream.log_end, Some(Ok(end)) if core.shard.replication().applied_end() < end) {
+    if !matches!(upstream.read_index, Some(Ok(end)) if shard.replication().applied_end() < end) {
         return;
     }
-    let refusal = if core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX {
+    let refusal = if shard.replication().leaderless_for() >= LEADER_WAIT_MAX {
         Refusal::NoLeader
-    } else if read_index::is_stalled(&core.shard) {
+    } else if read_index::is_stalled(shard) {
         Refusal::Loading
     } else {
         return;
     };
-    upstream.log_end = Some(Err(format!("-{refusal}\r\n").into_bytes()));
+    upstream.read_index = Some(Err(format!("-{refusal}\r\n").into_bytes()));
 }

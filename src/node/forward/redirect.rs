@@ -1,20 +1,20 @@
-//! `CLIENT TRACKING … REDIRECT` names another client, which is to be told what the first one caches. The leader can only tell
-//! clients that it knows, and one that has only ever asked this node is none of them.
+//! CLIENT TRACKING REDIRECT names a second client that receives the invalidations. The leader can
+//! only send them to a client that has a session there, so this module creates that session first.
 
 use std::time::Duration;
 
-use super::send::{Reached, reach_with};
-use crate::client::forwarding::upstream::What;
+use super::send::{Connectivity, try_connect};
+use crate::client::forwarding::upstream::Request;
 use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
 
-/// How often is looked whether the leader knows the other client.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+/// How often to check whether the target's session exists at the leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The client that the words of `CLIENT TRACKING` name.
-fn named(arguments: &[&[u8]]) -> Option<SessionId> {
+/// The REDIRECT target in the arguments of CLIENT TRACKING.
+fn target_of(arguments: &[&[u8]]) -> Option<SessionId> {
     let mut pairs = arguments.windows(2);
     let pair = pairs.find(|pair| {
         pair.first()
@@ -27,52 +27,54 @@ fn named(arguments: &[&[u8]]) -> Option<SessionId> {
         .map(SessionId)
 }
 
-/// Has the leader get to know the clients that a command names, or the transaction that it executes. `None` once it may go there.
-pub(crate) fn introduce_named(
+/// Registers the REDIRECT targets of a command, or of the transaction that it executes, with the
+/// leader. Returns `None` once the command can be forwarded.
+pub(super) fn register_targets(
     core: &mut Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
     match command.full_name {
-        "client|tracking" => introduce(core, session, arguments),
+        "client|tracking" => register(core, session, arguments),
         "exec" => {
             let queued = session.transaction.iter().flat_map(|open| &open.commands);
-            let mut queued = queued.filter(|words| {
+            let mut queued = queued.filter(|arguments| {
                 let is = |at: usize, name: &[u8]| {
-                    words
+                    arguments
                         .get(at)
-                        .is_some_and(|word| word.eq_ignore_ascii_case(name))
+                        .is_some_and(|argument| argument.eq_ignore_ascii_case(name))
                 };
                 is(0, b"client") && is(1, b"tracking")
             });
-            queued.find_map(|words| {
-                let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-                introduce(core, session, &words)
+            queued.find_map(|arguments| {
+                let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+                register(core, session, &arguments)
             })
         }
         _ => None,
     }
 }
 
-/// Has the leader get to know the other client, if it is one of this node.
-fn introduce(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<Flow> {
-    let mut other = core.clients.sessions_mut().take(named(arguments)?)?;
-    let mut upstream = other.upstream.take().unwrap_or_default();
-    let reached = reach_with(core, &other, &mut upstream);
-    let is_known = !matches!(reached, Reached::Yes) || upstream.is_known();
-    if !is_known && upstream.has_nothing_owed() {
-        upstream.push(&other, What::Silent, &[&[b"PING"]]);
-        upstream.is_fed = true;
+/// Registers one target, if it is a client of this node.
+fn register(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<Flow> {
+    let mut target = core.clients.sessions_mut().take(target_of(arguments)?)?;
+    let mut upstream = target.upstream.take().unwrap_or_default();
+    let connectivity = try_connect(&core.shard, &target, &mut upstream);
+    let is_known = !matches!(connectivity, Connectivity::Ready) || upstream.is_known();
+    if !is_known && upstream.has_no_pending_replies() {
+        upstream.push(&target, Request::Internal, &[&[b"PING"]]);
+        upstream.has_feed = true;
     }
-    other.upstream = Some(upstream);
-    other.wake();
-    core.clients.sessions_mut().put_back(other);
+    target.upstream = Some(upstream);
+    target.wake();
+    core.clients.sessions_mut().put_back(target);
     if is_known {
-        return None; // or no leader is there, which the command will meet itself
+        // Also without a leader: the command itself then waits or fails.
+        return None;
     }
     core.clients.park(session.id);
-    session.wake_in(LOOK_INTERVAL);
+    session.wake_in(POLL_INTERVAL);
     Some(Flow::Park)
 }
 
@@ -81,10 +83,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_redirect_names_a_client() {
+    fn the_target_is_the_id_after_redirect() {
         let id = |line: &str| {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            named(&words)
+            let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            target_of(&arguments)
         };
         assert_eq!(
             id("CLIENT TRACKING ON redirect 7 BCAST"),

@@ -7,7 +7,7 @@ use crate::client::session::{Closing, ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 
-/// Gives commands once more that a leader did not execute. Returns whether all of them are on their way.
+/// Dispatches the session's pending retries in order. Returns whether all have been dispatched.
 pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
     while let Some(next) = session
         .upstream
@@ -30,9 +30,9 @@ pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
     true
 }
 
-/// Returns what must be tried later.
+/// Returns the retry if it has to wait.
 fn retry_one(core: &mut Core, session: &mut Session, next: Retry) -> Option<Retry> {
-    let (words, transaction, is_silent, is_watched) = match next {
+    let (command, transaction, is_silent, is_watched) = match next {
         Retry::Local(reply) => {
             let before = session.out.reply.len();
             session.out.reply.raw(&reply);
@@ -41,11 +41,11 @@ fn retry_one(core: &mut Core, session: &mut Session, next: Retry) -> Option<Retr
             return None;
         }
         Retry::Command {
-            words,
+            command,
             transaction,
             is_silent,
             is_watched,
-        } => (words, transaction, is_silent, is_watched),
+        } => (command, transaction, is_silent, is_watched),
     };
     let open = session.transaction.take();
     session.transaction = transaction;
@@ -58,31 +58,32 @@ fn retry_one(core: &mut Core, session: &mut Session, next: Retry) -> Option<Retr
     } else {
         ReplyMode::On
     };
-    let arguments: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+    let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
     let flow = dispatch::dispatch(core, session, &arguments);
     session.reply_mode = match mode {
-        // It waits here, and is silent once it answers.
+        // The command now blocks on this node, and its reply must still be suppressed.
         ReplyMode::On if is_silent && session.blocked.is_some() => ReplyMode::Skip,
         mode => mode,
     };
     let transaction = std::mem::replace(&mut session.transaction, open);
     (flow == Flow::Park).then_some(Retry::Command {
-        words,
+        command,
         transaction,
         is_silent,
         is_watched,
     })
 }
 
-/// Wakes those of them whose time may be over. Called some times a second.
+/// Wakes the sessions that wait for a leader, so that they can check their timeouts. Cron calls
+/// this several times a second.
 pub(crate) fn wake_waiting(core: &mut Core) {
     core.clients.wake_parked_later();
     for id in core.shard.read_index_waits_mut().take_all() {
         core.clients.wake_later(id);
     }
-    // Who only listens at a leader that has fallen silent must hear that, too.
+    // A session that only receives push messages must also notice that the leader is gone.
     let is_silent = core.shard.replication().leaderless_for() >= LEADER_WAIT_MAX;
-    let is_due = |one: &Upstream| one.has_pending() || is_silent && one.is_linked();
+    let is_due = |one: &Upstream| one.has_pending() || is_silent && one.is_connected();
     for session in core.clients.sessions().iter() {
         if session.upstream.as_deref().is_some_and(is_due) {
             session.wake();

@@ -1,5 +1,6 @@
-//! Which commands of a session run here, which go to the leader, and which wait. The dispatcher asks for every command of a
-//! session that has a connection to a leader, and for all on a node that does not lead.
+//! Decides whether a command runs on this node, goes to the leader, or waits. Dispatch asks for
+//! every command on a node that does not lead, and for every command of a session that has had a
+//! connection to a leader.
 
 use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
@@ -7,9 +8,9 @@ use holdfast_engine::command::Flags;
 use super::admission::{ping, queue, select};
 use super::counts;
 use super::read_index::{
-    depends_on_time, has_written, read_at_log_end, read_own_writes, shows_data,
+    depends_on_time, has_written, needs_read_index, read_at_index, read_own_writes,
 };
-use super::send::pass;
+use super::send::forward;
 use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::refusal::Refusal;
@@ -21,28 +22,28 @@ use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
 use crate::shard::{read_index, watch};
 
-/// Takes a command that is not to run here. `None`: the dispatcher goes on with it.
+/// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
 pub(crate) fn route(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let owes = session
+    let has_pending = session
         .upstream
         .as_ref()
         .is_some_and(|one| one.has_pending());
     if core.shard.phase() == Phase::Leading {
-        return run_at_leader(core, session);
+        return route_on_leader(core, session);
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
-    let is_local = command.has(Flags::LOCAL) && !is_about_leader(core, session, command, arguments);
+    let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
     if !session.is_forwarded() {
-        // A transaction is kept here until EXEC.
+        // A transaction is queued on this node until EXEC.
         match command.full_name {
-            // The leader may still object to a command that was queued.
-            "discard" | "exec" if owes && is_queueing && !session.is_retrying => {
+            // The leader may still refuse a queued command.
+            "discard" | "exec" if has_pending && is_queueing && !session.is_retrying => {
                 return Some(Flow::Park);
             }
             "multi" | "discard" => return None,
@@ -50,52 +51,53 @@ pub(crate) fn route(
             _ => {}
         }
     }
-    if shows_data(command, arguments) && session.reads != Reads::Stale {
-        return read_at_log_end(core, session, owes);
+    if needs_read_index(command, arguments) && session.reads != Reads::Stale {
+        return read_at_index(core, session, has_pending);
     }
-    if let Some(flow) = consult_leader(core, session, command, arguments, owes) {
+    if let Some(flow) = consult_leader(core, session, command, arguments, has_pending) {
         return Some(flow);
     }
     if is_local {
-        return (owes && !session.is_retrying).then_some(Flow::Park);
+        return (has_pending && !session.is_retrying).then_some(Flow::Park);
     }
     if session.is_forwarded() {
         return Some(decline(core, session));
     }
     match command.full_name {
-        "exec" if !concerns_leader(core, session) => return None,
-        "exec" if let Some(name) = changes_connection(core, session) => {
+        "exec" if !must_forward_exec(core, session) => return None,
+        "exec" if let Some(name) = connection_command_in_transaction(core, session) => {
             session.transaction = None;
             watch::clear(&mut core.shard, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
-        "watch" if session.transaction.is_some() => return None, // an error
-        "sync" if session.syncs_functions_only => return read_at_log_end(core, session, owes),
-        // Were it lost, it would fail an EXEC that stands before it.
-        "watch" if owes && !session.is_retrying => return Some(Flow::Park),
-        // The leader is told if it has anything to forget.
-        "unwatch" => return (owes && !session.is_retrying).then_some(Flow::Park),
+        "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
+        "sync" if session.syncs_functions_only => return read_at_index(core, session, has_pending),
+        // If this WATCH were lost, it would fail an EXEC that precedes it.
+        "watch" if has_pending && !session.is_retrying => return Some(Flow::Park),
+        // UNWATCH runs locally, and tells the leader if keys are watched there.
+        "unwatch" => return (has_pending && !session.is_retrying).then_some(Flow::Park),
         "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
-            return owes.then_some(Flow::Park);
+            return has_pending.then_some(Flow::Park);
         }
         _ => {}
     }
-    read_here_or_pass(core, session, command, arguments, owes)
+    route_data_command(core, session, command, arguments, has_pending)
 }
 
-/// Takes a command about the data. `None`: it is a read that this node may answer now.
-fn read_here_or_pass(
+/// Routes a data command. Returns `None` for a read that this node can answer now.
+fn route_data_command(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
-    owes: bool,
+    has_pending: bool,
 ) -> Option<Flow> {
     let upstream = session.upstream.as_ref();
-    let is_observed = upstream.is_some_and(|one| one.watches() || one.tracks);
+    let is_observed = upstream.is_some_and(|one| one.watches() || one.is_tracking);
     match (session.reads, command.run) {
-        // WATCH does not notice what the leader had executed before it, committed or not: so reads must show that. And the
-        // leader tells a client that caches only of keys that it has seen it read.
+        // WATCH does not notice writes that the leader executed before it, committed or not, so
+        // reads must see those writes. And the leader sends invalidations only for keys that were
+        // read there.
         _ if is_observed => {}
         (Reads::Stale, Run::Engine(Handler::Read(_)))
             if !core.shard.replication().has_replayed_log() =>
@@ -104,16 +106,16 @@ fn read_here_or_pass(
                 Some(_) => Refusal::Loading,
                 None => Refusal::NoLeader,
             };
-            return Some(match owes {
+            return Some(match has_pending {
                 true => Flow::Park,
                 false => dispatch::refuse(core, session, &refusal),
             });
         }
         (Reads::Stale, Run::Engine(Handler::Read(_))) => {
             core.shard.keyspace_mut().hides_only = true;
-            return owes.then_some(Flow::Park);
+            return has_pending.then_some(Flow::Park);
         }
-        // What was passed on once is passed on again: here it would wait for the commands behind it.
+        // A retried read is forwarded again: a read index would wait for the commands behind it.
         (Reads::Linearizable, Run::Engine(Handler::Read(_)))
             if !session.is_retrying
                 && !read_index::is_stalled(&core.shard)
@@ -124,25 +126,26 @@ fn read_here_or_pass(
                     arguments,
                 ) =>
         {
-            return read_at_log_end(core, session, owes);
+            return read_at_index(core, session, has_pending);
         }
         _ => {}
     }
-    Some(pass(core, session, command, arguments))
+    Some(forward(core, session, command, arguments))
 }
 
-/// Commands that are answered here, but with a word of the leader. `None`: they need none, or have it.
+/// Handles local commands whose reply depends on the leader. Returns `None` if the command needs
+/// nothing from the leader, or already has it.
 fn consult_leader(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
-    owes: bool,
+    has_pending: bool,
 ) -> Option<Flow> {
-    // What the client has changed itself is seen here: the numbers of keys, or a new user.
+    // The reply must reflect the client's own writes, such as key counts or a new user.
     if command.has(Flags::READS_OWN_WRITES)
         && has_written(session)
-        && let Some(flow) = read_own_writes(core, session, owes)
+        && let Some(flow) = read_own_writes(core, session, has_pending)
     {
         return Some(flow);
     }
@@ -157,41 +160,43 @@ fn consult_leader(
     }
 }
 
-/// This node leads: the command runs here, behind those that an earlier leader still answers.
-fn run_at_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
+/// Routes a command on the leader: it runs locally, after the replies that a previous leader still
+/// has to send.
+fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take()?;
-    let waits = match session.is_retrying {
-        true => !upstream.has_nothing_owed(),
+    let must_wait = match session.is_retrying {
+        true => !upstream.has_no_pending_replies(),
         false => upstream.has_pending(),
     };
-    if !waits && upstream.is_linked() {
-        // What the session watches there is not watched here.
-        upstream.break_off(core, session);
+    if !must_wait && upstream.is_connected() {
+        // Keys watched at the previous leader are not watched here.
+        upstream.abort(core, session);
     }
     session.upstream = Some(upstream);
-    waits.then_some(Flow::Park)
+    must_wait.then_some(Flow::Park)
 }
 
-/// Commands of the connection that concern what it does at the leader.
-fn is_about_leader(
+/// Whether a command must be forwarded although it has the `LOCAL` flag.
+fn overrides_local(
     core: &Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
     match command.full_name {
-        // How far it has come with the stream that it gets from there.
+        // A Redis replica acknowledges the stream that it receives from the leader.
         "replconf" => {
             return session
                 .upstream
                 .as_ref()
                 .is_some_and(|one| one.replica().is_some());
         }
-        // Without a leader there is still what runs here. A pause is one of the data: nobody changes them meanwhile.
+        // MONITOR and CLIENT PAUSE apply to the data, so they go to the leader. Without one, they
+        // still apply to what runs on this node.
         _ if command.has(Flags::PREFERS_LEADER) => {
             return core.shard.replication().live_leader().is_some();
         }
-        // These change the data, which only a leader may do.
+        // These subcommands change the data, which only the leader may do.
         "debug" => {
             let word = arguments.get(1).copied().unwrap_or_default();
             return [&b"populate"[..], b"reload", b"loadaof"]
@@ -203,27 +208,28 @@ fn is_about_leader(
     command.has(Flags::USES_LEADER_SESSION)
 }
 
-/// Whether the leader has to do with an EXEC: if not, it is executed here.
-fn concerns_leader(core: &Core, session: &Session) -> bool {
+/// Whether EXEC must be forwarded. If not, the transaction runs locally.
+fn must_forward_exec(core: &Core, session: &Session) -> bool {
     let Some(transaction) = &session.transaction else {
         return false;
     };
-    let is_local = |words: &OwnedCommand| {
-        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        let Found::Command(command) = core.execution.registry().find(&words) else {
+    let is_local = |arguments: &OwnedCommand| {
+        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+        let Found::Command(command) = core.execution.registry().find(&arguments) else {
             return false;
         };
-        command.has(Flags::LOCAL) && !is_about_leader(core, session, command, &words)
+        command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
     };
     let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
-    let is_about_here =
+    let runs_locally =
         !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
             || transaction.is_broken && core.shard.replication().live_leader().is_none();
-    !is_about_here && !core.shard.watches().has_failed(session.id)
+    !runs_locally && !core.shard.watches().has_failed(session.id)
 }
 
-/// A command of a transaction for the leader that is about the client's connection, which is with this node.
-fn changes_connection(core: &Core, session: &Session) -> Option<&'static str> {
+/// The first queued command that changes the client's connection. The leader cannot run such a
+/// command, because the connection belongs to this node.
+fn connection_command_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
     let mut queued = queued_in(core, session.transaction.as_ref()?);
     queued
         .find(|command| command.has(Flags::CHANGES_CONNECTION))
@@ -234,19 +240,19 @@ pub(super) fn queued_in<'a>(
     core: &'a Core,
     transaction: &'a Transaction,
 ) -> impl Iterator<Item = &'a Registered> {
-    transaction.commands.iter().filter_map(|words| {
-        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-        match core.execution.registry().find(&words) {
+    transaction.commands.iter().filter_map(|arguments| {
+        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+        match core.execution.registry().find(&arguments) {
             Found::Command(found) => Some(found),
             _ => None,
         }
     })
 }
 
-/// This node was taken for the leader by another one. It says so once, and the connection ends: what came behind that
-/// command is not executed either.
+/// Tells a follower that this node is not the leader, and closes the connection, so that no later
+/// command on it is executed either.
 fn decline(core: &mut Core, session: &mut Session) -> Flow {
-    // It may lack the majority for its first entry.
+    // A new leader may still be waiting for a quorum to commit its first entry.
     if core.shard.replication().is_about_to_lead()
         && core.shard.replication().leaderless_for() < LEADER_WAIT_MAX
     {

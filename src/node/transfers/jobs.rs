@@ -10,47 +10,47 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use crate::platform::mailbox::Mailbox;
 use crate::storage::export::Exported;
 
-/// What is to be done.
+/// An import or export that a client has requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
-    /// To write all data.
+    /// HOLDFAST EXPORT.
     Export(ExportOptions),
-    /// To read files of other servers.
+    /// HOLDFAST IMPORT.
     Import(ImportOptions),
 }
 
 impl Job {
-    /// The file or directory that it is about.
+    /// The file or directory to read or write.
     #[must_use]
     pub const fn path(&self) -> &PathBuf {
         match self {
-            Self::Export(wish) => &wish.path,
-            Self::Import(wish) => &wish.path,
+            Self::Export(options) => &options.path,
+            Self::Import(options) => &options.path,
         }
     }
 }
 
-/// The errand under way, and how the last ones ended.
+/// The running job, and the results of the last ones.
 #[derive(Debug, Default)]
 pub struct Jobs {
-    /// The one under way, and since when.
+    /// The running job and its start time.
     pub underway: Option<(Job, Instant)>,
-    /// How the last export ended.
+    /// The result of the last export.
     pub last_export: Option<Result<Exported, String>>,
-    /// How the last import ended.
+    /// The result of the last import.
     pub last_import: Option<Result<Imported, String>>,
-    /// How many keys and commands the import under way, or the last one, has executed.
+    /// The keys and commands that the running or last import has executed.
     pub items_count: u64,
     requests: Mailbox<Job>,
 }
 
 impl Jobs {
-    /// Whether files of other servers are being read in.
+    /// Whether an import is running.
     pub(crate) const fn is_importing(&self) -> bool {
         matches!(&self.underway, Some((Job::Import(_), _)))
     }
 
-    /// Takes an errand, if none is under way.
+    /// Starts a job. Returns `false` if one is already running.
     pub(crate) fn begin(&mut self, job: Job) -> bool {
         if self.underway.is_some() {
             return false;
@@ -65,49 +65,49 @@ impl Jobs {
     }
 }
 
-/// What becomes of data that are there already.
+/// What an import does with existing data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Present {
-    /// There must be none.
+    /// The keyspace must be empty.
     #[default]
     Absent,
-    /// They are removed first.
+    /// Existing data is flushed first.
     Flushed,
-    /// They stay; keys that arrive take the place of those of the same name.
+    /// Existing data stays, but imported keys replace keys of the same name.
     Replaced,
 }
 
-/// What is to be imported.
+/// The arguments of HOLDFAST IMPORT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportOptions {
     /// A file or a directory.
     pub path: PathBuf,
-    /// What becomes of data that are there.
+    /// What to do with existing data.
     pub present: Present,
 }
 
-/// What was imported.
+/// The result of a successful import.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
-    /// From where.
+    /// The file or directory that was read.
     pub path: PathBuf,
-    /// Keys, commands and digest, as they were read and found.
+    /// What was read and verified.
     pub counts: Counts,
 }
 
-/// What was read.
+/// Totals of what an import has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Keys of images.
+    /// Keys read from RDB data.
     pub keys: u64,
-    /// Keys of images that had expired.
+    /// Keys in RDB data that had already expired.
     pub expired: u64,
-    /// Values of modules that are not here, and what modules keep beside keys: left out by wish.
+    /// Values and key metadata of unsupported modules, skipped on request.
     pub skipped: u64,
-    /// Commands.
+    /// Commands read from append-only files.
     pub commands: u64,
-    /// The digest of the keys of images.
+    /// The digest of the keys read from RDB data.
     pub digest: Digest,
-    /// In which a primary's stream goes on behind its image, until it selects another.
+    /// The database that is selected when a primary's stream resumes after its RDB file.
     pub stream_database: i64,
 }

@@ -16,7 +16,7 @@ use crate::platform::mailbox::Mailbox;
 
 pub(crate) type Name = Box<[u8]>;
 
-/// What becomes of the keys here.
+/// What MIGRATE does with the local keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Originals {
     /// They are removed once the target has them.
@@ -25,7 +25,7 @@ pub(crate) enum Originals {
     Kept,
 }
 
-/// What is to be sent, and where.
+/// The keys that one MIGRATE sends, and their target.
 #[derive(Debug)]
 pub(crate) struct MigrationRequest {
     pub(crate) id: SessionId,
@@ -33,15 +33,15 @@ pub(crate) struct MigrationRequest {
     pub(crate) keys: CapturedKeys,
     pub(crate) target: Target,
     pub(crate) originals: Originals,
-    /// The batch that must be committed before anybody else may see the keys.
-    pub(crate) need: u64,
-    /// When the keys were captured, by the leader's clock and by the processor's.
+    /// The batch that must commit before the keys may leave this node.
+    pub(crate) required_seq: u64,
+    /// When the keys were captured, by the leader clock and by the monotonic clock.
     pub(crate) captured_ms: i64,
     pub(crate) captured_at: Instant,
 }
 
 impl MigrationRequest {
-    /// Captures those of the keys that are there.
+    /// Captures those of the named keys that exist.
     pub(crate) fn new(
         core: &Core,
         session: &Session,
@@ -55,106 +55,108 @@ impl MigrationRequest {
             keys: CapturedKeys::of(core.shard.keyspace(), session.database, names),
             target,
             originals,
-            need: session.need,
+            required_seq: session.need,
             captured_ms: core.shard.keyspace().now_ms(),
             captured_at: Instant::now(),
         }
     }
 
-    /// Whether none of the keys is there.
+    /// Whether none of the keys exists.
     pub(crate) const fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// How long a key with this deadline has to live still.
+    /// The remaining TTL of a key with this expiry time.
     pub(crate) fn remaining_ms(&self, expires_at_ms: i64) -> i64 {
-        let passed = i64::try_from(self.captured_at.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let now_ms = self.captured_ms.saturating_add(passed);
-        // 0 would mean for ever.
+        let elapsed_ms = i64::try_from(self.captured_at.elapsed().as_millis()).unwrap_or(i64::MAX);
+        let now_ms = self.captured_ms.saturating_add(elapsed_ms);
+        // To RESTORE, 0 means no TTL.
         expires_at_ms.saturating_sub(now_ms).max(1)
     }
 }
 
+/// A running migration.
 #[derive(Debug)]
-pub(crate) struct Underway {
+pub(crate) struct Migration {
     pub(crate) database: DatabaseIndex,
     pub(crate) names: HashSet<Name>,
+    /// The keys that have changed since they were captured.
     pub(crate) changed: HashSet<Name>,
-    /// The leadership under which it began is over.
-    pub(crate) is_void: bool,
+    /// This node has lost leadership since the migration started.
+    pub(crate) is_aborted: bool,
 }
 
-/// Keys on their way, and the sessions that wait until they have gone.
+/// The running migrations, and the sessions that wait for them.
 #[derive(Debug, Default)]
 pub struct Migrations {
-    underway: HashMap<SessionId, Underway>,
+    running: HashMap<SessionId, Migration>,
     waiting: BTreeSet<SessionId>,
-    orders: Mailbox<MigrationRequest>,
+    requests: Mailbox<MigrationRequest>,
 }
 
 impl Migrations {
-    /// Takes an order, if fewer than `count_max` are under way; its session is to wait.
+    /// Starts a migration unless `count_max` are running. The caller must then block the session.
     pub(crate) fn begin(
         &mut self,
         interest: &mut Interest,
         names: &[&[u8]],
-        order: MigrationRequest,
+        request: MigrationRequest,
         count_max: usize,
     ) -> Result<(), CommandError> {
-        if self.underway.len() >= count_max {
+        if self.running.len() >= count_max {
             return Err(CommandError::MigratesTooMany);
         }
         let names: HashSet<Name> = names.iter().map(|&name| name.into()).collect();
         for name in &names {
-            interest.register(order.database, name);
+            interest.register(request.database, name);
         }
-        let underway = Underway {
-            database: order.database,
+        let migration = Migration {
+            database: request.database,
             names,
             changed: HashSet::new(),
-            is_void: false,
+            is_aborted: false,
         };
-        self.underway.insert(order.id, underway);
-        self.orders.send(order);
+        self.running.insert(request.id, migration);
+        self.requests.send(request);
         Ok(())
     }
 
-    /// Whether this session waits for keys to be gone: nothing else ends its wait.
+    /// Whether this session is blocked in MIGRATE. Only the end of the migration may unblock it.
     pub(crate) fn is_running_for(&self, id: SessionId) -> bool {
-        self.underway.contains_key(&id)
+        self.running.contains_key(&id)
     }
 
-    /// Notes that a key has changed.
+    /// Records that a key has changed.
     pub(crate) fn touch(&mut self, (database, name): &(DatabaseIndex, Name)) {
-        for underway in self.underway.values_mut() {
-            if underway.database == *database && underway.names.contains(name) {
-                underway.changed.insert(name.clone());
+        for migration in self.running.values_mut() {
+            if migration.database == *database && migration.names.contains(name) {
+                migration.changed.insert(name.clone());
             }
         }
     }
 
-    /// The leadership is over: what is under way removes nothing any more.
+    /// Aborts all migrations after a loss of leadership, so that they delete no keys.
     pub(crate) fn abort_all(&mut self) {
-        for underway in self.underway.values_mut() {
-            underway.is_void = true;
+        for migration in self.running.values_mut() {
+            migration.is_aborted = true;
         }
     }
 
-    pub(crate) fn is_void(&self, id: SessionId) -> bool {
-        self.underway
+    pub(crate) fn is_aborted(&self, id: SessionId) -> bool {
+        self.running
             .get(&id)
-            .is_none_or(|underway| underway.is_void)
+            .is_none_or(|migration| migration.is_aborted)
     }
 
-    /// Whether a key of this name is on its way, in whatever database.
+    /// Whether a key of this name is being migrated, in any database.
     pub(crate) fn has(&self, name: &[u8]) -> bool {
-        self.underway
+        self.running
             .values()
-            .any(|underway| underway.names.contains(name))
+            .any(|migration| migration.names.contains(name))
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.underway.is_empty()
+        self.running.is_empty()
     }
 
     /// Registers a session whose command may write a key that is being sent.
@@ -167,16 +169,16 @@ impl Migrations {
     }
 
     /// Removes the migration that this session started.
-    pub(crate) fn finish(&mut self, id: SessionId) -> Option<Underway> {
-        self.underway.remove(&id)
+    pub(crate) fn finish(&mut self, id: SessionId) -> Option<Migration> {
+        self.running.remove(&id)
     }
 
-    pub(crate) const fn take_orders(&mut self) -> UnboundedReceiver<MigrationRequest> {
-        self.orders.take_receiver()
+    pub(crate) const fn take_requests(&mut self) -> UnboundedReceiver<MigrationRequest> {
+        self.requests.take_receiver()
     }
 }
 
-/// As whom to log in.
+/// The credentials for the target.
 #[derive(Debug)]
 pub(crate) struct Login {
     /// `None` for the default user.
@@ -184,26 +186,26 @@ pub(crate) struct Login {
     pub(crate) password: Box<[u8]>,
 }
 
-/// What becomes of keys that the target has already.
+/// What MIGRATE does with keys that already exist on the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Existing {
-    /// They stay, and so does what was to take their place.
+    /// They stay, and so do the local keys of the same names.
     Kept,
     /// They are overwritten.
     Replaced,
 }
 
-/// Where the keys go.
+/// The server that receives the keys.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) host: String,
-    /// `None` for what is no number.
+    /// `None` if the argument is not a number.
     pub(crate) port: Option<i64>,
     pub(crate) database: i64,
-    /// How long each step may take.
+    /// The timeout of each network operation.
     pub(crate) timeout: Duration,
     pub(crate) login: Option<Login>,
     pub(crate) existing: Existing,
-    /// What TLS is spoken with; `None` for a plain connection.
+    /// The TLS configuration, or `None` for a plain connection.
     pub(crate) tls: Option<Arc<ClientConfig>>,
 }

@@ -5,23 +5,23 @@ use std::time::Instant;
 
 use tokio::sync::Notify;
 
-/// How the link to the primary stands.
+/// The state of the replication link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum LinkState {
-    /// There is none.
+    /// Not connected.
     #[default]
     Down,
-    /// An image is received or loaded.
+    /// A full synchronization is being received or loaded.
     Syncing,
-    /// Commands come.
+    /// The primary is streaming commands.
     Up,
 }
 
-/// What INFO and ROLE tell of the primary.
+/// What INFO and ROLE report about the primary.
 #[derive(Debug, Default)]
 pub(crate) struct Primary {
     pub(crate) link: LinkState,
-    /// Up to this byte of its stream all is durable here.
+    /// The replication offset up to which the stream is durable on this node.
     pub(crate) offset: u64,
     pub(crate) heard_at: Option<Instant>,
     /// Why the link is down.

@@ -1,7 +1,7 @@
-//! Executes what `source` reads, in short turns on the core thread, as effects in the log.
+//! Executes the items that `source` reads, on the command thread, as effects in the log.
 //!
-//! Always holds: each key is compared with what was read as soon as it is there, but for those whose time
-//! comes in between; no turn is longer than [`TURN_MAX`] and one item.
+//! Each key is verified against the input right after it is stored. A time slice lasts at most
+//! [`TIME_SLICE_MAX`] plus one item.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,9 @@ use tokio::sync::mpsc;
 use tracing::info;
 
 use super::source::{self, Item, SourceError};
-use super::{BATCHES_WAITING_MAX, ImportError, POLL, REPORT_INTERVAL, differs, scripts};
+use super::{
+    BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
+};
 use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::run;
@@ -23,33 +25,33 @@ use crate::node::tasks::eviction;
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::replication::Phase;
 
-/// For how long items are executed before others have their turn.
-pub(super) const TURN_MAX: Duration = Duration::from_millis(1);
+/// How long items are executed before other tasks can run.
+pub(super) const TIME_SLICE_MAX: Duration = Duration::from_millis(1);
 
-/// What became of what was read.
+/// Totals of what an import has executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// Keys that are there.
+    /// Keys that were stored.
     keys: u64,
-    /// Keys, and keys with fields, whose time came in between.
-    lapsed: u64,
-    /// Users that were not taken.
-    pub(super) users_left: u64,
-    /// The digest of the keys, as they were when they had been put.
+    /// Keys that expired, or had a field expire, between being read and being stored.
+    expired: u64,
+    /// ACL users that were ignored.
+    pub(super) users_ignored: u64,
+    /// The digest of the keys at the time they were stored.
     digest: Digest,
 }
 
 impl Tally {
-    /// Whether the time of any key or field came in between.
-    pub(super) const fn has_lapsed(&self) -> bool {
-        self.lapsed > 0
+    /// Whether any key or field expired during the import.
+    pub(super) const fn has_expired_keys(&self) -> bool {
+        self.expired > 0
     }
 }
 
-/// Reads the files on a thread, executes what they hold, and compares the two.
+/// Reads the files on another thread, executes their items, and verifies the totals.
 ///
 /// # Errors
-/// At the first item that cannot be read or executed; those before it stay.
+/// Stops at the first item that cannot be read or executed. Earlier items stay.
 pub(super) async fn read_and_execute(
     shared: &Shared,
     settings: source::Settings,
@@ -59,7 +61,7 @@ pub(super) async fn read_and_execute(
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
     let tally = execute_all(shared, receiver, present).await?;
     let counts = reader.await.unwrap_or(Err(SourceError::Died))?;
-    differs(&counts, tally.keys, tally.digest)?;
+    verify_totals(&counts, tally.keys, tally.digest)?;
     Ok((tally, counts))
 }
 
@@ -74,14 +76,14 @@ async fn execute_all(
     while let Some(batch) = batches.recv().await {
         let mut items = batch.into_iter().peekable();
         while items.peek().is_some() {
-            let is_held_up = {
+            let must_wait = {
                 let mut core = shared.borrow_mut();
                 if core.shard.phase() != Phase::Leading {
                     return Err(ImportError::Stopped);
                 }
-                let turn = Instant::now();
-                while has_room_for_items(&core)
-                    && turn.elapsed() < TURN_MAX
+                let slice_start = Instant::now();
+                while can_write(&core)
+                    && slice_start.elapsed() < TIME_SLICE_MAX
                     && let Some(item) = items.next()
                 {
                     core.tick();
@@ -89,10 +91,10 @@ async fn execute_all(
                     executed += 1;
                 }
                 core.transfers.jobs_mut().items_count = executed;
-                !has_room_for_items(&core)
+                !can_write(&core)
             };
-            if is_held_up {
-                tokio::time::sleep(POLL).await;
+            if must_wait {
+                tokio::time::sleep(POLL_INTERVAL).await;
             } else {
                 tokio::task::yield_now().await;
             }
@@ -107,7 +109,7 @@ async fn execute_all(
 }
 
 /// Whether writes may be executed now.
-pub(super) fn has_room_for_items(core: &Core) -> bool {
+pub(super) fn can_write(core: &Core) -> bool {
     !core.shard.replication().is_full()
         && !core.shard.replication().is_log_full()
         && !core.is_quiesced()
@@ -124,7 +126,7 @@ fn execute_item(
         return Err(ImportError::Memory);
     }
     match item {
-        Item::Key { .. } => put_key(core, item, present, tally)?,
+        Item::Key { .. } => restore_key(core, item, present, tally)?,
         Item::Command {
             database,
             arguments,
@@ -144,8 +146,8 @@ fn execute_item(
             let loaded = run::record(core, &[b"SCRIPT", b"LOAD", body]);
             loaded.map_err(failed("SCRIPT LOAD"))?;
         }
-        // Whoever may name a file does not decide who may do what.
-        Item::User(..) if present != Present::Absent => tally.users_left += 1,
+        // Permission to import a file must not include permission to change ACL users.
+        Item::User(..) if present != Present::Absent => tally.users_ignored += 1,
         Item::User(name, rules) => {
             acl::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
         }
@@ -155,7 +157,7 @@ fn execute_item(
     Ok(())
 }
 
-fn put_key(
+fn restore_key(
     core: &mut Core,
     item: &Item,
     present: Present,
@@ -176,12 +178,12 @@ fn put_key(
     };
     tally.keys += 1;
     let now_ms = core.shard.keyspace().now_ms();
-    let has_come = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-    if has_come(expires_at_ms) || has_come(field_expires_at_ms) {
-        tally.lapsed += 1;
+    let is_due = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+    if is_due(expires_at_ms) || is_due(field_expires_at_ms) {
+        tally.expired += 1;
     }
     let ttl = expires_at_ms.unwrap_or(0).to_string();
-    let use_of_it = match (idle_seconds, frequency) {
+    let usage = match (idle_seconds, frequency) {
         (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
         (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
         (None, None) => None,
@@ -191,7 +193,7 @@ fn put_key(
     if present == Present::Replaced {
         command.push(b"REPLACE");
     }
-    if let Some((name, value)) = &use_of_it {
+    if let Some((name, value)) = &usage {
         command.extend([*name, value.as_bytes()]);
     }
     execute_imported(core, *database, &command)?;
@@ -205,23 +207,21 @@ fn put_key(
     Ok(())
 }
 
-/// Has `execute` run a command as if no time had passed since it was logged: a key whose deadline has come may get a later one
-/// from a command that follows. Those that stay overdue expire when the import is over.
-pub(super) fn at_its_time<T>(
+/// Runs a command as if no time had passed since it was logged, because a later command may extend
+/// the TTL of a key that is overdue by now. Keys that stay overdue expire after the import.
+pub(super) fn at_logged_time<T>(
     core: &mut Core,
     database: DatabaseIndex,
     command: &[&[u8]],
     execute: impl FnOnce(&mut Core) -> T,
 ) -> T {
-    let now_ms = core.shard.keyspace().now_ms();
-    // What needs a time gets the latest at which its key was there.
-    let then_ms = key_in_time(command).map_or(0, |key| {
-        let stored = core
-            .shard
-            .keyspace()
-            .stored(database, core.shard.keyspace().key(key));
-        let deadline = stored.and_then(Entry::expires_at_ms);
-        deadline.map_or(now_ms, |deadline| deadline.saturating_sub(1))
+    let keyspace = core.shard.keyspace();
+    let now_ms = keyspace.now_ms();
+    // A command that needs the current time gets the last moment at which its key existed.
+    let then_ms = time_dependent_key(command).map_or(0, |key| {
+        let stored = keyspace.stored(database, keyspace.key(key));
+        let expires_at_ms = stored.and_then(Entry::expires_at_ms);
+        expires_at_ms.map_or(now_ms, |expires_at_ms| expires_at_ms.saturating_sub(1))
     });
     core.shard.keyspace_mut().go_back_to_ms(then_ms);
     let executed = execute(core);
@@ -231,7 +231,7 @@ pub(super) fn at_its_time<T>(
 
 fn execute_imported(core: &mut Core, database: u32, command: &[&[u8]]) -> Result<(), ImportError> {
     let database = DatabaseIndex(database);
-    at_its_time(core, database, command, |core| {
+    at_logged_time(core, database, command, |core| {
         execute_now(core, database, command)
     })
 }
@@ -241,7 +241,8 @@ fn execute_now(
     database: DatabaseIndex,
     command: &[&[u8]],
 ) -> Result<(), ImportError> {
-    let word = |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
+    let argument =
+        |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
     let (mut engine, table) = core.shard.engine_with_replay_table();
     let found = table.find(command);
     let (handler, skip) = found.ok_or_else(|| ImportError::unknown(command))?;
@@ -256,17 +257,17 @@ fn execute_now(
     );
     match outcome.error {
         None => Ok(()),
-        Some(source) => Err(failed(&format!("{} {}", word(0), word(1)))(source)),
+        Some(source) => Err(failed(&format!("{} {}", argument(0), argument(1)))(source)),
     }
 }
 
-/// Whether a command means the present: by a time to live, or an id that is the time. Servers log deadlines and ids instead; their
-/// early versions, and other programs that write such files, may not.
-fn counts_from_now(command: &[&[u8]]) -> bool {
-    let is = |word: &[u8], names: &[&str]| {
+/// Whether a command depends on the current time, through a relative TTL or a generated id. Redis
+/// logs absolute values instead, but early versions and other tools may not.
+fn uses_current_time(command: &[&[u8]]) -> bool {
+    let is = |argument: &[u8], names: &[&str]| {
         names
             .iter()
-            .any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+            .any(|name| argument.eq_ignore_ascii_case(name.as_bytes()))
     };
     let Some((name, rest)) = command.split_first() else {
         return false;
@@ -275,7 +276,7 @@ fn counts_from_now(command: &[&[u8]]) -> bool {
         "expire", "pexpire", "setex", "psetex", "hexpire", "hpexpire",
     ];
     let by_option = ["set", "getex", "hsetex", "hgetex"];
-    let has = |names: &[&str]| rest.iter().any(|word| is(word, names));
+    let has = |names: &[&str]| rest.iter().any(|argument| is(argument, names));
     is(name, &by_name)
         || is(name, &by_option) && has(&["ex", "px"])
         || is(name, &["restore"]) && !has(&["absttl"])
@@ -283,11 +284,11 @@ fn counts_from_now(command: &[&[u8]]) -> bool {
         || is(name, &["ts.incrby", "ts.decrby"]) && !has(&["timestamp"])
 }
 
-/// The key of a command that cannot run at the beginning of time: it counts from now, or notes when a consumer was given an entry,
-/// which others would then claim at once.
-fn key_in_time<'a>(command: &[&'a [u8]]) -> Option<&'a [u8]> {
+/// The key of a command that cannot run at time zero: it depends on the current time, or records a
+/// consumer's delivery time, so that other consumers could claim the entry at once.
+fn time_dependent_key<'a>(command: &[&'a [u8]]) -> Option<&'a [u8]> {
     match *command {
-        [name, key, ..] if name.eq_ignore_ascii_case(b"xclaim") || counts_from_now(command) => {
+        [name, key, ..] if name.eq_ignore_ascii_case(b"xclaim") || uses_current_time(command) => {
             Some(key)
         }
         [name, _, key, ..] if name.eq_ignore_ascii_case(b"xgroup") => Some(key),

@@ -6,19 +6,21 @@ use std::time::Duration;
 use holdfast_formats::aof::Manifest;
 use tracing::warn;
 
-use super::source::{SourceError, failed};
+use super::source::{SourceError, io_error};
 
-/// A server that ends writes `dump.rdb` last, though its append-only file counts: so much later is no sign of another state.
+/// Redis writes `dump.rdb` at shutdown, after its append-only file. A dump that is at most this
+/// much newer is taken to hold the same data.
 const DUMP_LATER_MAX: Duration = Duration::from_mins(1);
 
-/// The files of a path, in the order in which they count.
+/// The files to read for a path, in replay order.
 pub(super) fn files_of(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
-    let files = files_that_count(path)?;
+    let files = find_files(path)?;
     refuse_older_than_dump(path, &files)?;
     Ok(files)
 }
 
-/// A server that was set to keep no append-only file any more leaves its last one behind, and writes `dump.rdb`.
+/// Refuses a stale append-only file: after `appendonly no`, Redis leaves the last one behind and
+/// writes only `dump.rdb`.
 fn refuse_older_than_dump(path: &Path, files: &[PathBuf]) -> Result<(), SourceError> {
     let dump = path.join("dump.rdb");
     if !path.is_dir() || files.contains(&dump) || !dump.exists() {
@@ -26,7 +28,7 @@ fn refuse_older_than_dump(path: &Path, files: &[PathBuf]) -> Result<(), SourceEr
     }
     let written = |path: &PathBuf| {
         let modified = path.metadata().and_then(|metadata| metadata.modified());
-        modified.map_err(failed(path))
+        modified.map_err(io_error(path))
     };
     let mut last = std::time::SystemTime::UNIX_EPOCH;
     for file in files {
@@ -42,8 +44,8 @@ fn refuse_older_than_dump(path: &Path, files: &[PathBuf]) -> Result<(), SourceEr
     }
 }
 
-fn files_that_count(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
-    if !path.metadata().map_err(failed(path))?.is_dir() {
+fn find_files(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
+    if !path.metadata().map_err(io_error(path))?.is_dir() {
         return match path.extension() {
             Some(extension) if extension == "manifest" => files_of_manifest(path),
             _ => Ok(vec![path.to_owned()]),
@@ -54,7 +56,7 @@ fn files_that_count(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
             return files_of_manifest(&manifest);
         }
     }
-    // Where both are, the append-only file is what a server would have read.
+    // If both exist, Redis would load the append-only file.
     for name in ["appendonly.aof", "dump.rdb"] {
         let file = path.join(name);
         if file.exists() {
@@ -68,8 +70,8 @@ fn manifest_in(dir: &Path) -> Result<Option<PathBuf>, SourceError> {
     if !dir.is_dir() {
         return Ok(None);
     }
-    for entry in dir.read_dir().map_err(failed(dir))? {
-        let path = entry.map_err(failed(dir))?.path();
+    for entry in dir.read_dir().map_err(io_error(dir))? {
+        let path = entry.map_err(io_error(dir))?.path();
         let is_manifest = path.extension().is_some_and(|found| found == "manifest");
         let is_temporary = path
             .file_name()
@@ -83,14 +85,14 @@ fn manifest_in(dir: &Path) -> Result<Option<PathBuf>, SourceError> {
 
 fn files_of_manifest(path: &Path) -> Result<Vec<PathBuf>, SourceError> {
     use std::os::unix::ffi::OsStrExt;
-    let text = std::fs::read(path).map_err(failed(path))?;
+    let text = std::fs::read(path).map_err(io_error(path))?;
     let manifest = Manifest::parse(&text).map_err(|source| SourceError::Manifest {
         path: path.to_owned(),
         source,
     })?;
     let dir = path.parent().unwrap_or(Path::new("."));
     if manifest.base.is_none() {
-        warn!(path = %path.display(), "the manifest names no base: the data begin with the commands of its other files");
+        warn!(path = %path.display(), "the manifest has no base file; importing only its incremental files");
     }
     let files = manifest.base.iter().chain(&manifest.incremental);
     let paths = files.map(|file| dir.join(std::ffi::OsStr::from_bytes(&file.name)));

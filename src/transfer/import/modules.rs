@@ -1,35 +1,35 @@
-//! What modules saved that this server does not have: it ends an import, or is left out by name.
+//! Data of unsupported Redis modules. It fails the import, or is skipped and logged on request.
 
 use holdfast_engine::saved::{ValueBuilder, absent_module};
 use holdfast_formats::rdb::{Part, Refused, ValueSink};
 use tracing::warn;
 
-/// What Redis 8.6 saves for modules beside a key and its value.
-pub(super) const KEY_METADATA: &str = "what a module keeps beside the key (KEY_META)";
+/// How messages name the per-key metadata that Redis 8.6 saves for modules.
+pub(super) const KEY_METADATA: &str = "a module's key metadata (KEY_META)";
 
-/// So many keys are named in the log; the others are only counted.
+/// The number of skipped keys that are logged by name. Further ones are only counted.
 const NAMED_MAX: u64 = 100;
 
-/// Whether `holdfast-import-skips-modules` is on.
+/// What to do with such data (`holdfast-import-skips-modules`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Absent {
-    /// They end the import.
+pub(super) enum ModulePolicy {
+    /// Fail the import.
     Refused,
-    /// They are left out.
+    /// Skip the data.
     Skipped,
 }
 
-/// Builds a value, unless it is one to leave out.
-pub(super) struct Arriving<'e> {
+/// Builds a value, unless it is to be skipped.
+pub(super) struct ModuleFilter<'e> {
     pub(super) builder: ValueBuilder<'e>,
-    pub(super) absent: Absent,
-    /// What it is, if it is left out.
+    pub(super) modules: ModulePolicy,
+    /// The kind of value, if it is skipped.
     pub(super) skipped: Option<&'static str>,
 }
 
-impl ValueSink for Arriving<'_> {
+impl ValueSink for ModuleFilter<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
-        if let (Absent::Skipped, Part::Module { id, .. }) = (self.absent, &part) {
+        if let (ModulePolicy::Skipped, Part::Module { id, .. }) = (self.modules, &part) {
             self.skipped = absent_module(*id);
         }
         match self.skipped {
@@ -39,13 +39,13 @@ impl ValueSink for Arriving<'_> {
     }
 }
 
-/// Says in the log that `what` was at a key and is left out, the `count`-th time.
-pub(super) fn tell_skipped(count: u64, key: &[u8], what: &str) {
+/// Logs the `count`-th skipped key.
+pub(super) fn log_skipped(count: u64, key: &[u8], what: &str) {
     let key = String::from_utf8_lossy(key);
     if count <= NAMED_MAX {
-        warn!(%key, what, "left out");
+        warn!(%key, what, "skipped data of an unsupported module");
     }
     if count == NAMED_MAX {
-        warn!("more may be left out; the end of the import says how many");
+        warn!("further skipped keys are not logged; the import's summary has the total");
     }
 }

@@ -1,7 +1,7 @@
-//! HOLDFAST IMPORT: files of other servers into a node that serves meanwhile.
+//! HOLDFAST IMPORT: imports files while the node serves.
 //!
-//! What always holds: it is said how it ended, in INFO and the log; what was executed before an error
-//! stays, as each key came as a whole.
+//! The result goes to INFO and the server log. After an error, what was already executed stays;
+//! each key is imported atomically.
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use tokio::sync::mpsc;
@@ -9,16 +9,16 @@ use tracing::{error, info, warn};
 
 use super::execute::read_and_execute;
 use super::source::{self, Commands, SourceError};
-use super::{BATCHES_WAITING_MAX, ImportError, until};
+use super::{BATCHES_WAITING_MAX, ImportError, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, reload};
 use crate::node::transfers::jobs::{Counts, ImportOptions, Imported, Present};
 use crate::shard::replication::Phase;
 
 /// Imports while the node serves.
-pub(crate) async fn run(shared: Shared, wish: ImportOptions) {
-    let result = import(&shared, &wish).await;
-    let path = wish.path;
+pub(crate) async fn run(shared: Shared, options: ImportOptions) {
+    let result = import(&shared, &options).await;
+    let path = options.path;
     let result = match result {
         Ok(counts) => {
             info!(
@@ -28,28 +28,28 @@ pub(crate) async fn run(shared: Shared, wish: ImportOptions) {
                 expired = counts.expired,
                 skipped = counts.skipped,
                 digest = %counts.digest,
-                "imported; the keys of images were compared with what was read"
+                "imported; the keys from RDB data were verified against the input"
             );
             Ok(Imported { path, counts })
         }
         Err(error) => {
-            error!(path = %path.display(), %error, "the import failed; what was executed before stays");
+            error!(path = %path.display(), %error, "import failed; the data imported so far remains");
             Err(error.to_string())
         }
     };
     shared.borrow_mut().transfers.jobs_mut().last_import = Some(result);
 }
 
-fn settings(core: &Core, wish: &ImportOptions) -> source::Settings {
-    let commands = match wish.present {
+fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
+    let commands = match options.present {
         Present::Replaced => Commands::Refused,
         Present::Absent | Present::Flushed => Commands::Executed,
     };
-    source::Settings::new(core, &wish.path, commands)
+    source::Settings::new(core, &options.path, commands)
 }
 
-/// Reads all of the source and keeps nothing: before data make room for it, it must be whole.
-pub(super) async fn look_through(settings: source::Settings) -> Result<(), ImportError> {
+/// Reads the whole source without executing it, to check it before existing data is flushed.
+pub(super) async fn validate(settings: source::Settings) -> Result<(), ImportError> {
     let (sender, mut receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
     while receiver.recv().await.is_some() {}
@@ -57,17 +57,17 @@ pub(super) async fn look_through(settings: source::Settings) -> Result<(), Impor
     Ok(())
 }
 
-async fn import(shared: &Shared, wish: &ImportOptions) -> Result<Counts, ImportError> {
-    if wish.present == Present::Flushed {
-        let settings = settings(&shared.borrow(), wish);
-        look_through(settings).await?;
+async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
+    if options.present == Present::Flushed {
+        let settings = settings(&shared.borrow(), options);
+        validate(settings).await?;
     }
     let settings = {
         let mut core = shared.borrow_mut();
         if core.shard.phase() != Phase::Leading {
             return Err(ImportError::Stopped);
         }
-        match wish.present {
+        match options.present {
             Present::Absent if !core.shard.keyspace().is_empty() => {
                 return Err(ImportError::NotEmpty);
             }
@@ -82,29 +82,29 @@ async fn import(shared: &Shared, wish: &ImportOptions) -> Result<Counts, ImportE
                 completion::propagate(&mut core);
             }
         }
-        // Who leads next begins without it.
-        core.shard.keyspace_mut().hides_only = wish.present != Present::Replaced;
-        settings(&core, wish)
+        // Nothing expires during the import. The next leader starts without this setting.
+        core.shard.keyspace_mut().hides_only = options.present != Present::Replaced;
+        settings(&core, options)
     };
-    let executed = read_and_execute(shared, settings, wish.present).await;
+    let executed = read_and_execute(shared, settings, options.present).await;
     shared.borrow_mut().shard.keyspace_mut().hides_only = false;
     let (tally, counts) = executed?;
-    if tally.users_left > 0 {
-        let users = tally.users_left;
+    if tally.users_ignored > 0 {
+        let users = tally.users_ignored;
         warn!(
             users,
-            "users in the file are not taken into a node that serves"
+            "ignored the ACL users in the file; an import with FLUSH or REPLACE does not load them"
         );
     }
-    let (need, term) = {
+    let (required_seq, term) = {
         let core = shared.borrow();
-        let need = core.shard.replication().executed_seq(core.shard.keyspace());
-        // What is in the batch that is being filled comes after all that is at a boundary.
-        (need + 1, core.shard.replication().term())
+        let required_seq = core.shard.replication().executed_seq(core.shard.keyspace());
+        // `executed` counts only sealed batches, so wait for the open one as well.
+        (required_seq + 1, core.shard.replication().term())
     };
-    until(shared, |core| {
+    wait_until(shared, |core| {
         let is_idle = core.shard.replication().uncommitted_bytes() == 0;
-        core.shard.replication().is_applied_through(need)
+        core.shard.replication().is_applied_through(required_seq)
             || is_idle
             || core.shard.replication().term() != term
     })

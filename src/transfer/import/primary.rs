@@ -1,11 +1,13 @@
-//! REPLICAOF: an import that goes on. A node alone copies a running Redis or Valkey server, its primary, and executes what that
-//! writes, through the log, until REPLICAOF NO ONE: a move without a pause.
+//! REPLICAOF: a continuous import, for migration without downtime. A single node copies a running
+//! Redis or Valkey server, its primary, and executes that server's writes through the log until
+//! REPLICAOF NO ONE.
 //!
-//! - `link` speaks Redis's replication protocol, on a thread · `stream` cuts what comes into units
-//! - `copying` executes them on the core's thread
+//! - `link`: speaks Redis's replication protocol on a separate thread.
+//! - `stream`: splits the replication stream into atomic blocks.
+//! - `apply`: executes them on the command thread.
 //!
-//! What always holds: clients write nothing meanwhile; the primary is told only offsets that are durable here; an image takes
-//! the place of nothing but a copy, never of what this node has acknowledged to a client.
+//! Clients cannot write meanwhile. Only durable offsets are acknowledged to the primary. A full
+//! synchronization replaces only replicated data, never writes that this node has acknowledged.
 
 mod apply;
 mod link;
@@ -24,42 +26,44 @@ use crate::node::exec::blocking;
 use crate::node::transfers::primary::{LinkState, Primary};
 use crate::storage::marker::Marker;
 
-/// Clients may write from now on, so the data are no longer a copy.
+/// Records that the data is no longer a mere copy of a primary's, because clients may now write.
 pub(crate) fn clear_replica_marker(dir: &Path) -> io::Result<()> {
     Marker::COPY.remove(dir)
 }
 
-/// Copies whichever primary the configuration names, until the process ends.
+/// Replicates the configured primary, if any, until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let changed = Rc::clone(&shared.borrow().transfers.primary().changed);
     loop {
-        // Biased: nothing of a former primary is executed once REPLICAOF has answered.
+        // Biased, so that nothing from a former primary is executed after REPLICAOF has replied.
         tokio::select! {
             biased;
             () = changed.notified() => {}
-            () = copy_until_failure(&shared) => changed.notified().await,
+            () = replicate_until_failure(&shared) => changed.notified().await,
         }
     }
 }
 
-async fn copy_until_failure(shared: &Shared) {
-    let Err(error) = apply::copy(shared).await else {
+async fn replicate_until_failure(shared: &Shared) {
+    let Err(error) = apply::replicate(shared).await else {
         return;
     };
     let mut core = shared.borrow_mut();
     if core.transfers.is_loading_import() {
-        error!(%error, "the primary's data were loaded in part only; nothing is served");
+        error!(%error, "the primary's data was only partly loaded; exiting");
         return core.process.request_shutdown(1, "the import failed");
     }
-    error!(%error, "the primary is not copied any more; REPLICAOF begins anew");
-    core.transfers.primary_mut().link = LinkState::Down;
-    core.transfers.primary_mut().error = Some(error.to_string());
+    error!(%error, "replication from the primary has stopped; run REPLICAOF to restart it");
+    let primary = core.transfers.primary_mut();
+    primary.link = LinkState::Down;
+    primary.error = Some(error.to_string());
 }
 
-/// Follows this server from now on, or none.
+/// Sets or clears the primary.
 ///
 /// # Errors
-/// This is no node alone, or it is busy with other data; nothing was changed.
+/// The node is in a cluster, an import is running, or the marker cannot be removed. Nothing has
+/// changed in that case.
 pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(), CommandError> {
     if core.transfers.is_loading_import() {
         return Err(CommandError::Loading);
@@ -71,7 +75,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
         if core.transfers.jobs().is_importing() {
             return Err(CommandError::TransferUnderway);
         }
-        info!(host, port, "this node is a replica now");
+        info!(host, port, "this node is now a replica");
         blocking::fail_all(
             core,
             "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
@@ -81,7 +85,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
         info!(
             offset = core.transfers.primary().offset,
-            "this node takes writes now"
+            "this node is no longer a replica and accepts writes"
         );
     }
     core.config.set_primary(address);

@@ -1,7 +1,7 @@
-//! Scripts in append-only files: servers before Redis 5 logged the call, not what it did.
+//! Script calls in append-only files. Before version 5, Redis logged the call, not its effects.
 //!
-//! Always holds: a script that fails does not end the import. It was logged because it had written something before it failed at
-//! its time, and does so again.
+//! A failing script does not fail the import. It was logged because it wrote something before it
+//! failed, and the replay does the same.
 
 use std::rc::Rc;
 
@@ -25,9 +25,9 @@ pub(super) fn is_call(command: &[&[u8]]) -> bool {
     calls.iter().any(|call| name.eq_ignore_ascii_case(call))
 }
 
-/// A session without a client, which may do everything.
-pub(super) fn own_session(core: &mut Core) -> Result<Session, ImportError> {
-    let (stream, _nobody) = UnixStream::pair().map_err(ImportError::Session)?;
+/// Creates an internal session with all permissions and no client.
+pub(super) fn internal_session(core: &mut Core) -> Result<Session, ImportError> {
+    let (stream, _peer) = UnixStream::pair().map_err(ImportError::Session)?;
     let user = Rc::new(User::unrestricted(core.execution.registry()));
     let id = core.clients.sessions_mut().next_id();
     let mut session = Session::new(id, Rc::new(Stream::Unix(stream)), user);
@@ -35,11 +35,11 @@ pub(super) fn own_session(core: &mut Core) -> Result<Session, ImportError> {
     Ok(session)
 }
 
-/// Runs it in a session of its own. One that takes long goes on by itself: nothing else is executed
-/// meanwhile.
+/// Runs a script call in a new session. A slow script continues in the background, and nothing else
+/// is executed until it ends.
 ///
 /// # Errors
-/// The script was not in the file, or no session can be made.
+/// The script was never loaded, or the session cannot be created.
 pub(super) fn run(
     core: &mut Core,
     database: DatabaseIndex,
@@ -51,7 +51,7 @@ pub(super) fn run(
         Found::Command(found) if found.spec.arity.accepts(command.len()) => found,
         _ => return Err(ImportError::unknown(command)),
     };
-    let mut session = own_session(core)?;
+    let mut session = internal_session(core)?;
     session.database = database;
     call::call(core, &mut session, found, command, Caller::default());
     let reply = session.out.reply.joined();
@@ -61,7 +61,7 @@ pub(super) fn run(
     }
     if reply.starts_with(b"-") {
         let error = reply.escape_ascii();
-        warn!(%error, "a script of the file failed, as it may have at its time");
+        warn!(%error, "an imported script failed; it may also have failed originally");
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
-//! The files of a Redis or Valkey server, read on a thread of their own: an RDB file, an append-only
-//! file with or without a preamble, or a directory with a manifest.
+//! Reads the files of a Redis or Valkey server on a separate thread, and sends their contents to
+//! the command thread in batches. The input is an RDB file, an append-only file with or without an
+//! RDB preamble, or a directory with a manifest.
 //!
-//! What always holds: nothing is passed over silently but what has no meaning for the data; a
-//! transaction is handed over as a whole; only the very last file may end torn.
+//! Only records that do not affect the data are skipped silently. A transaction is sent only if it
+//! is complete, and only the last file may be truncated.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -21,32 +22,30 @@ use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
 use super::files::files_of;
-use super::modules::{Absent, Arriving, KEY_METADATA, tell_skipped};
+use super::modules::{KEY_METADATA, ModuleFilter, ModulePolicy, log_skipped};
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Counts;
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
-/// Items are handed over in batches of about this size.
+/// The approximate size of a batch of items.
 const BATCH_BYTES: usize = 256 << 10;
-/// What an item costs beside its bytes.
+/// The memory overhead of an item.
 const ITEM_BYTES: usize = size_of::<Item>();
 
-/// What is to be read, and how.
+/// What to read, and how.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) path: PathBuf,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
-    /// Keys whose time had come by then are dropped, if no commands follow them.
+    /// Keys that have expired by this time are dropped, unless commands may follow them.
     pub(super) now_ms: i64,
-    /// Whether commands may be among it.
     pub(super) commands: Commands,
-    /// What becomes of values of modules that are not here.
-    pub(super) absent: Absent,
+    pub(super) modules: ModulePolicy,
 }
 
 impl Settings {
-    /// For this node, now.
+    /// The settings for this node at the current time.
     pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
         Self {
             path: path.to_owned(),
@@ -54,47 +53,47 @@ impl Settings {
             databases_count: core.shard.keyspace().databases_count(),
             now_ms: core.shard.keyspace().now_ms(),
             commands,
-            absent: match core.config.transfers.skips_modules {
-                true => Absent::Skipped,
-                false => Absent::Refused,
+            modules: match core.config.transfers.skips_modules {
+                true => ModulePolicy::Skipped,
+                false => ModulePolicy::Refused,
             },
         }
     }
 }
 
-/// Whether files may hold commands.
+/// What to do with the commands of an append-only file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Commands {
-    /// They are executed.
+    /// Execute them.
     Executed,
-    /// They end the import: on top of other data they would do something else than they did.
+    /// Fail the import: on top of other data, they could have different results.
     Refused,
 }
 
 /// Something to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
-    /// A library of functions.
+    /// A function library.
     Library(Vec<u8>),
     /// A loaded script.
     Script(Vec<u8>),
     /// A user and its rules.
     User(Vec<u8>, Vec<u8>),
-    /// A key of an image.
+    /// A key from RDB data.
     Key {
         /// Its database.
         database: u32,
         /// Its name.
         key: Vec<u8>,
-        /// Its value, as DUMP gives it.
+        /// Its value in the format of DUMP.
         payload: Vec<u8>,
         /// When it expires.
         expires_at_ms: Option<i64>,
         /// When its first field expires.
         field_expires_at_ms: Option<i64>,
-        /// For how many seconds nobody had used it, if the file says that.
+        /// Its LRU idle time, if the file has one.
         idle_seconds: Option<u64>,
-        /// How often it was used, if the file says that.
+        /// Its LFU counter, if the file has one.
         frequency: Option<u8>,
         /// Its digest.
         digest: Digest,
@@ -103,7 +102,7 @@ pub enum Item {
     Command {
         /// The database in which it runs.
         database: u32,
-        /// Its words.
+        /// Its name and arguments.
         arguments: Vec<Vec<u8>>,
     },
 }
@@ -111,33 +110,33 @@ pub enum Item {
 /// Why the files cannot be read.
 #[derive(Debug, Error)]
 pub enum SourceError {
-    /// The operating system refused, or a file is missing.
+    /// A file is missing or cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
     /// There is nothing to import.
-    #[error("{} holds neither a manifest, nor appendonly.aof, nor dump.rdb", .0.display())]
+    #[error("{} contains no manifest, appendonly.aof or dump.rdb", .0.display())]
     Nothing(PathBuf),
-    /// An append-only file, and an image that is much newer.
-    #[error("{} was written {later_seconds} s after {}: name the one that counts, `dump.rdb` or the append-only file (its manifest)", dump.display(), files.display())]
+    /// A directory has an append-only file and a much newer `dump.rdb`.
+    #[error("{} was written {later_seconds} s after {}: give the path of the one to import, either `dump.rdb` or the append-only file or its manifest", dump.display(), files.display())]
     TwoAges {
-        /// The image.
+        /// The RDB file.
         dump: PathBuf,
         /// The last of the append-only files.
         files: PathBuf,
-        /// How much newer the image is.
+        /// How much newer the RDB file is.
         later_seconds: u64,
     },
-    /// A file is damaged, or holds a value that this version does not keep.
-    #[error("{}: {source}; look at it with `holdfast-doctor check {}`", path.display(), path.display())]
+    /// A file is damaged, or holds an unsupported value.
+    #[error("{}: {source}; inspect it with `holdfast-doctor check {}`", path.display(), path.display())]
     Format {
         /// The file.
         path: PathBuf,
-        /// Where and what.
+        /// The position and the cause.
         source: FormatError,
     },
     /// A manifest is damaged.
@@ -145,52 +144,52 @@ pub enum SourceError {
     Manifest {
         /// The file.
         path: PathBuf,
-        /// Where and what.
+        /// The position and the cause.
         source: ManifestError,
     },
-    /// It holds something that this version does not keep.
-    #[error("{}: byte {at}: {what}, which this version does not keep", path.display())]
+    /// A file holds an unsupported record.
+    #[error("{}: byte {at}: {what}, which this version does not support", path.display())]
     NotKept {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte offset.
         at: u64,
-        /// What.
+        /// The kind of record.
         what: &'static str,
     },
-    /// It has a database that does not exist here.
-    #[error("{} has keys in database {database}: set `databases` higher", path.display())]
+    /// A file uses a database that this node does not have.
+    #[error("{} has keys in database {database}: increase `databases`", path.display())]
     Database {
         /// The file.
         path: PathBuf,
         /// The database.
         database: u64,
     },
-    /// It has commands.
-    #[error("{} holds commands, which can only be executed on an empty keyspace, or after FLUSH", .0.display())]
+    /// A file holds commands, but the import is into existing data.
+    #[error("{} contains commands, which can only be imported into an empty keyspace or with FLUSH", .0.display())]
     HasCommands(PathBuf),
-    /// A file that is not the last one ends in the middle.
-    #[error("{} ends inside a command or a transaction, and another file follows it", .0.display())]
+    /// A file other than the last is truncated.
+    #[error("{} is truncated inside a command or transaction, but is not the last file", .0.display())]
     Torn(PathBuf),
-    /// Nobody takes what is read.
+    /// The receiver of the items is gone.
     #[error("the node stopped")]
     Stopped,
-    /// The thread that reads came to a bad end.
-    #[error("the thread that reads the files died")]
+    /// The reader thread panicked.
+    #[error("the import's reader thread panicked")]
     Died,
 }
 
-/// Whether a file may end in the middle, as after a crash.
+/// Whether a file is the last one, which a crash may have left truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Position {
     Last,
-    Before,
+    NotLast,
 }
 
-/// Reads all that the path holds and hands it over in order.
+/// Reads all files of the source, and sends their items in order.
 ///
 /// # Errors
-/// At the first thing that is not as it must be.
+/// Stops at the first unreadable, damaged or unsupported input.
 pub(super) fn read(
     settings: &Settings,
     batches: &Sender<Vec<Item>>,
@@ -199,7 +198,7 @@ pub(super) fn read(
     if settings.commands == Commands::Refused {
         files.iter().try_for_each(|path| refuse_commands(path))?;
     }
-    let mut reading = Reading {
+    let mut reader = Reader {
         settings,
         batches,
         batch: Vec::new(),
@@ -208,30 +207,33 @@ pub(super) fn read(
     };
     let count = files.len();
     for (number, path) in files.iter().enumerate() {
-        info!(path = %path.display(), "reading");
+        info!(path = %path.display(), "reading import file");
         let position = if number + 1 == count {
             Position::Last
         } else {
-            Position::Before
+            Position::NotLast
         };
-        reading.file(path, position)?;
+        reader.read_file(path, position)?;
     }
-    reading.hand_over()?;
-    Ok(reading.counts)
+    reader.send_batch()?;
+    Ok(reader.counts)
 }
 
-/// Looks whether a file begins with a command. What follows an image is found when it is read.
+/// Fails early if a file starts with a command. Commands after an RDB preamble are detected when
+/// they are reached.
 fn refuse_commands(path: &Path) -> Result<(), SourceError> {
-    let file = File::open(path).map_err(failed(path))?;
+    let file = File::open(path).map_err(io_error(path))?;
     let mut first = Vec::new();
-    file.take(1).read_to_end(&mut first).map_err(failed(path))?;
+    file.take(1)
+        .read_to_end(&mut first)
+        .map_err(io_error(path))?;
     match first.first() {
         Some(b'*' | b'#') => Err(SourceError::HasCommands(path.to_owned())),
         _ => Ok(()),
     }
 }
 
-pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> SourceError {
+pub(super) fn io_error(path: &Path) -> impl Fn(io::Error) -> SourceError {
     let path = path.to_owned();
     move |source| SourceError::Io {
         path: path.clone(),
@@ -239,8 +241,8 @@ pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> SourceError {
     }
 }
 
-/// The way from the files to the core.
-struct Reading<'s> {
+/// Turns files into batches of items.
+struct Reader<'s> {
     settings: &'s Settings,
     batches: &'s Sender<Vec<Item>>,
     batch: Vec<Item>,
@@ -248,8 +250,8 @@ struct Reading<'s> {
     counts: Counts,
 }
 
-impl Reading<'_> {
-    fn give(&mut self, item: Item) -> Result<(), SourceError> {
+impl Reader<'_> {
+    fn push(&mut self, item: Item) -> Result<(), SourceError> {
         let bytes = match &item {
             Item::Key { key, payload, .. } => key.len() + payload.len(),
             Item::Command { arguments, .. } => arguments.iter().map(Vec::len).sum(),
@@ -259,12 +261,12 @@ impl Reading<'_> {
         self.batch_bytes += bytes + ITEM_BYTES;
         self.batch.push(item);
         if self.batch_bytes >= BATCH_BYTES {
-            self.hand_over()?;
+            self.send_batch()?;
         }
         Ok(())
     }
 
-    fn hand_over(&mut self) -> Result<(), SourceError> {
+    fn send_batch(&mut self) -> Result<(), SourceError> {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
         self.batches
@@ -272,11 +274,11 @@ impl Reading<'_> {
             .map_err(|_| SourceError::Stopped)
     }
 
-    fn file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
-        let stream = File::open(path).map_err(failed(path))?;
-        let size = stream.metadata().map_err(failed(path))?.len();
+    fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
+        let stream = File::open(path).map_err(io_error(path))?;
+        let size = stream.metadata().map_err(io_error(path))?.len();
         if size == 0 {
-            warn!(path = %path.display(), "the file is empty");
+            warn!(path = %path.display(), "import file is empty");
         }
         let format = |source| SourceError::Format {
             path: path.to_owned(),
@@ -284,15 +286,15 @@ impl Reading<'_> {
         };
         let mut commands = match aof::open(stream, Some(size)).map_err(format)? {
             AofStart::Commands(commands) => commands,
-            AofStart::Preamble(mut image) => {
-                self.image(path, &mut image)?;
-                if image.position() == size {
+            AofStart::Preamble(mut rdb) => {
+                self.read_rdb(path, &mut rdb)?;
+                if rdb.position() == size {
                     return Ok(());
                 }
-                AofReader::after_preamble(image)
+                AofReader::after_preamble(rdb)
             }
         };
-        self.commands(path, &mut commands, position)
+        self.read_commands(path, &mut commands, position)
     }
 
     fn database(&self, path: &Path, database: u64) -> Result<u32, SourceError> {
@@ -305,7 +307,7 @@ impl Reading<'_> {
             })
     }
 
-    fn image(&mut self, path: &Path, image: &mut RdbReader<File>) -> Result<(), SourceError> {
+    fn read_rdb(&mut self, path: &Path, rdb: &mut RdbReader<File>) -> Result<(), SourceError> {
         let format = |source| SourceError::Format {
             path: path.to_owned(),
             source,
@@ -314,58 +316,58 @@ impl Reading<'_> {
         let mut deadlines = ArrivingDeadlines::default();
         let mut now_ms = self.settings.now_ms;
         loop {
-            let at = image.position();
-            let not_kept = |what| SourceError::NotKept {
+            let at = rdb.position();
+            let unsupported = |what| SourceError::NotKept {
                 path: path.to_owned(),
                 at,
                 what,
             };
-            match image.next_record().map_err(format)? {
+            match rdb.next_record().map_err(format)? {
                 None => return Ok(()),
                 Some(Record::SelectDb(number)) => database = number,
                 Some(Record::Key(record)) => {
-                    let mut arriving = Arriving {
+                    let mut sink = ModuleFilter {
                         builder: ValueBuilder::new(&self.settings.encodings),
-                        absent: self.settings.absent,
+                        modules: self.settings.modules,
                         skipped: None,
                     };
-                    let content = image.read_value(&mut arriving).map_err(format)?;
+                    let content = rdb.read_value(&mut sink).map_err(format)?;
                     let has_metadata = !record.metadata.is_empty();
-                    if has_metadata && self.settings.absent == Absent::Refused {
-                        return Err(not_kept(KEY_METADATA));
+                    if has_metadata && self.settings.modules == ModulePolicy::Refused {
+                        return Err(unsupported(KEY_METADATA));
                     }
                     let metadata = has_metadata.then_some(KEY_METADATA);
-                    if let Some(what) = arriving.skipped.or(metadata) {
+                    if let Some(what) = sink.skipped.or(metadata) {
                         self.counts.skipped += 1;
-                        tell_skipped(self.counts.skipped, &record.key, what);
+                        log_skipped(self.counts.skipped, &record.key, what);
                     }
-                    if arriving.skipped.is_none() && content == Content::Some {
+                    if sink.skipped.is_none() && content == Content::Some {
                         let database = self.database(path, database)?;
-                        let value = arriving.builder.finish();
-                        let mut value = value.ok_or_else(|| not_kept("a value"))?;
+                        let value = sink.builder.finish();
+                        let mut value = value.ok_or_else(|| unsupported("a value"))?;
                         let given = deadlines.give(&mut value, self.settings.encodings.seed);
-                        given.map_err(|refused| not_kept(refused.0))?;
-                        self.key(database, record, value, now_ms)?;
+                        given.map_err(|refused| unsupported(refused.0))?;
+                        self.add_key(database, record, value, now_ms)?;
                     }
                 }
                 Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
                     deadlines.take(value);
                 }
-                // Commands may follow that give a key another deadline: none has come yet.
+                // Later commands may extend a TTL, so no key counts as expired yet.
                 Some(Record::Aux { name, value })
                     if [&b"aof-base"[..], b"aof-preamble"].contains(&&name[..])
                         && value != b"0" =>
                 {
                     now_ms = 0;
                 }
-                Some(Record::Function(code)) => self.give(Item::Library(code))?,
+                Some(Record::Function(code)) => self.push(Item::Library(code))?,
                 Some(Record::Aux { name, value }) if name == USER_FIELD => {
                     let (name, rules) =
-                        split_user(&value).ok_or_else(|| not_kept("a user without rules"))?;
-                    self.give(Item::User(name.to_vec(), rules.to_vec()))?;
+                        split_user(&value).ok_or_else(|| unsupported("a user without rules"))?;
+                    self.push(Item::User(name.to_vec(), rules.to_vec()))?;
                 }
-                Some(Record::Aux { name, value }) => self.field(&name, value)?,
-                Some(Record::NotKept(what)) => return Err(not_kept(what)),
+                Some(Record::Aux { name, value }) => self.add_aux_field(&name, value)?,
+                Some(Record::NotKept(what)) => return Err(unsupported(what)),
                 Some(
                     Record::ResizeDb { .. } | Record::SlotInfo { .. } | Record::ModuleAux { .. },
                 ) => {}
@@ -373,17 +375,17 @@ impl Reading<'_> {
         }
     }
 
-    /// An auxiliary field that says nothing of keys. Most say nothing of the data at all.
-    fn field(&mut self, name: &[u8], value: Vec<u8>) -> Result<(), SourceError> {
+    /// Handles an auxiliary field that is not about keys. Most such fields can be ignored.
+    fn add_aux_field(&mut self, name: &[u8], value: Vec<u8>) -> Result<(), SourceError> {
         if name == SCRIPT_FIELD {
-            self.give(Item::Script(value))?;
+            self.push(Item::Script(value))?;
         } else if name == b"repl-stream-db" {
             self.counts.stream_database = holdfast_formats::parse_i64(&value).unwrap_or(0);
         }
         Ok(())
     }
 
-    fn key(
+    fn add_key(
         &mut self,
         database: u32,
         record: KeyRecord,
@@ -408,12 +410,12 @@ impl Reading<'_> {
         self.counts.digest = self.counts.digest.plus(of_key);
         self.counts.keys += 1;
         let mut writer = DumpWriter::new(Compression::None);
-        saved::write_value(value.as_ref(), writer.value()).expect("memory takes every write");
+        saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
         let field_expires_at_ms = match &value {
             Value::Hash(hash) => hash.as_ref().first_deadline(),
             _ => None,
         };
-        self.give(Item::Key {
+        self.push(Item::Key {
             database,
             key: record.key,
             payload: writer.finish(),
@@ -425,14 +427,14 @@ impl Reading<'_> {
         })
     }
 
-    fn commands(
+    fn read_commands(
         &mut self,
         path: &Path,
         commands: &mut AofReader<File>,
         position: Position,
     ) -> Result<(), SourceError> {
         let mut database = 0;
-        // The commands of a transaction whose end has not come.
+        // The commands of a transaction whose EXEC has not been read yet.
         let mut transaction: Option<Vec<Item>> = None;
         loop {
             let step = commands.next_step().map_err(|source| SourceError::Format {
@@ -443,8 +445,8 @@ impl Reading<'_> {
                 AofStep::Timestamp(_) | AofStep::Annotation => {}
                 AofStep::End(AofTail::Clean) => return Ok(()),
                 AofStep::End(AofTail::Torn) if position == Position::Last => {
-                    let whole = commands.valid_through();
-                    warn!(path = %path.display(), whole, "the file ends in the middle; what is whole was read");
+                    let valid_bytes = commands.valid_through();
+                    warn!(path = %path.display(), valid_bytes, "import file is truncated; ignoring its incomplete tail");
                     return Ok(());
                 }
                 AofStep::End(AofTail::Torn) => return Err(SourceError::Torn(path.to_owned())),
@@ -454,11 +456,13 @@ impl Reading<'_> {
                     let name = arguments.first().map(|name| name.to_ascii_lowercase());
                     match name.as_deref() {
                         None => {}
-                        Some(b"select") => database = self.selected(path, arguments.get(1))?,
+                        Some(b"select") => {
+                            database = self.selected_database(path, arguments.get(1))?
+                        }
                         Some(b"multi") => transaction = Some(Vec::new()),
                         Some(b"exec") => {
                             for item in transaction.take().unwrap_or_default() {
-                                self.give(item)?;
+                                self.push(item)?;
                             }
                         }
                         Some(_) if self.settings.commands == Commands::Refused => {
@@ -472,7 +476,7 @@ impl Reading<'_> {
                             };
                             match &mut transaction {
                                 Some(items) => items.push(item),
-                                None => self.give(item)?,
+                                None => self.push(item)?,
                             }
                         }
                     }
@@ -481,7 +485,7 @@ impl Reading<'_> {
         }
     }
 
-    fn selected(&self, path: &Path, number: Option<&Vec<u8>>) -> Result<u32, SourceError> {
+    fn selected_database(&self, path: &Path, number: Option<&Vec<u8>>) -> Result<u32, SourceError> {
         let number = number.and_then(|text| holdfast_formats::parse_i64(text));
         let number = number.and_then(|number| u64::try_from(number).ok());
         self.database(path, number.unwrap_or(u64::MAX))

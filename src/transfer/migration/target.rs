@@ -1,5 +1,5 @@
-//! The conversation with the server that takes the keys: AUTH and SELECT, then RESTOREs all at once,
-//! then their replies. It runs on a thread of its own, and each step has the client's timeout.
+//! The connection to the target of MIGRATE: AUTH, SELECT, and then pipelined RESTORE commands. It
+//! runs on a separate thread, and the client's timeout applies to each network operation.
 
 use std::net::{TcpStream, ToSocketAddrs};
 
@@ -11,54 +11,57 @@ use holdfast_resp::{DecimalText, encode_command};
 
 use crate::node::transfers::migrations::{Existing, MigrationRequest, Name, Target};
 
-/// Commands are given to the socket in pieces of this size.
+/// Output is flushed when it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// What became of an order.
+/// The result of sending the keys.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
-    /// What the target has acknowledged.
-    pub(super) taken: Vec<Name>,
-    /// Why that is not all.
+    /// The keys that the target has acknowledged.
+    pub(super) acknowledged: Vec<Name>,
+    /// Why the other keys were not acknowledged.
     pub(super) failure: Option<CommandError>,
 }
 
 impl Sent {
     pub(super) const fn failed(error: CommandError) -> Self {
         Self {
-            taken: Vec::new(),
+            acknowledged: Vec::new(),
             failure: Some(error),
         }
     }
 }
 
-/// Sends the keys and hears what the target says of each.
-pub(super) fn send(order: &MigrationRequest) -> Sent {
+/// Sends the keys, and reads the target's reply to each.
+pub(super) fn send(request: &MigrationRequest) -> Sent {
     let mut sent = Sent::default();
-    sent.failure = restore_all(order, &mut sent.taken).err();
+    sent.failure = restore_all(request, &mut sent.acknowledged).err();
     sent
 }
 
-fn restore_all(order: &MigrationRequest, taken: &mut Vec<Name>) -> Result<(), CommandError> {
-    let mut link = Link::open(&order.target)?;
-    link.begin(&order.target)?;
-    for key in order.keys.iter() {
-        let ttl_ms = key.expires_at_ms().map_or(0, |at| order.remaining_ms(at));
+fn restore_all(
+    request: &MigrationRequest,
+    acknowledged: &mut Vec<Name>,
+) -> Result<(), CommandError> {
+    let mut link = Link::open(&request.target)?;
+    link.handshake(&request.target)?;
+    for key in request.keys.iter() {
+        let ttl_ms = key.expires_at_ms().map_or(0, |at| request.remaining_ms(at));
         let payload = key.payload(Compression::Lzf);
         let mut text = DecimalText::default();
         let ttl = text.format(ttl_ms);
-        let words: [&[u8]; 5] = [b"RESTORE", key.key(), ttl, &payload, b"REPLACE"];
-        let count = match order.target.existing {
-            Existing::Replaced => words.len(),
-            Existing::Kept => words.len() - 1,
+        let arguments: [&[u8]; 5] = [b"RESTORE", key.key(), ttl, &payload, b"REPLACE"];
+        let count = match request.target.existing {
+            Existing::Replaced => arguments.len(),
+            Existing::Kept => arguments.len() - 1,
         };
-        link.say(words.get(..count).unwrap_or(&words))?;
+        link.write(arguments.get(..count).unwrap_or(&arguments))?;
     }
     link.flush()?;
     let mut result = Ok(());
-    for key in order.keys.iter() {
-        match link.hear() {
-            Ok(()) => taken.push(key.key().into()),
+    for key in request.keys.iter() {
+        match link.read_reply() {
+            Ok(()) => acknowledged.push(key.key().into()),
             Err(refused @ CommandError::MigrateRefused(_)) => result = result.and(Err(refused)),
             Err(broken) => return Err(broken),
         }
@@ -79,7 +82,7 @@ impl Link {
         let addresses = addresses.map_err(|_| CommandError::MigrateNoConnection)?;
         let connect = |address| TcpStream::connect_timeout(&address, target.timeout).ok();
         let stream = addresses.into_iter().find_map(connect);
-        // So Redis says it, which learns only then that nobody has answered.
+        // Redis connects asynchronously, so it reports a failed connection as a write error.
         let stream = stream.ok_or(CommandError::MigrateNotWritten)?;
         let stream = blocking::over(stream, target.timeout, target.tls.as_ref());
         Ok(Self {
@@ -88,24 +91,25 @@ impl Link {
         })
     }
 
-    /// Logs in and selects the database. Nothing is sent before both have succeeded: it would go elsewhere.
-    fn begin(&mut self, target: &Target) -> Result<(), CommandError> {
+    /// Authenticates and selects the database. No key is sent before both have succeeded, since it
+    /// could end up in the wrong database.
+    fn handshake(&mut self, target: &Target) -> Result<(), CommandError> {
         if let Some(login) = &target.login {
-            let mut words: Vec<&[u8]> = vec![b"AUTH"];
-            words.extend(login.user.as_deref());
-            words.push(&login.password);
-            self.say(&words)?;
+            let mut arguments: Vec<&[u8]> = vec![b"AUTH"];
+            arguments.extend(login.user.as_deref());
+            arguments.push(&login.password);
+            self.write(&arguments)?;
             self.flush()?;
-            self.hear()?;
+            self.read_reply()?;
         }
         let mut text = DecimalText::default();
-        self.say(&[b"SELECT", text.format(target.database)])?;
+        self.write(&[b"SELECT", text.format(target.database)])?;
         self.flush()?;
-        self.hear()
+        self.read_reply()
     }
 
-    fn say(&mut self, words: &[&[u8]]) -> Result<(), CommandError> {
-        encode_command(words, &mut self.output);
+    fn write(&mut self, arguments: &[&[u8]]) -> Result<(), CommandError> {
+        encode_command(arguments, &mut self.output);
         if self.output.len() >= WRITE_BYTES {
             self.flush()?;
         }
@@ -119,7 +123,7 @@ impl Link {
     }
 
     /// Reads one reply, which is a status or an error.
-    fn hear(&mut self) -> Result<(), CommandError> {
+    fn read_reply(&mut self) -> Result<(), CommandError> {
         let line = blocking::line(&mut self.stream).map_err(|_| CommandError::MigrateNotRead)?;
         match line.split_first() {
             Some((b'+', _)) => Ok(()),

@@ -1,4 +1,4 @@
-//! How a connection to the leader ends, and what becomes of the commands that have no reply.
+//! Ends a connection to the leader, and retries or fails its unanswered commands.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -6,111 +6,115 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use holdfast_resp::{CommandParser, Limits, Progress};
 
-use super::{Effect, Fate, Host, KnownLeader, Link, Retry, Upstream, What, show};
+use super::{
+    Disposition, Effect, Host, KnownLeader, Link, Request, Retry, Upstream, send_to_client,
+};
 use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{Closing, OwnedCommand, Session, Transaction};
 
-/// How long a leader whose time is over is given to say what became of the last commands.
-const LAST_WORD_MAX: Duration = Duration::from_millis(200);
+/// How long a former leader may take to answer its last commands.
+const FORMER_LEADER_WAIT_MAX: Duration = Duration::from_millis(200);
 
-/// Ends a session's connection to the leader: it is to be another client there. Nothing is owed, as the dispatcher lets
-/// commands about the connection wait until then.
+/// Closes a session's connection to the leader, because the client's identity changes. No reply is
+/// pending, since routing parks local commands until all have arrived.
 pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.forget_link(host, session);
+        upstream.reset_link(host, session);
     }
 }
 
 impl Upstream {
-    /// Whether another node leads, be it this one, and this connection is of no use any more.
+    /// Whether to give up this connection because its node is no longer the leader.
     pub(super) fn is_superseded(&mut self, host: &impl Host) -> bool {
         let leader = host.leader();
-        if !self.is_linked() || leader == KnownLeader::Other(self.leader) {
+        if !self.is_connected() || leader == KnownLeader::Other(self.leader) {
             self.superseded_since = None;
             return false;
         }
         if let KnownLeader::NoneFor(time) = leader {
             return time >= LEADER_WAIT_MAX;
         }
-        // It may still be about to say what became of the last commands.
+        // The former leader may still report the outcome of its last commands.
         let since = *self.superseded_since.get_or_insert_with(Instant::now);
-        let is_idle = self.owed.is_empty() || matches!(self.link, Link::Connecting(_));
-        is_idle || since.elapsed() >= LAST_WORD_MAX
+        let is_idle = self.pending.is_empty() || matches!(self.link, Link::Connecting(_));
+        is_idle || since.elapsed() >= FORMER_LEADER_WAIT_MAX
     }
 
-    /// The commands were certainly not executed: another leader is to.
-    pub(super) fn give_back(&mut self, host: &mut impl Host, session: &mut Session) {
+    /// Closes the connection, and schedules its commands for the next leader. The caller must be
+    /// certain that none of them was executed.
+    pub(super) fn requeue(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut at = 0;
         let mut retries = VecDeque::new();
-        for owed in std::mem::take(&mut self.owed) {
-            let from = at + owed.state_bytes;
-            at += owed.bytes;
+        for pending in std::mem::take(&mut self.pending) {
+            let from = at + pending.state_bytes;
+            at += pending.bytes;
             let commands = self.commands.get(from..at).unwrap_or_default();
-            match owed.what {
-                What::Command {
+            match pending.request {
+                Request::Command {
                     effect, is_silent, ..
                 } => {
                     let mut commands = read_commands(commands);
-                    let changed = self.changed.take();
-                    let Some(words) = changed.or_else(|| commands.pop()) else {
+                    let rewritten = self.rewritten.take();
+                    let Some(command) = rewritten.or_else(|| commands.pop()) else {
                         continue;
                     };
-                    let transaction = (effect == Effect::Executes).then(|| {
-                        let queued = commands.split_off(commands.len().min(1)); // behind MULTI
-                        transaction_of(host.registry(), queued, owed.is_broken)
+                    let transaction = (effect == Effect::Transaction).then(|| {
+                        let queued = commands.split_off(commands.len().min(1)); // Skip MULTI.
+                        transaction_of(host.registry(), queued, pending.is_broken)
                     });
                     retries.push_back(Retry::Command {
-                        words,
+                        command,
                         transaction,
                         is_silent,
-                        is_watched: owed.is_watched,
+                        is_watched: pending.is_watched,
                     });
                 }
-                What::Local(reply) => retries.push_back(Retry::Local(reply)),
-                What::Consent {
+                Request::Local(reply) => retries.push_back(Retry::Local(reply)),
+                Request::Admission {
                     reply,
                     is_silent: false,
                 } => retries.push_back(Retry::Local(reply)),
-                What::Consent { .. } | What::Silent | What::LogEnd | What::Counts => {}
+                Request::Admission { .. }
+                | Request::Internal
+                | Request::ReadIndex
+                | Request::Counts => {}
             }
         }
         retries.append(&mut self.retries);
         self.retries = retries;
-        // A command may have waited at the other end for as long as it likes: its time begins anew. It does not where one
-        // node after the other sends it away.
-        let was_settled = self
+        // The wait for a leader restarts after a long-lived connection, where the command may have
+        // been blocked. It does not restart while one node after another declines the command.
+        let was_long_lived = self
             .opened
             .is_some_and(|opened| opened.elapsed() >= LEADER_WAIT_MAX);
-        let before = self.waits_since.filter(|_| !was_settled);
+        let before = self.waiting_since.filter(|_| !was_long_lived);
         let is_command = |retry: &Retry| matches!(retry, Retry::Command { .. });
-        let some_wait = self.retries.iter().any(is_command);
-        self.waits_since = some_wait.then(|| before.unwrap_or_else(Instant::now));
-        self.forget_link(host, session);
+        let has_commands = self.retries.iter().any(is_command);
+        self.waiting_since = has_commands.then(|| before.unwrap_or_else(Instant::now));
+        self.reset_link(host, session);
     }
 
-    /// Nobody will say what became of the commands.
-    pub(crate) fn break_off(&mut self, host: &mut impl Host, session: &mut Session) {
+    /// Closes the connection, and fails its commands. A write that was sent has an unknown outcome.
+    pub(crate) fn abort(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut end = 0;
         let mut is_unknown = false;
-        if self
-            .incoming
-            .as_ref()
-            .is_some_and(|incoming| incoming.is_begun && incoming.fate == Fate::Shown)
-        {
-            session.closing = Closing::Now; // half a reply cannot be taken back
+        if self.incoming.as_ref().is_some_and(|incoming| {
+            incoming.has_started && incoming.disposition == Disposition::Relay
+        }) {
+            session.closing = Closing::Now; // The client has received part of a reply.
         }
-        for owed in std::mem::take(&mut self.owed) {
-            end += owed.bytes;
+        for pending in std::mem::take(&mut self.pending) {
+            end += pending.bytes;
             let was_sent = end <= self.sent;
-            match owed.what {
-                What::Command {
+            match pending.request {
+                Request::Command {
                     effect, is_silent, ..
                 } => {
-                    let is_open = was_sent && effect != Effect::Reads;
-                    is_unknown |= is_open;
-                    let text = if is_open {
+                    let may_have_run = was_sent && effect != Effect::Reads;
+                    is_unknown |= may_have_run;
+                    let text = if may_have_run {
                         UNKNOWN_OUTCOME.to_owned()
                     } else {
                         Refusal::NoLeader.to_string()
@@ -121,54 +125,58 @@ impl Upstream {
                         session.out.finish(0, 0);
                     }
                 }
-                What::Local(reply) => show(session, &reply),
-                What::Consent {
+                Request::Local(reply) => send_to_client(session, &reply),
+                Request::Admission {
                     reply,
                     is_silent: false,
-                } => show(session, &reply),
-                What::Consent { .. } | What::Silent | What::LogEnd | What::Counts => {}
+                } => send_to_client(session, &reply),
+                Request::Admission { .. }
+                | Request::Internal
+                | Request::ReadIndex
+                | Request::Counts => {}
             }
         }
         if is_unknown && session.closing == Closing::No {
             session.closing = Closing::AfterReplies;
         }
-        self.waits_since = None;
-        self.forget_link(host, session);
+        self.waiting_since = None;
+        self.reset_link(host, session);
     }
 
-    fn forget_link(&mut self, host: &mut impl Host, session: &mut Session) {
+    fn reset_link(&mut self, host: &mut impl Host, session: &mut Session) {
         self.link = Link::None;
         self.commands = BytesMut::new();
         self.sent = 0;
         self.input = BytesMut::new();
         self.incoming = None;
-        self.is_waiting = false;
-        self.kept = Vec::new();
-        self.changed = None;
+        self.is_blocked = false;
+        self.buffered = Vec::new();
+        self.rewritten = None;
         self.superseded_since = None;
         if std::mem::take(&mut self.watches) {
-            // Nobody looked at the keys meanwhile: the transaction must not run.
+            // Nothing watches the keys any longer, so the transaction must not run.
             host.fail_watches(session.id);
         }
         let is_subscribed = std::mem::take(&mut self.is_subscribed);
         let listens = is_subscribed && !session.subscriptions.is_empty();
-        // What it keeps, or waits to hear, may be wrong from now on: it begins anew.
+        // The client may miss messages or invalidations from now on, so it must reconnect.
         self.replica = None;
-        let is_fed = std::mem::take(&mut self.is_fed) | std::mem::take(&mut self.tracks);
-        if (is_fed || listens) && session.closing == Closing::No {
+        let has_feed = std::mem::take(&mut self.has_feed) | std::mem::take(&mut self.is_tracking);
+        if (has_feed || listens) && session.closing == Closing::No {
             session.closing = Closing::AfterReplies;
         }
     }
-    /// A connection that is not made within the grace is given up.
-    pub(super) fn has_waited_too_long(&self) -> bool {
+
+    /// Whether the connection attempt has taken longer than a command may wait for a leader.
+    pub(super) fn has_timed_out(&self) -> bool {
         matches!(self.link, Link::Connecting(_))
             && self
-                .waits_since
+                .waiting_since
                 .is_some_and(|since| since.elapsed() >= LEADER_WAIT_MAX)
     }
 }
 
-/// The transaction whose EXEC was given to a leader with these commands.
+/// Rebuilds a transaction from the commands that were sent with its EXEC.
 fn transaction_of(
     registry: &Registry,
     commands: Vec<OwnedCommand>,
@@ -178,8 +186,8 @@ fn transaction_of(
         is_broken,
         ..Transaction::default()
     };
-    for words in &commands {
-        let arguments: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+    for queued in &commands {
+        let arguments: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
         if let Found::Command(command) = registry.find(&arguments) {
             transaction.note(command);
         }
@@ -188,7 +196,7 @@ fn transaction_of(
     transaction
 }
 
-/// Reads commands back that were encoded here.
+/// Decodes commands that a node has encoded.
 pub(super) fn read_commands(mut bytes: &[u8]) -> Vec<OwnedCommand> {
     let limits = Limits {
         bulk_bytes_max: usize::MAX,
@@ -209,13 +217,13 @@ mod tests {
     use holdfast_resp::encode_command;
 
     #[test]
-    fn commands_are_read_back_as_they_were_encoded() {
+    fn commands_round_trip() {
         let mut bytes = BytesMut::new();
         encode_command(&[b"MULTI"], &mut bytes);
         encode_command::<&[u8]>(&[b"SET", b"k", b"\r\n*1\r\n"], &mut bytes);
         let commands = read_commands(&bytes);
         assert_eq!(commands.len(), 2);
-        let words: Vec<&[u8]> = commands[1].iter().map(AsRef::as_ref).collect();
-        assert_eq!(words, [&b"SET"[..], b"k", b"\r\n*1\r\n"]);
+        let command: Vec<&[u8]> = commands[1].iter().map(AsRef::as_ref).collect();
+        assert_eq!(command, [&b"SET"[..], b"k", b"\r\n*1\r\n"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes to and from the leader.
+//! Writes a session's commands to the leader, and relays the leader's frames to the client.
 
 use std::future::Future as _;
 use std::io;
@@ -11,16 +11,16 @@ use tracing::debug;
 
 use super::disconnect::read_commands;
 use super::{
-    End, Fate, Host, Incoming, Link, NIL_BYTES, Owed, READ_BYTES, UNTAKEN_BYTES_MAX, Upstream,
-    What, show,
+    Disconnect, Disposition, Host, Incoming, Link, NIL_BYTES, Pending, READ_BYTES, Request,
+    UNSENT_BYTES_MAX, Upstream, send_to_client,
 };
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::session::{Closing, Session};
 
-/// Buffers larger than this are given back once they are empty.
-const KEPT_BYTES_MAX: usize = 64 << 10;
+/// An empty buffer with a larger capacity is freed.
+const IDLE_BUFFER_BYTES_MAX: usize = 64 << 10;
 
-/// Moves a session's commands and replies. Returns whether commands that waited may go on.
+/// Sends and receives as much as possible. Returns whether parked commands may now proceed.
 pub(crate) fn drive(
     host: &mut impl Host,
     session: &mut Session,
@@ -29,27 +29,27 @@ pub(crate) fn drive(
     let Some(mut upstream) = session.upstream.take() else {
         return false;
     };
-    let before = (upstream.owed.len(), upstream.has_room());
-    let was_linked = upstream.is_linked();
+    let before = (upstream.pending.len(), upstream.has_room());
+    let was_linked = upstream.is_connected();
     match upstream.exchange(host, session, context) {
-        Ok(()) if upstream.is_superseded(host) || upstream.has_waited_too_long() => {
-            if upstream.sent == 0 && !upstream.has_waited_too_long() {
-                upstream.give_back(host, session);
+        Ok(()) if upstream.is_superseded(host) || upstream.has_timed_out() => {
+            if upstream.sent == 0 && !upstream.has_timed_out() {
+                upstream.requeue(host, session);
             } else {
-                upstream.break_off(host, session);
+                upstream.abort(host, session);
             }
         }
         Ok(()) => {}
-        // It was killed, and hears no more.
+        // The client was killed and gets no more replies.
         Err(_) if session.closing == Closing::Now => {}
-        Err(End::Broken) => upstream.break_off(host, session),
+        Err(Disconnect::Broken) => upstream.abort(host, session),
         Err(end) => {
-            upstream.note_failed(end);
-            upstream.give_back(host, session);
+            upstream.back_off(end);
+            upstream.requeue(host, session);
         }
     }
-    let after = (upstream.owed.len(), upstream.has_room());
-    let changed = before != after || was_linked != upstream.is_linked();
+    let after = (upstream.pending.len(), upstream.has_room());
+    let changed = before != after || was_linked != upstream.is_connected();
     session.upstream = Some(upstream);
     changed
 }
@@ -60,18 +60,18 @@ impl Upstream {
         host: &mut impl Host,
         session: &mut Session,
         context: &mut Context<'_>,
-    ) -> Result<(), End> {
+    ) -> Result<(), Disconnect> {
         if let Link::Connecting(connecting) = &mut self.link {
             let stream = match Pin::new(connecting).poll(context) {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(Ok(stream))) => stream,
                 Poll::Ready(Ok(Err(error))) => {
-                    debug!(leader = self.leader, %error, "the leader cannot be reached");
-                    return Err(End::Unreachable);
+                    debug!(leader = self.leader, %error, "cannot connect to the leader");
+                    return Err(Disconnect::Unreachable);
                 }
-                Poll::Ready(Err(_)) => return Err(End::Unreachable),
+                Poll::Ready(Err(_)) => return Err(Disconnect::Unreachable),
             };
-            let stream = Stream::of_peer(stream).map_err(|_| End::Unreachable)?;
+            let stream = Stream::of_peer(stream).map_err(|_| Disconnect::Unreachable)?;
             self.link = Link::Open(stream);
         }
         if matches!(self.link, Link::None) {
@@ -81,7 +81,7 @@ impl Upstream {
         self.receive(host, session, context)
     }
 
-    fn send(&mut self, context: &mut Context<'_>) -> Result<(), End> {
+    fn send(&mut self, context: &mut Context<'_>) -> Result<(), Disconnect> {
         let Link::Open(stream) = &self.link else {
             return Ok(());
         };
@@ -89,14 +89,14 @@ impl Upstream {
             && !unsent.is_empty()
         {
             match stream.try_write(unsent) {
-                Ok(0) => return Err(End::Broken),
+                Ok(0) => return Err(Disconnect::Broken),
                 Ok(count) => self.sent += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     if stream.poll_writable(context).is_pending() {
                         break;
                     }
                 }
-                Err(_) => return Err(End::Broken),
+                Err(_) => return Err(Disconnect::Broken),
             }
         }
         Ok(())
@@ -107,9 +107,9 @@ impl Upstream {
         host: &mut impl Host,
         session: &mut Session,
         context: &mut Context<'_>,
-    ) -> Result<(), End> {
-        self.take_in(host, session)?;
-        while session.out.len() < UNTAKEN_BYTES_MAX {
+    ) -> Result<(), Disconnect> {
+        self.process_input(host, session)?;
+        while session.out.len() < UNSENT_BYTES_MAX {
             let Link::Open(stream) = &self.link else {
                 return Ok(());
             };
@@ -118,196 +118,210 @@ impl Upstream {
             }
             self.input.reserve(READ_BYTES);
             match stream.try_read(&mut self.input) {
-                Ok(0) => return Err(End::Broken),
-                Ok(_) => self.take_in(host, session)?,
+                Ok(0) => return Err(Disconnect::Broken),
+                Ok(_) => self.process_input(host, session)?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(_) => return Err(End::Broken),
+                Err(_) => return Err(Disconnect::Broken),
             }
         }
         Ok(())
     }
 
-    /// Whether what came is held back because the client takes nothing.
+    /// Whether reading from the leader is paused because the client does not read its replies.
     pub(crate) fn is_held_back(&self, session: &Session) -> bool {
-        self.is_linked() && session.out.len() >= UNTAKEN_BYTES_MAX
+        self.is_connected() && session.out.len() >= UNSENT_BYTES_MAX
     }
 
-    /// Gives the client what has come.
-    fn take_in(&mut self, host: &mut impl Host, session: &mut Session) -> Result<(), End> {
+    /// Processes the frames in the input buffer.
+    fn process_input(
+        &mut self,
+        host: &mut impl Host,
+        session: &mut Session,
+    ) -> Result<(), Disconnect> {
         loop {
             let Some(incoming) = &mut self.incoming else {
-                let Some((piece, left)) = read_head(&self.input).map_err(|_| End::Broken)? else {
+                let Some((kind, remaining)) =
+                    read_head(&self.input).map_err(|_| Disconnect::Broken)?
+                else {
                     return Ok(());
                 };
                 self.input.advance(HEAD_BYTES);
-                let fate = self.fate(piece, session)?;
+                let disposition = self.disposition(kind, session)?;
                 self.incoming = Some(Incoming {
-                    piece,
-                    left,
-                    fate,
-                    is_begun: false,
+                    kind,
+                    remaining,
+                    disposition,
+                    has_started: false,
                 });
                 continue;
             };
-            let count = usize::try_from(incoming.left).unwrap_or(usize::MAX);
+            let count = usize::try_from(incoming.remaining).unwrap_or(usize::MAX);
             let bytes = self.input.split_to(count.min(self.input.len()));
             if !bytes.is_empty() {
-                if incoming.fate == Fate::Checked && !incoming.is_begun && bytes[0] == b'-' {
-                    return Err(End::Broken);
+                if incoming.disposition == Disposition::ExpectSuccess
+                    && !incoming.has_started
+                    && bytes[0] == b'-'
+                {
+                    return Err(Disconnect::Broken);
                 }
-                if !incoming.is_begun && bytes[0] == b'*' && incoming.left > NIL_BYTES {
-                    let is_its_own =
-                        |owed: &&mut Owed| owed.state_replies + owed.queued_replies == 0;
-                    let answered = self.owed.front_mut().filter(is_its_own);
-                    if let Some(owed) = answered.filter(|_| incoming.piece == FrameKind::Reply) {
-                        owed.has_run = true;
+                if !incoming.has_started && bytes[0] == b'*' && incoming.remaining > NIL_BYTES {
+                    let is_final_reply = |pending: &&mut Pending| {
+                        pending.state_replies + pending.queued_replies == 0
+                    };
+                    let answered = self.pending.front_mut().filter(is_final_reply);
+                    if let Some(pending) = answered.filter(|_| incoming.kind == FrameKind::Reply) {
+                        pending.has_run = true;
                     }
                 }
-                incoming.is_begun = true;
-                incoming.left -= bytes.len() as u64;
-                match incoming.fate {
-                    Fate::Shown => show(session, &bytes),
-                    Fate::Kept => self.kept.extend_from_slice(&bytes),
-                    Fate::Dropped | Fate::Checked => {}
+                incoming.has_started = true;
+                incoming.remaining -= bytes.len() as u64;
+                match incoming.disposition {
+                    Disposition::Relay => send_to_client(session, &bytes),
+                    Disposition::Buffer => self.buffered.extend_from_slice(&bytes),
+                    Disposition::Discard | Disposition::ExpectSuccess => {}
                 }
             }
-            if incoming.left > 0 {
+            if incoming.remaining > 0 {
                 return Ok(());
             }
-            let piece = incoming.piece;
+            let kind = incoming.kind;
             self.incoming = None;
             self.is_known = true;
-            match piece {
-                FrameKind::Reply => self.answered(session),
+            match kind {
+                FrameKind::Reply => self.finish_reply(session),
                 FrameKind::Waits => {
-                    self.is_waiting = true;
-                    self.waits_since = None; // it has found its leader
+                    self.is_blocked = true;
+                    self.waiting_since = None; // The command has reached a leader.
                 }
                 FrameKind::Report => self.take_report(host, session),
                 FrameKind::Push => {
                     self.replica = self.replica.map(|_| "online");
-                    // Empty, unless it was kept.
-                    show(session, &std::mem::take(&mut self.kept));
+                    // This is empty unless the message was buffered.
+                    send_to_client(session, &std::mem::take(&mut self.buffered));
                 }
                 FrameKind::Changed => {
-                    self.changed = read_commands(&std::mem::take(&mut self.kept)).pop();
+                    self.rewritten = read_commands(&std::mem::take(&mut self.buffered)).pop();
                 }
-                FrameKind::Killed if self.kept.is_empty() => session.closing = Closing::Now,
+                FrameKind::Killed if self.buffered.is_empty() => session.closing = Closing::Now,
                 FrameKind::Killed => {
                     // The leader refused the client, so no command has an unknown outcome.
-                    self.owed.clear();
+                    self.pending.clear();
                     self.retries.clear();
-                    show(session, &self.kept);
+                    send_to_client(session, &self.buffered);
                     session.closing = Closing::AfterReplies;
-                    return Err(End::Broken);
+                    return Err(Disconnect::Broken);
                 }
                 FrameKind::Moved => {}
             }
         }
     }
 
-    /// Counts what the leader says that it ran for the client's command, and not what only prepared it.
+    /// Counts the calls reported for the client's command, but not those for the setup before it.
     fn take_report(&mut self, host: &mut impl Host, session: &Session) {
-        let report = std::mem::take(&mut self.kept);
-        let Some(owed) = self.owed.front() else {
+        let report = std::mem::take(&mut self.buffered);
+        let Some(pending) = self.pending.front() else {
             return;
         };
-        let is_prepared = owed.state_replies == 0 && owed.queued_replies == 0;
-        if is_prepared && matches!(owed.what, What::Command { .. }) {
-            let commands = self.commands.get(owed.state_bytes..owed.bytes);
-            let words = || {
+        let is_prepared = pending.state_replies == 0 && pending.queued_replies == 0;
+        if is_prepared && matches!(pending.request, Request::Command { .. }) {
+            let commands = self.commands.get(pending.state_bytes..pending.bytes);
+            let parse_commands = || {
                 let mut commands = read_commands(commands.unwrap_or_default());
                 let is_transaction = commands.len() > 1;
                 commands.drain(..usize::from(is_transaction)); // MULTI
                 commands
             };
-            host.count_report(session, &report, words);
+            host.count_report(session, &report, parse_commands);
         }
     }
 
-    fn fate(&self, piece: FrameKind, session: &Session) -> Result<Fate, End> {
-        match piece {
-            // Lines of this node stand between those of the leader.
-            FrameKind::Push if session.is_monitor => return Ok(Fate::Kept),
-            FrameKind::Report | FrameKind::Changed | FrameKind::Killed => return Ok(Fate::Kept),
-            FrameKind::Push => return Ok(Fate::Shown),
-            FrameKind::Moved => return Err(End::Moved),
-            FrameKind::Waits => return Ok(Fate::Dropped),
+    fn disposition(&self, kind: FrameKind, session: &Session) -> Result<Disposition, Disconnect> {
+        match kind {
+            // This node's own MONITOR lines must not land inside one of the leader's.
+            FrameKind::Push if session.is_monitor => return Ok(Disposition::Buffer),
+            FrameKind::Report | FrameKind::Changed | FrameKind::Killed => {
+                return Ok(Disposition::Buffer);
+            }
+            FrameKind::Push => return Ok(Disposition::Relay),
+            FrameKind::Moved => return Err(Disconnect::Moved),
+            FrameKind::Waits => return Ok(Disposition::Discard),
             FrameKind::Reply => {}
         }
-        let owed = self.owed.front().ok_or(End::Broken)?;
-        if owed.state_replies > 0 {
-            return Ok(Fate::Checked);
+        let pending = self.pending.front().ok_or(Disconnect::Broken)?;
+        if pending.state_replies > 0 {
+            return Ok(Disposition::ExpectSuccess);
         }
-        if owed.queued_replies > 0 {
-            return Ok(Fate::Dropped);
+        if pending.queued_replies > 0 {
+            return Ok(Disposition::Discard);
         }
-        Ok(match owed.what {
-            What::Command {
+        Ok(match pending.request {
+            Request::Command {
                 is_silent: false, ..
-            } => Fate::Shown,
-            What::LogEnd | What::Counts | What::Consent { .. } => Fate::Kept,
-            What::Command { .. } | What::Silent | What::Local(_) => Fate::Dropped,
+            } => Disposition::Relay,
+            Request::ReadIndex | Request::Counts | Request::Admission { .. } => Disposition::Buffer,
+            Request::Command { .. } | Request::Internal | Request::Local(_) => Disposition::Discard,
         })
     }
 
-    /// A reply is whole.
-    fn answered(&mut self, session: &mut Session) {
-        self.is_waiting = false;
-        let Some(owed) = self.owed.front_mut() else {
+    /// Handles the end of a reply frame.
+    fn finish_reply(&mut self, session: &mut Session) {
+        self.is_blocked = false;
+        let Some(pending) = self.pending.front_mut() else {
             return;
         };
-        if owed.state_replies > 0 {
-            owed.state_replies -= 1;
+        if pending.state_replies > 0 {
+            pending.state_replies -= 1;
             return;
         }
-        if owed.queued_replies > 0 {
-            owed.queued_replies -= 1;
+        if pending.queued_replies > 0 {
+            pending.queued_replies -= 1;
             return;
         }
-        if let Some(aftermath) = owed.aftermath.take().filter(|_| owed.has_run) {
-            self.is_subscribed |= aftermath.changes_subscriptions();
-            aftermath.mirror(session);
+        if let Some(session_changes) = pending.session_changes.take().filter(|_| pending.has_run) {
+            self.is_subscribed |= session_changes.changes_subscriptions();
+            session_changes.mirror(session);
             self.state.database = session.database;
         }
-        let bytes = owed.bytes;
-        match &owed.what {
-            What::LogEnd => self.log_end = Some(read_integer(std::mem::take(&mut self.kept))),
-            What::Counts => self.counts_reply = Some(std::mem::take(&mut self.kept)),
-            What::Consent { reply, is_silent } => {
-                let answer = std::mem::take(&mut self.kept);
+        let bytes = pending.bytes;
+        match &pending.request {
+            Request::ReadIndex => {
+                self.read_index = Some(read_integer(std::mem::take(&mut self.buffered)))
+            }
+            Request::Counts => self.counts_reply = Some(std::mem::take(&mut self.buffered)),
+            Request::Admission { reply, is_silent } => {
+                let answer = std::mem::take(&mut self.buffered);
                 let is_refused = answer.starts_with(b"-");
                 if is_refused {
                     break_transaction(session);
                 }
                 if !is_silent {
-                    show(session, if is_refused { &answer } else { reply });
+                    send_to_client(session, if is_refused { &answer } else { reply });
                 }
             }
             _ => {}
         }
-        self.owed.pop_front();
+        self.pending.pop_front();
         self.commands.advance(bytes);
         self.sent -= bytes;
         for buffer in [&mut self.commands, &mut self.input] {
-            if buffer.is_empty() && buffer.capacity() > KEPT_BYTES_MAX {
+            if buffer.is_empty() && buffer.capacity() > IDLE_BUFFER_BYTES_MAX {
                 *buffer = BytesMut::new();
             }
         }
-        self.waits_since = None;
-        self.failed = None;
-        while let Some(Owed {
-            what: What::Local(reply),
+        self.waiting_since = None;
+        self.backoff = None;
+        while let Some(Pending {
+            request: Request::Local(reply),
             ..
-        }) = self.owed.front()
+        }) = self.pending.front()
         {
-            show(session, reply);
-            self.owed.pop_front();
+            send_to_client(session, reply);
+            self.pending.pop_front();
         }
     }
 }
 
-/// The leader does not take a command of the transaction.
+/// Aborts the open transaction, because the leader has refused one of its commands.
 fn break_transaction(session: &mut Session) {
     if let Some(transaction) = &mut session.transaction {
         transaction.is_broken = true;
@@ -327,7 +341,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_a_number_or_the_error_that_the_client_gets() {
+    fn a_read_index_reply_is_an_integer_or_an_error() {
         assert_eq!(read_integer(b":42\r\n".to_vec()), Ok(42));
         let error = b"-CLUSTERDOWN x\r\n".to_vec();
         assert_eq!(read_integer(error.clone()), Err(error));

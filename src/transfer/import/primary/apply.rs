@@ -1,7 +1,9 @@
-//! Executes what the link brings, as effects in the log, and connects again when it breaks.
+//! Executes a primary's data and commands as effects in the log, and reconnects when the link
+//! breaks.
 //!
-//! Always holds: a unit goes into one batch; a part of an image is never served, not after a crash either; the first command that
-//! fails ends the copy, as all behind it could do something else here than it did there.
+//! An atomic block goes into one batch. A partly loaded RDB file is never served, even after a
+//! crash. The first failing command stops replication, because later commands could then have
+//! different results than on the primary.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -11,14 +13,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::Caller;
+use holdfast_config::Config;
 use holdfast_engine::command::Flags;
+use holdfast_engine::{Caller, Keyspace};
 use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use super::link::{self, News, Position, Settings};
-use super::stream::Unit;
+use super::link::{self, Event, Position, Settings};
+use super::stream::Block;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::Session;
@@ -28,27 +31,29 @@ use crate::node::transfers::jobs::Present;
 use crate::node::transfers::primary::LinkState;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
-use crate::transfer::import::execute::{self, TURN_MAX, read_and_execute};
-use crate::transfer::import::online::look_through;
+use crate::transfer::import::execute::{self, TIME_SLICE_MAX, read_and_execute};
+use crate::transfer::import::online::validate;
 use crate::transfer::import::source::{self, Commands};
-use crate::transfer::import::{self, BATCHES_WAITING_MAX, ImportError, POLL, scripts, until};
+use crate::transfer::import::{
+    self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, scripts, wait_until,
+};
 
-/// The pause before a broken link is tried again.
+/// The delay before reconnecting.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Copies the primary that the configuration names, if it does.
+/// Replicates the configured primary, if there is one.
 ///
 /// # Errors
-/// What cannot be mended by connecting again.
-pub(super) async fn copy(shared: &Shared) -> Result<(), ImportError> {
+/// A failure that reconnecting cannot fix.
+pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
     if !shared.borrow().has_primary() {
         return Ok(());
     }
-    // Not amid the transaction that said REPLICAOF, which may still write.
-    until(shared, takes_units).await;
-    let session = scripts::own_session(&mut shared.borrow_mut())?;
+    // Wait for the end of the transaction that ran REPLICAOF, which may still write.
+    wait_until(shared, can_execute).await;
+    let session = scripts::internal_session(&mut shared.borrow_mut())?;
     let dir = shared.borrow().config.dir.clone();
-    let mut copier = Copier {
+    let mut replicator = Replicator {
         shared,
         dir: &dir,
         session,
@@ -56,23 +61,23 @@ pub(super) async fn copy(shared: &Shared) -> Result<(), ImportError> {
         uncommitted: VecDeque::new(),
     };
     if Marker::UNFINISHED.is_set(&dir) {
-        copier.load().await?;
+        replicator.load().await?;
     }
-    if !Marker::COPY.is_set(&dir) && holds_data(&shared.borrow()) {
+    if !Marker::COPY.is_set(&dir) && holds_data(shared.borrow().shard.keyspace()) {
         return Err(ImportError::OwnData);
     }
     while let Some(settings) = settings(shared) {
-        copier.follow(settings).await?;
+        replicator.run_link(settings).await?;
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     Ok(())
 }
 
-fn holds_data(core: &Core) -> bool {
-    !core.shard.keyspace().is_empty() || core.shard.keyspace().scripts.libraries().len() > 0
+fn holds_data(keyspace: &Keyspace) -> bool {
+    !keyspace.is_empty() || keyspace.scripts.libraries().len() > 0
 }
 
-/// Read for each connection: CONFIG SET may have mended a password.
+/// Read for each connection, because CONFIG SET may have corrected the password.
 fn settings(shared: &Shared) -> Option<Settings> {
     let config = &shared.borrow().config;
     let options = &config.redis_replication;
@@ -88,97 +93,101 @@ fn settings(shared: &Shared) -> Option<Settings> {
         tls: config.tls.for_primary(),
         timeout: options.timeout,
         own_port: config.client_port(),
-        unit_bytes_max: config.query_buffer_bytes_max,
+        block_bytes_max: config.query_buffer_bytes_max,
         dir: config.dir.clone(),
     })
 }
 
-struct Copier<'a> {
+struct Replicator<'a> {
     shared: &'a Shared,
     dir: &'a Path,
-    /// In which the stream's commands run. It keeps their database from one link to the next.
+    /// The session that runs the stream's commands. It keeps the selected database across links.
     session: Session,
-    /// Behind what has been executed.
+    /// The position after the last executed block.
     position: Option<Position>,
-    /// Batches, and the offset that is durable with each.
+    /// Uncommitted batches, each with the offset that its commit makes durable.
     uncommitted: VecDeque<(u64, u64)>,
 }
 
-impl Copier<'_> {
-    /// One link, to its end.
-    async fn follow(&mut self, settings: Settings) -> Result<(), ImportError> {
+impl Replicator<'_> {
+    /// Runs one link until it breaks.
+    async fn run_link(&mut self, settings: Settings) -> Result<(), ImportError> {
         let (sender, mut receiver) = mpsc::channel(BATCHES_WAITING_MAX);
         let durable = Arc::new(AtomicU64::new(0));
-        let (position, told) = (self.position.clone(), Arc::clone(&durable));
-        // Not one of the runtime's, whose end would wait for a silent primary.
+        let (position, durable_for_link) = (self.position.clone(), Arc::clone(&durable));
+        // Not a thread of the runtime, whose shutdown would wait for a silent primary.
         std::thread::Builder::new()
             .name("primary-link".to_owned())
-            .spawn(move || link::run(&settings, position, &sender, &told))
+            .spawn(move || link::run(&settings, position, &sender, &durable_for_link))
             .map_err(ImportError::Session)?;
         loop {
             tokio::select! {
                 biased;
-                news = receiver.recv() => match news {
-                    Some(news) => self.take(news).await?,
+                event = receiver.recv() => match event {
+                    Some(event) => self.handle(event).await?,
                     None => break,
                 },
-                () = tokio::time::sleep(POLL), if !self.uncommitted.is_empty() => {}
+                () = tokio::time::sleep(POLL_INTERVAL), if !self.uncommitted.is_empty() => {}
             }
-            self.note_commits(&durable);
+            self.record_commits(&durable);
         }
-        // The next link may be to another stream, in which these offsets mean something else.
+        // The next link may have another replication id, to which these offsets do not apply.
         while !self.uncommitted.is_empty() {
-            tokio::time::sleep(POLL).await;
-            self.note_commits(&durable);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.record_commits(&durable);
         }
         Ok(())
     }
 
-    async fn take(&mut self, news: News) -> Result<(), ImportError> {
-        match news {
-            News::Syncing => self.show(LinkState::Syncing, None),
-            News::Image(image) => self.replace_by(image).await?,
-            News::Streaming(position) => {
-                info!(offset = position.offset, "following the primary");
-                self.show(LinkState::Up, None);
-                self.reach(position.offset);
+    async fn handle(&mut self, event: Event) -> Result<(), ImportError> {
+        match event {
+            Event::Syncing => self.set_link_state(LinkState::Syncing, None),
+            Event::Rdb(image) => self.full_sync(image).await?,
+            Event::Streaming(position) => {
+                info!(offset = position.offset, "replicating from the primary");
+                self.set_link_state(LinkState::Up, None);
+                self.record_executed(position.offset);
                 self.position = Some(position);
             }
-            News::Units(mut units, offset) => {
-                give_own_names(&self.shared.borrow(), &mut units);
-                self.execute_all(&units).await?;
-                self.reach(offset);
+            Event::Blocks(mut blocks, offset) => {
+                restore_original_names(&self.shared.borrow().config, &mut blocks);
+                self.execute_all(&blocks).await?;
+                self.record_executed(offset);
             }
-            News::Broken(error) => self.show(LinkState::Down, Some(error.to_string())),
+            Event::Broken(error) => self.set_link_state(LinkState::Down, Some(error.to_string())),
         }
         Ok(())
     }
 
-    fn show(&self, link: LinkState, error: Option<String>) {
+    fn set_link_state(&self, link: LinkState, error: Option<String>) {
         let mut core = self.shared.borrow_mut();
         let primary = core.transfers.primary_mut();
         if error.is_some() && error != primary.error {
-            warn!(error, "no link to the primary; it is tried each second");
+            warn!(
+                error,
+                "the link to the primary is down; retrying every second"
+            );
         }
         (primary.link, primary.error) = (link, error);
     }
 
-    /// All before `offset` has been executed.
-    fn reach(&mut self, offset: u64) {
+    /// Records that the stream has been executed up to `offset`.
+    fn record_executed(&mut self, offset: u64) {
         let mut core = self.shared.borrow_mut();
         core.transfers.primary_mut().heard_at = Some(Instant::now());
-        let need = match core.shard.replication().effects.is_empty() {
+        let required_seq = match core.shard.replication().effects.is_empty() {
             true => core.shard.replication().executed_seq(core.shard.keyspace()),
             false => core.shard.keyspace().dirty.filling(),
         };
-        self.uncommitted.pop_back_if(|(batch, _)| *batch == need);
-        self.uncommitted.push_back((need, offset));
+        self.uncommitted
+            .pop_back_if(|(batch, _)| *batch == required_seq);
+        self.uncommitted.push_back((required_seq, offset));
         if let Some(position) = &mut self.position {
             position.offset = offset;
         }
     }
 
-    fn note_commits(&mut self, durable: &AtomicU64) {
+    fn record_commits(&mut self, durable: &AtomicU64) {
         let mut core = self.shared.borrow_mut();
         let committed = core.shard.committed();
         while let Some((_, offset)) = self
@@ -190,17 +199,17 @@ impl Copier<'_> {
         }
     }
 
-    /// Puts an image in the place of the data, if it is whole.
-    async fn replace_by(&mut self, image: TempPath) -> Result<(), ImportError> {
-        look_through(self.settings_for(&image)).await?;
+    /// Checks a received RDB file, and replaces the data with it.
+    async fn full_sync(&mut self, image: TempPath) -> Result<(), ImportError> {
+        validate(self.settings_for(&image)).await?;
         let dir = self.dir;
-        // It is all that there is until it has been loaded: a start after a crash begins with it again.
+        // Until it is loaded, this file is the only complete copy. A restart loads it again.
         let kept = image
             .persist(dir.join(PRIMARY_IMAGE))
             .map_err(|error| error.error);
         kept.and_then(|()| Marker::COPY.set(dir))
             .map_err(ImportError::Mark)?;
-        // From here on REPLICAOF is refused, so this is not dropped before its end.
+        // REPLICAOF is refused from here on, so this future cannot be cancelled.
         self.shared.borrow_mut().transfers.start_loading_import();
         self.shared.borrow_mut().clients.close_replicas();
         Marker::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
@@ -209,20 +218,20 @@ impl Copier<'_> {
 
     fn settings_for(&self, image: &Path) -> source::Settings {
         source::Settings {
-            // Keys that are overdue stay, until the primary removes them.
+            // Overdue keys stay until the primary deletes them.
             now_ms: 0,
             ..source::Settings::new(&self.shared.borrow(), image, Commands::Refused)
         }
     }
 
-    /// Loads the image that was kept.
+    /// Loads the saved RDB file.
     async fn load(&mut self) -> Result<(), ImportError> {
         let image = self.dir.join(PRIMARY_IMAGE);
-        self.execute_own(&["FLUSHALL"]).await?;
-        self.execute_own(&["FUNCTION", "FLUSH"]).await?;
+        self.execute_internal(&["FLUSHALL"]).await?;
+        self.execute_internal(&["FUNCTION", "FLUSH"]).await?;
         let (_, counts) =
             read_and_execute(self.shared, self.settings_for(&image), Present::Flushed).await?;
-        until(self.shared, |core| {
+        wait_until(self.shared, |core| {
             core.shard
                 .replication()
                 .is_all_committed(core.shard.keyspace())
@@ -232,80 +241,83 @@ impl Copier<'_> {
             .remove(self.dir)
             .map_err(ImportError::Mark)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
-            warn!(%error, "{PRIMARY_IMAGE} is not needed any more, and cannot be removed");
+            warn!(%error, "cannot remove {PRIMARY_IMAGE}, which is no longer needed");
         }
         info!(
             keys = counts.keys,
             skipped = counts.skipped,
-            "the primary's data are loaded"
+            "loaded the primary's data"
         );
         import::end_import(&mut self.shared.borrow_mut());
-        self.execute_own(&["SELECT", &counts.stream_database.to_string()])
+        self.execute_internal(&["SELECT", &counts.stream_database.to_string()])
             .await
     }
 
-    async fn execute_own(&mut self, words: &[&str]) -> Result<(), ImportError> {
-        let command = words.iter().map(|word| word.as_bytes().into()).collect();
+    async fn execute_internal(&mut self, arguments: &[&str]) -> Result<(), ImportError> {
+        let command = arguments
+            .iter()
+            .map(|word| word.as_bytes().into())
+            .collect();
         self.execute_all(&[vec![command]]).await
     }
 
-    async fn execute_all(&mut self, units: &[Unit]) -> Result<(), ImportError> {
-        let mut units = units.iter();
-        while units.len() > 0 {
+    async fn execute_all(&mut self, blocks: &[Block]) -> Result<(), ImportError> {
+        let mut blocks = blocks.iter();
+        while blocks.len() > 0 {
             tokio::task::yield_now().await;
-            until(self.shared, takes_units).await;
+            wait_until(self.shared, can_execute).await;
             let core = &mut *self.shared.borrow_mut();
             let began = Instant::now();
             core.execution.start_timing(began);
             core.tick();
-            while takes_units(core)
-                && began.elapsed() < TURN_MAX
-                && let Some(unit) = units.next()
+            while can_execute(core)
+                && began.elapsed() < TIME_SLICE_MAX
+                && let Some(block) = blocks.next()
             {
-                execute_unit(core, &mut self.session, unit)?;
+                execute_block(core, &mut self.session, block)?;
             }
         }
         Ok(())
     }
 }
 
-/// A primary sends a command by the name that its client used, or by the command's own.
-fn give_own_names(core: &Core, units: &mut [Unit]) {
-    for name in units
+/// Undoes `rename-command`. A primary sends either the name that its client used or the original.
+fn restore_original_names(config: &Config, blocks: &mut [Block]) {
+    for name in blocks
         .iter_mut()
         .flatten()
-        .filter_map(|words| words.first_mut())
+        .filter_map(|arguments| arguments.first_mut())
     {
-        if let Some(own) = core.config.acl.renames.given(name) {
-            *name = own.into();
+        if let Some(original) = config.acl.renames.given(name) {
+            *name = original.into();
         }
     }
 }
 
-fn takes_units(core: &Core) -> bool {
-    core.shard.replication().may_serve() && execute::has_room_for_items(core)
+fn can_execute(core: &Core) -> bool {
+    core.shard.replication().may_serve() && execute::can_write(core)
 }
 
-fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(), ImportError> {
+fn execute_block(core: &mut Core, session: &mut Session, block: &Block) -> Result<(), ImportError> {
     let registry = Rc::clone(core.execution.registry());
-    let mut commands = Vec::with_capacity(unit.len());
-    for command in unit {
-        let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-        match registry.find(&words) {
+    let mut commands = Vec::with_capacity(block.len());
+    for command in block {
+        let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+        match registry.find(&arguments) {
             Found::Command(found)
-                if is_replicated(found) && found.spec.arity.accepts(words.len()) =>
+                if is_replicated(found) && found.spec.arity.accepts(arguments.len()) =>
             {
-                commands.push((found, words));
+                commands.push((found, arguments));
             }
-            _ => return Err(ImportError::unknown(&words)),
+            _ => return Err(ImportError::unknown(&arguments)),
         }
     }
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     let nesting = core.execution.enter_command();
-    let executed = commands.iter().try_for_each(|(command, words)| {
+    let executed = commands.iter().try_for_each(|(command, arguments)| {
         session.out.reply.truncate(0);
-        execute::at_its_time(core, session.database, words, |core| {
-            call::call(core, session, command, words, Caller::default())
+        execute::at_logged_time(core, session.database, arguments, |core| {
+            call::call(core, session, command, arguments, Caller::default())
         });
         match session.out.reply.joined() {
             [b'-', text @ ..] => Err(ImportError::Diverged {
@@ -322,7 +334,8 @@ fn execute_unit(core: &mut Core, session: &mut Session, unit: &Unit) -> Result<(
     executed
 }
 
-/// A primary has its say on data and messages, not on this server.
+/// Whether a primary may send this command. It may change data and publish, but not administer this
+/// node.
 fn is_replicated(command: &Registered) -> bool {
     matches!(command.run, Run::Engine(_)) || command.has(Flags::ALLOW_FROM_PRIMARY)
 }

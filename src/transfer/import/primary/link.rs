@@ -1,5 +1,5 @@
-//! One connection to the primary, on a thread of its own: AUTH, REPLCONF, PSYNC, the image if one is needed, then the stream.
-//! The protocol is that of Redis 4 and later (PSYNC2).
+//! One connection to the primary, on a separate thread: AUTH, REPLCONF, PSYNC, an RDB file if a
+//! full synchronization is needed, and then the stream. The protocol is PSYNC2 (Redis 4 and later).
 
 use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
@@ -18,78 +18,78 @@ use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::mpsc::Sender;
 use tracing::info;
 
-use super::stream::{Stream, Unit};
+use super::stream::{Block, Stream};
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
-use crate::transfer::import::{POLL, REPORT_INTERVAL};
+use crate::transfer::import::{POLL_INTERVAL, REPORT_INTERVAL};
 
-/// How often the primary is told the offset, which is a sign of life, too.
+/// How often the offset is acknowledged. This also serves as a heartbeat.
 const ACK_INTERVAL: Duration = Duration::from_millis(100);
-/// An image that is sent while it is made has no length; so many random bytes stand before and behind it.
+/// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
 
-/// How the primary is reached.
+/// How to connect to the primary.
 pub(super) struct Settings {
     pub(super) address: Address,
-    /// Where the connection leaves from.
+    /// The local address to bind.
     pub(super) source: Option<String>,
     /// The arguments of AUTH, if any.
     pub(super) login: Vec<Vec<u8>>,
     pub(super) tls: Option<Arc<ClientConfig>>,
-    /// For how long it may be silent.
+    /// How long the primary may stay silent.
     pub(super) timeout: Duration,
     pub(super) own_port: u16,
-    pub(super) unit_bytes_max: usize,
-    /// Where an image is put.
+    pub(super) block_bytes_max: usize,
+    /// The directory for a received RDB file.
     pub(super) dir: PathBuf,
 }
 
-/// A place in a primary's stream.
+/// A position in a primary's replication stream.
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// The stream's name.
+    /// The replication id.
     pub(super) id: String,
-    /// So many of its bytes lie before.
+    /// The replication offset.
     pub(super) offset: u64,
 }
 
-/// What the core hears, in the stream's order.
-pub(super) enum News {
-    /// An image is on its way.
+/// What the link reports to the command thread, in stream order.
+pub(super) enum Event {
+    /// A full synchronization has started.
     Syncing,
-    /// All data, in a file that goes when this is dropped.
-    Image(TempPath),
-    /// The stream goes on from here.
+    /// The received RDB file, which is deleted when this is dropped.
+    Rdb(TempPath),
+    /// The stream starts at this position.
     Streaming(Position),
-    /// These, and the offset behind them.
-    Units(Vec<Unit>, u64),
-    /// The last of all: why the link has ended.
+    /// Complete blocks, and the offset after them.
+    Blocks(Vec<Block>, u64),
+    /// The last event: why the link ended.
     Broken(io::Error),
 }
 
-/// Tells what the primary sends from `position` on, until the link breaks or nobody listens. The core keeps `durable` at the offset
-/// that may be acknowledged.
+/// Reports what the primary sends after `position`, until the link breaks or the receiver is
+/// dropped. The command thread keeps `durable` at the offset that may be acknowledged.
 pub(super) fn run(
     settings: &Settings,
     position: Option<Position>,
-    news: &Sender<News>,
+    events: &Sender<Event>,
     durable: &AtomicU64,
 ) {
-    let ended = Link::open(settings, news, durable).and_then(|mut link| {
-        link.introduce()?;
+    let ended = Link::open(settings, events, durable).and_then(|mut link| {
+        link.handshake()?;
         let position = link.synchronize(position)?;
-        link.follow(position)
+        link.receive_stream(position)
     });
     if let Err(error) = ended {
-        drop(news.blocking_send(News::Broken(error))); // nobody may listen any more
+        drop(events.blocking_send(Event::Broken(error))); // The receiver may be gone.
     }
 }
 
 struct Link<'a> {
     settings: &'a Settings,
-    news: &'a Sender<News>,
+    events: &'a Sender<Event>,
     durable: &'a AtomicU64,
     connection: Connection,
-    /// The same as below `connection`, for its timeouts.
+    /// The socket under `connection`, for setting timeouts.
     socket: TcpStream,
     acknowledged_at: Instant,
 }
@@ -97,7 +97,7 @@ struct Link<'a> {
 impl<'a> Link<'a> {
     fn open(
         settings: &'a Settings,
-        news: &'a Sender<News>,
+        events: &'a Sender<Event>,
         durable: &'a AtomicU64,
     ) -> io::Result<Self> {
         let Address { host, port } = &settings.address;
@@ -110,7 +110,7 @@ impl<'a> Link<'a> {
         let socket = socket?;
         Ok(Self {
             settings,
-            news,
+            events,
             durable,
             connection: blocking::over(
                 socket.try_clone()?,
@@ -122,32 +122,32 @@ impl<'a> Link<'a> {
         })
     }
 
-    fn introduce(&mut self) -> io::Result<()> {
+    fn handshake(&mut self) -> io::Result<()> {
         if !self.settings.login.is_empty() {
-            self.say(&[&[b"AUTH".to_vec()], &self.settings.login[..]].concat())?;
-            // An error's text may repeat the password.
-            if !self.hear()?.starts_with('+') {
+            self.send(&[&[b"AUTH".to_vec()], &self.settings.login[..]].concat())?;
+            // The error is not passed on, because it may contain the password.
+            if !self.read_line()?.starts_with('+') {
                 return Err(io::Error::other(
-                    "the primary refuses masteruser and masterauth",
+                    "the primary rejected masteruser and masterauth",
                 ));
             }
         }
-        self.ask(&[
+        self.request(&[
             "REPLCONF",
             "listening-port",
             &self.settings.own_port.to_string(),
         ])?;
-        self.ask(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
+        self.request(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
         Ok(())
     }
 
-    /// Returns where the stream begins: at `known`, or behind an image.
+    /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.
     fn synchronize(&mut self, known: Option<Position>) -> io::Result<Position> {
         let answer = match &known {
             Some(Position { id, offset }) => {
-                self.ask(&["PSYNC", id, &offset.saturating_add(1).to_string()])?
+                self.request(&["PSYNC", id, &offset.saturating_add(1).to_string()])?
             }
-            None => self.ask(&["PSYNC", "?", "-1"])?,
+            None => self.request(&["PSYNC", "?", "-1"])?,
         };
         match (&answer.split(' ').collect::<Vec<_>>()[..], known) {
             (["+CONTINUE"], Some(known)) => Ok(known),
@@ -157,9 +157,9 @@ impl<'a> Link<'a> {
             }),
             (&["+FULLRESYNC", id, offset], _) => {
                 let offset = offset.parse().map_err(|_| unexpected(&answer))?;
-                self.tell(News::Syncing)?;
-                let image = self.receive_image(&self.settings.dir)?;
-                self.tell(News::Image(image))?;
+                self.emit(Event::Syncing)?;
+                let rdb = self.receive_rdb(&self.settings.dir)?;
+                self.emit(Event::Rdb(rdb))?;
                 Ok(Position {
                     id: id.to_owned(),
                     offset,
@@ -169,8 +169,8 @@ impl<'a> Link<'a> {
         }
     }
 
-    fn receive_image(&mut self, dir: &Path) -> io::Result<TempPath> {
-        let header = self.hear()?;
+    fn receive_rdb(&mut self, dir: &Path) -> io::Result<TempPath> {
+        let header = self.read_line()?;
         let (bytes_max, mark) = match (header.strip_prefix("$EOF:"), header.strip_prefix('$')) {
             (Some(mark), _) if mark.len() == END_MARK_BYTES => (u64::MAX, Some(mark.as_bytes())),
             (None, Some(size)) => (size.parse().map_err(|_| unexpected(&header))?, None),
@@ -183,19 +183,20 @@ impl<'a> Link<'a> {
         Ok(path)
     }
 
-    /// Copies `bytes_max`, or all before `mark`. Nothing follows a mark before the first acknowledgement.
+    /// Copies `bytes_max` bytes, or everything before `mark`. The primary sends nothing after the
+    /// mark until the first acknowledgement.
     fn copy_to(&mut self, file: &mut File, bytes_max: u64, mark: Option<&[u8]>) -> io::Result<()> {
         let (mut bytes, mut tail, mut reported) = (0, Vec::new(), Instant::now());
         while bytes < bytes_max {
-            self.check_wanted()?;
+            self.check_cancelled()?;
             let mut rest = (&mut self.connection).take(bytes_max - bytes);
-            let piece = rest.fill_buf()?;
-            let count = piece.len();
+            let chunk = rest.fill_buf()?;
+            let count = chunk.len();
             if count == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            file.write_all(piece)?;
-            tail.extend_from_slice(&piece[count.saturating_sub(END_MARK_BYTES)..]);
+            file.write_all(chunk)?;
+            tail.extend_from_slice(&chunk[count.saturating_sub(END_MARK_BYTES)..]);
             tail.drain(..tail.len().saturating_sub(END_MARK_BYTES));
             rest.consume(count);
             bytes += count as u64;
@@ -210,28 +211,28 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    fn follow(&mut self, position: Position) -> io::Result<()> {
+    fn receive_stream(&mut self, position: Position) -> io::Result<()> {
         let mut offset = position.offset;
-        self.tell(News::Streaming(position))?;
+        self.emit(Event::Streaming(position))?;
         self.acknowledge()?;
         self.socket.set_read_timeout(Some(ACK_INTERVAL))?;
-        let mut stream = Stream::new(self.settings.unit_bytes_max);
+        let mut stream = Stream::new(self.settings.block_bytes_max);
         loop {
-            let piece = self.next_piece()?;
-            let count = piece.len();
-            let arrived = stream.take(piece).map_err(io::Error::other)?;
+            let chunk = self.next_chunk()?;
+            let count = chunk.len();
+            let parsed = stream.feed(chunk).map_err(io::Error::other)?;
             self.connection.consume(count);
-            offset = offset.saturating_add(arrived.bytes);
-            self.wait_until(|link| link.news.capacity() > 0)?;
-            self.tell(News::Units(arrived.units, offset))?;
-            if arrived.is_awaited {
+            offset = offset.saturating_add(parsed.bytes);
+            self.wait_until(|link| link.events.capacity() > 0)?;
+            self.emit(Event::Blocks(parsed.blocks, offset))?;
+            if parsed.wants_ack {
                 self.wait_until(|link| link.durable.load(Ordering::Acquire) >= offset)?;
                 self.acknowledge()?;
             }
         }
     }
 
-    fn next_piece(&mut self) -> io::Result<&[u8]> {
+    fn next_chunk(&mut self) -> io::Result<&[u8]> {
         let began = Instant::now();
         while began.elapsed() < self.settings.timeout {
             self.keep_alive()?;
@@ -246,20 +247,22 @@ impl<'a> Link<'a> {
                 Err(error) => return Err(error),
             }
         }
-        Err(io::Error::other("the primary was silent for repl-timeout"))
+        Err(io::Error::other(
+            "no data from the primary within repl-timeout",
+        ))
     }
 
-    /// Waits for the core, which may be loading an image for minutes.
-    fn wait_until(&mut self, is_so: impl Fn(&Self) -> bool) -> io::Result<()> {
-        while !is_so(self) {
+    /// Waits for the command thread, which may take minutes to load an RDB file.
+    fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> io::Result<()> {
+        while !condition(self) {
             self.keep_alive()?;
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     fn keep_alive(&mut self) -> io::Result<()> {
-        self.check_wanted()?;
+        self.check_cancelled()?;
         if self.acknowledged_at.elapsed() >= ACK_INTERVAL {
             self.acknowledge()?;
         }
@@ -269,42 +272,42 @@ impl<'a> Link<'a> {
     fn acknowledge(&mut self) -> io::Result<()> {
         self.acknowledged_at = Instant::now();
         let offset = self.durable.load(Ordering::Acquire);
-        self.say(&["REPLCONF", "ACK", &offset.to_string()])
+        self.send(&["REPLCONF", "ACK", &offset.to_string()])
     }
 
-    fn check_wanted(&self) -> io::Result<()> {
-        match self.news.is_closed() {
+    fn check_cancelled(&self) -> io::Result<()> {
+        match self.events.is_closed() {
             true => Err(io::ErrorKind::ConnectionAborted.into()),
             false => Ok(()),
         }
     }
 
-    fn tell(&self, news: News) -> io::Result<()> {
-        self.news
-            .blocking_send(news)
-            .or_else(|_| self.check_wanted())
+    fn emit(&self, event: Event) -> io::Result<()> {
+        self.events
+            .blocking_send(event)
+            .or_else(|_| self.check_cancelled())
     }
 
-    fn say(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
+    fn send(&mut self, arguments: &[impl AsRef<[u8]>]) -> io::Result<()> {
         let mut bytes = BytesMut::new();
-        encode_command(words, &mut bytes);
+        encode_command(arguments, &mut bytes);
         blocking::send(&mut self.connection, &bytes)
     }
 
-    /// Returns the status that answers.
-    fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<String> {
-        self.say(words)?;
-        let answer = self.hear()?;
+    /// Sends a command, and returns its status reply.
+    fn request(&mut self, arguments: &[impl AsRef<[u8]>]) -> io::Result<String> {
+        self.send(arguments)?;
+        let answer = self.read_line()?;
         match answer.starts_with('+') {
             true => Ok(answer),
             false => Err(unexpected(&answer)),
         }
     }
 
-    /// The next line that says something: while it makes an image, the primary sends empty ones.
-    fn hear(&mut self) -> io::Result<String> {
+    /// Reads the next non-empty line. The primary sends empty ones while it creates the RDB file.
+    fn read_line(&mut self) -> io::Result<String> {
         loop {
-            self.check_wanted()?;
+            self.check_cancelled()?;
             let line = blocking::line(&mut self.connection)?;
             if !line.is_empty() {
                 return Ok(String::from_utf8_lossy(&line).into_owned());
@@ -314,5 +317,5 @@ impl<'a> Link<'a> {
 }
 
 fn unexpected(line: &str) -> io::Error {
-    io::Error::other(format!("the primary answered: {line:.200}"))
+    io::Error::other(format!("unexpected reply from the primary: {line:.200}"))
 }

@@ -1,6 +1,8 @@
-//! A primary's stream of commands, cut into units: one command, or all between MULTI and EXEC.
+//! Splits a primary's replication stream into atomic blocks: one command, or all commands between
+//! MULTI and EXEC.
 //!
-//! Always holds: the position is that behind a whole unit, so a link that breaks within one gets it again from its beginning.
+//! The offset advances only past complete blocks, so after a disconnect the primary resends an
+//! incomplete block from its start.
 
 use bytes::{Buf as _, BytesMut};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError};
@@ -9,91 +11,91 @@ use thiserror::Error;
 use crate::client::session::OwnedCommand;
 
 /// Commands that take effect together.
-pub(super) type Unit = Vec<OwnedCommand>;
+pub(super) type Block = Vec<OwnedCommand>;
 
-/// What an argument costs beside its bytes.
+/// The memory overhead of an argument.
 const ARGUMENT_BYTES: usize = size_of::<Box<[u8]>>();
 
-/// Why a stream cannot be followed.
+/// Why the stream cannot be parsed.
 #[derive(Debug, Error)]
 pub(super) enum StreamError {
-    #[error("the primary sent what is no command: {0}")]
+    #[error("the primary sent a malformed command: {0}")]
     Malformed(#[from] ProtocolError),
-    #[error("the primary sent a command or transaction beyond client-query-buffer-limit")]
+    #[error("the primary sent a command or transaction larger than client-query-buffer-limit")]
     TooLarge,
 }
 
-/// What has become whole.
+/// The complete blocks in a chunk of input.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Arrived {
-    pub(super) units: Vec<Unit>,
-    /// By how much the offset moves on.
+pub(super) struct Parsed {
+    pub(super) blocks: Vec<Block>,
+    /// How far the replication offset advances.
     pub(super) bytes: u64,
-    /// The primary waits to hear that these have arrived.
-    pub(super) is_awaited: bool,
+    /// The primary has requested an acknowledgement.
+    pub(super) wants_ack: bool,
 }
 
-/// The stream of one connection.
+/// The parser state for one connection.
 pub(super) struct Stream {
     input: BytesMut,
     parser: CommandParser,
-    unit_bytes_max: usize,
-    unit: Unit,
+    block_bytes_max: usize,
+    block: Block,
     is_in_transaction: bool,
-    /// Of the unit so far, on the wire.
-    unit_bytes: usize,
-    unit_arguments_count: usize,
+    /// The encoded size of the incomplete block.
+    block_bytes: usize,
+    block_arguments_count: usize,
 }
 
 impl Stream {
-    pub(super) fn new(unit_bytes_max: usize) -> Self {
+    pub(super) fn new(block_bytes_max: usize) -> Self {
         Self {
             input: BytesMut::new(),
             parser: CommandParser::new(),
-            unit_bytes_max,
-            unit: Unit::new(),
+            block_bytes_max,
+            block: Block::new(),
             is_in_transaction: false,
-            unit_bytes: 0,
-            unit_arguments_count: 0,
+            block_bytes: 0,
+            block_arguments_count: 0,
         }
     }
 
-    /// Takes the next bytes.
-    pub(super) fn take(&mut self, bytes: &[u8]) -> Result<Arrived, StreamError> {
+    /// Parses the next chunk of input.
+    pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<Parsed, StreamError> {
         self.input.extend_from_slice(bytes);
         let limits = Limits {
-            bulk_bytes_max: self.unit_bytes_max,
+            bulk_bytes_max: self.block_bytes_max,
             ..Limits::default()
         };
-        let mut arrived = Arrived::default();
+        let mut parsed = Parsed::default();
         loop {
             let consumed_bytes = match self.parser.parse(&self.input, &limits)? {
                 Progress::Incomplete { .. } => break,
                 Progress::Empty { consumed_bytes } => consumed_bytes,
                 Progress::Command { consumed_bytes } => {
                     let command = self.parser.arguments(&self.input).map(Box::from).collect();
-                    self.sort(command, &mut arrived);
+                    self.add_command(command, &mut parsed);
                     consumed_bytes
                 }
             };
             self.input.advance(consumed_bytes);
-            self.unit_bytes += consumed_bytes;
+            self.block_bytes += consumed_bytes;
             if !self.is_in_transaction {
-                arrived.bytes += std::mem::take(&mut self.unit_bytes) as u64;
-                self.unit_arguments_count = 0;
-                if !self.unit.is_empty() {
-                    arrived.units.push(std::mem::take(&mut self.unit));
+                parsed.bytes += std::mem::take(&mut self.block_bytes) as u64;
+                self.block_arguments_count = 0;
+                if !self.block.is_empty() {
+                    parsed.blocks.push(std::mem::take(&mut self.block));
                 }
             }
         }
-        let kept_bytes = self.unit_bytes + self.unit_arguments_count * ARGUMENT_BYTES;
-        if kept_bytes + self.input.len() > self.unit_bytes_max {
+        let kept_bytes = self.block_bytes + self.block_arguments_count * ARGUMENT_BYTES;
+        if kept_bytes + self.input.len() > self.block_bytes_max {
             return Err(StreamError::TooLarge);
         }
-        Ok(arrived)
+        Ok(parsed)
     }
 
-    fn sort(&mut self, command: OwnedCommand, arrived: &mut Arrived) {
+    fn add_command(&mut self, command: OwnedCommand, parsed: &mut Parsed) {
         let is = |name: &[u8]| {
             command
                 .first()
@@ -102,10 +104,10 @@ impl Stream {
         if is(b"multi") || is(b"exec") {
             self.is_in_transaction = is(b"multi");
         } else if is(b"replconf") {
-            arrived.is_awaited = true; // GETACK is all that a primary says so
+            parsed.wants_ack = true; // A primary sends only REPLCONF GETACK.
         } else if !is(b"ping") {
-            self.unit_arguments_count += command.len();
-            self.unit.push(command);
+            self.block_arguments_count += command.len();
+            self.block.push(command);
         }
     }
 }
@@ -125,16 +127,16 @@ mod tests {
     }
 
     #[test]
-    fn the_offset_never_stands_within_a_transaction() {
+    fn the_offset_never_points_inside_a_transaction() {
         let before = encoded(&["SET a 1", "PING"]);
         let transaction = encoded(&["MULTI", "INCR a", "SELECT 1", "DECR b", "EXEC"]);
         for cut in 0..transaction.len() {
             let mut stream = Stream::new(1024);
-            let first = stream.take(&[&before, &transaction[..cut]].concat());
+            let first = stream.feed(&[&before, &transaction[..cut]].concat());
             let first = first.expect("well-formed");
-            assert_eq!((first.units.len(), first.bytes), (1, before.len() as u64));
-            let second = stream.take(&transaction[cut..]).expect("well-formed");
-            assert_eq!(second.units.iter().map(Vec::len).collect::<Vec<_>>(), [3]);
+            assert_eq!((first.blocks.len(), first.bytes), (1, before.len() as u64));
+            let second = stream.feed(&transaction[cut..]).expect("well-formed");
+            assert_eq!(second.blocks.iter().map(Vec::len).collect::<Vec<_>>(), [3]);
             assert_eq!(second.bytes, transaction.len() as u64);
         }
     }
@@ -142,8 +144,8 @@ mod tests {
     #[test]
     fn a_transaction_without_an_end_is_refused() {
         let mut stream = Stream::new(1024);
-        assert!(stream.take(&encoded(&["MULTI"])).is_ok());
-        let refused = (0..100).find_map(|_| stream.take(&encoded(&["INCR a"])).err());
+        assert!(stream.feed(&encoded(&["MULTI"])).is_ok());
+        let refused = (0..100).find_map(|_| stream.feed(&encoded(&["INCR a"])).err());
         assert!(matches!(refused, Some(StreamError::TooLarge)));
     }
 }
