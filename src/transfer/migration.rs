@@ -44,7 +44,9 @@ pub(crate) async fn run(shared: Shared) {
 async fn migrate(shared: Shared, request: MigrationRequest) {
     let (id, originals) = (request.id, request.originals);
     wait_until(&shared, |core| {
-        core.shard.replication().is_applied_through(request.required_seq)
+        core.shard
+            .replication()
+            .is_applied_through(request.required_seq)
             || core.transfers.migrations().is_aborted(id)
     })
     .await;

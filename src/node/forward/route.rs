@@ -13,14 +13,15 @@ use super::read_index::{
 use super::send::forward;
 use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::frame::FrameKind;
+use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Run};
+use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::{Closing, OwnedCommand, Reads, Session, Transaction};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
-use crate::shard::{read_index, watch};
+use crate::shard::{Shard, read_index, watch};
 
 /// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
 pub(crate) fn route(
@@ -31,14 +32,15 @@ pub(crate) fn route(
 ) -> Option<Flow> {
     let has_pending = session
         .upstream
-        .as_ref()
-        .is_some_and(|one| one.has_pending());
+        .as_deref()
+        .is_some_and(Upstream::has_pending);
     if core.shard.phase() == Phase::Leading {
         return route_on_leader(core, session);
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
-    let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
+    let is_local =
+        command.has(Flags::LOCAL) && !overrides_local(&core.shard, session, command, arguments);
     if !session.is_forwarded() {
         // A transaction is queued on this node until EXEC.
         match command.full_name {
@@ -93,7 +95,7 @@ fn route_data_command(
     has_pending: bool,
 ) -> Option<Flow> {
     let upstream = session.upstream.as_ref();
-    let is_observed = upstream.is_some_and(|one| one.watches() || one.is_tracking);
+    let is_observed = upstream.is_some_and(|upstream| upstream.watches() || upstream.is_tracking);
     match (session.reads, command.run) {
         // WATCH does not notice writes that the leader executed before it, committed or not, so
         // reads must see those writes. And the leader sends invalidations only for keys that were
@@ -178,34 +180,32 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
 
 /// Whether a command must be forwarded although it has the `LOCAL` flag.
 fn overrides_local(
-    core: &Core,
+    shard: &Shard,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    match command.full_name {
-        // A Redis replica acknowledges the stream that it receives from the leader.
-        "replconf" => {
-            return session
-                .upstream
-                .as_ref()
-                .is_some_and(|one| one.replica().is_some());
-        }
+    if command.has(Flags::PREFERS_LEADER) {
         // MONITOR and CLIENT PAUSE apply to the data, so they go to the leader. Without one, they
         // still apply to what runs on this node.
-        _ if command.has(Flags::PREFERS_LEADER) => {
-            return core.shard.replication().live_leader().is_some();
-        }
+        return shard.replication().live_leader().is_some();
+    }
+    match command.full_name {
+        // A Redis replica acknowledges the stream that it receives from the leader.
+        "replconf" => session
+            .upstream
+            .as_deref()
+            .and_then(Upstream::replica)
+            .is_some(),
         // These subcommands change the data, which only the leader may do.
         "debug" => {
-            let word = arguments.get(1).copied().unwrap_or_default();
-            return [&b"populate"[..], b"reload", b"loadaof"]
+            let subcommand = arguments.get(1).copied().unwrap_or_default();
+            [&b"populate"[..], b"reload", b"loadaof"]
                 .iter()
-                .any(|name| name.eq_ignore_ascii_case(word));
+                .any(|name| name.eq_ignore_ascii_case(subcommand))
         }
-        _ => {}
+        _ => command.has(Flags::USES_LEADER_SESSION),
     }
-    command.has(Flags::USES_LEADER_SESSION)
 }
 
 /// Whether EXEC must be forwarded. If not, the transaction runs locally.
@@ -218,9 +218,9 @@ fn must_forward_exec(core: &Core, session: &Session) -> bool {
         let Found::Command(command) = core.execution.registry().find(&arguments) else {
             return false;
         };
-        command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
+        command.has(Flags::LOCAL) && !overrides_local(&core.shard, session, command, &arguments)
     };
-    let watches = session.upstream.as_ref().is_some_and(|one| one.watches());
+    let watches = session.upstream.as_deref().is_some_and(Upstream::watches);
     let runs_locally =
         !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
             || transaction.is_broken && core.shard.replication().live_leader().is_none();
@@ -230,19 +230,19 @@ fn must_forward_exec(core: &Core, session: &Session) -> bool {
 /// The first queued command that changes the client's connection. The leader cannot run such a
 /// command, because the connection belongs to this node.
 fn connection_command_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
-    let mut queued = queued_in(core, session.transaction.as_ref()?);
+    let mut queued = queued_in(core.execution.registry(), session.transaction.as_ref()?);
     queued
         .find(|command| command.has(Flags::CHANGES_CONNECTION))
         .map(|command| command.full_name)
 }
 
 pub(super) fn queued_in<'a>(
-    core: &'a Core,
+    registry: &'a Registry,
     transaction: &'a Transaction,
 ) -> impl Iterator<Item = &'a Registered> {
     transaction.commands.iter().filter_map(|arguments| {
         let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
-        match core.execution.registry().find(&arguments) {
+        match registry.find(&arguments) {
             Found::Command(found) => Some(found),
             _ => None,
         }

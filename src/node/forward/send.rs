@@ -50,36 +50,10 @@ pub(super) fn forward(
         may_block: command.has(Flags::BLOCKING) || command.full_name == "wait",
         is_silent: take_silence(session) && !is_confirmed_by_push,
     };
-    match command.full_name {
-        "exec" => {
-            let transaction = session.transaction.take().unwrap_or_default();
-            let session_changes = SessionChanges::of(
-                core.execution.registry(),
-                core.shard.keyspace().databases_count(),
-                session,
-                &transaction,
-            );
-            // The transaction may or may not run, so assume that it can enable tracking but not
-            // disable it.
-            upstream.is_tracking |=
-                queued_in(core, &transaction).any(|queued| queued.full_name == "client|tracking");
-            let mut queued: Vec<Vec<&[u8]>> = transaction
-                .commands
-                .iter()
-                .map(|arguments| arguments.iter().map(AsRef::as_ref).collect())
-                .collect();
-            if transaction.is_broken {
-                // An arity error aborts the transaction at the leader as well.
-                queued = vec![vec![b"GET"]];
-            }
-            let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
-            commands.extend(queued.iter().map(Vec::as_slice));
-            commands.push(arguments);
-            upstream.push(session, request, &commands);
-            upstream.mark_exec_watched();
-            upstream.describe_exec(session_changes, transaction.is_broken);
-        }
-        _ => upstream.push(session, request, &[arguments]),
+    if command.has(Flags::RUNS_TRANSACTION) {
+        push_transaction(core, session, &mut upstream, request, arguments);
+    } else {
+        upstream.push(session, request, &[arguments]);
     }
     record_leader_state(
         &mut core.clients,
@@ -92,18 +66,54 @@ pub(super) fn forward(
     Flow::Go
 }
 
+/// Queues MULTI, the session's queued commands and `exec` as one request.
+fn push_transaction(
+    core: &Core,
+    session: &mut Session,
+    upstream: &mut Upstream,
+    request: Request,
+    exec: &[&[u8]],
+) {
+    let transaction = session.transaction.take().unwrap_or_default();
+    let session_changes = SessionChanges::of(
+        core.execution.registry(),
+        core.shard.keyspace().databases_count(),
+        session,
+        &transaction,
+    );
+    // The transaction may or may not run, so assume that it can enable tracking but not
+    // disable it.
+    upstream.is_tracking |= queued_in(core.execution.registry(), &transaction)
+        .any(|queued| queued.full_name == "client|tracking");
+    let mut queued: Vec<Vec<&[u8]>> = transaction
+        .commands
+        .iter()
+        .map(|arguments| arguments.iter().map(AsRef::as_ref).collect())
+        .collect();
+    if transaction.is_broken {
+        // An arity error aborts the transaction at the leader as well.
+        queued = vec![vec![b"GET"]];
+    }
+    let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
+    commands.extend(queued.iter().map(Vec::as_slice));
+    commands.push(exec);
+    upstream.push(session, request, &commands);
+    upstream.mark_exec_watched();
+    upstream.describe_exec(session_changes, transaction.is_broken);
+}
+
 /// Starts to connect a session to the leader. Returns `None` once commands can be queued on the
 /// connection. Otherwise the current command has been parked or refused.
 pub(super) fn connect(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take().unwrap_or_default();
-    let flow = try_connect(&core.shard, session, &mut upstream);
+    let connectivity = try_connect(&core.shard, session, &mut upstream);
     session.upstream = Some(upstream);
-    match flow {
+    match connectivity {
         Connectivity::Ready => None,
-        Connectivity::Wait(pause) => {
+        Connectivity::Wait(backoff) => {
             core.clients.park(session.id);
-            if let Some(pause) = pause {
-                session.wake_in(pause);
+            if let Some(backoff) = backoff {
+                session.wake_in(backoff);
             }
             Some(Flow::Park)
         }
@@ -130,9 +140,9 @@ pub(super) fn try_connect(
         return Connectivity::Ready;
     }
     let leader = shard.replication().live_leader().map(|(id, _)| *id);
-    let pause = leader.and_then(|leader| upstream.backoff_for(leader));
+    let backoff = leader.and_then(|leader| upstream.backoff_for(leader));
     if let Some(leader) = leader
-        && pause.is_none()
+        && backoff.is_none()
     {
         let (done, connecting) = oneshot::channel();
         shard
@@ -150,7 +160,7 @@ pub(super) fn try_connect(
     {
         return Connectivity::NoLeader;
     }
-    Connectivity::Wait(pause)
+    Connectivity::Wait(backoff)
 }
 
 fn refuse_without_leader(core: &mut Core, session: &mut Session) -> Flow {
@@ -205,13 +215,15 @@ pub(crate) const fn take_silence(session: &mut Session) -> bool {
 
 /// What a command may have done if its reply is lost.
 fn effect_of(command: &Registered) -> Effect {
-    let is_read = command.has(Flags::READONLY)
+    if command.has(Flags::RUNS_TRANSACTION) {
+        Effect::Transaction
+    } else if command.has(Flags::READONLY)
         || command.has(Flags::CHANGES_SUBSCRIPTIONS)
-        || command.has(Flags::SAFE_TO_RETRY);
-    match command.full_name {
-        "exec" => Effect::Transaction,
-        _ if is_read => Effect::Reads,
-        _ => Effect::Writes,
+        || command.has(Flags::SAFE_TO_RETRY)
+    {
+        Effect::Reads
+    } else {
+        Effect::Writes
     }
 }
 

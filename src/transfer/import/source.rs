@@ -132,7 +132,7 @@ pub enum SourceError {
         later_seconds: u64,
     },
     /// A file is damaged, or holds an unsupported value.
-    #[error("{}: {source}; inspect it with `holdfast-doctor check {}`", path.display(), path.display())]
+    #[error("{}: {source}; look at it with `holdfast-doctor check {}`", path.display(), path.display())]
     Format {
         /// The file.
         path: PathBuf,
@@ -457,7 +457,7 @@ impl Reader<'_> {
                     match name.as_deref() {
                         None => {}
                         Some(b"select") => {
-                            database = self.selected_database(path, arguments.get(1))?
+                            database = self.selected_database(path, arguments.get(1))?;
                         }
                         Some(b"multi") => transaction = Some(Vec::new()),
                         Some(b"exec") => {

@@ -30,7 +30,7 @@ pub(crate) fn drive(
         return false;
     };
     let before = (upstream.pending.len(), upstream.has_room());
-    let was_linked = upstream.is_connected();
+    let was_connected = upstream.is_connected();
     match upstream.exchange(host, session, context) {
         Ok(()) if upstream.is_superseded(host) || upstream.has_timed_out() => {
             if upstream.sent == 0 && !upstream.has_timed_out() {
@@ -49,7 +49,7 @@ pub(crate) fn drive(
         }
     }
     let after = (upstream.pending.len(), upstream.has_room());
-    let changed = before != after || was_linked != upstream.is_connected();
+    let changed = before != after || was_connected != upstream.is_connected();
     session.upstream = Some(upstream);
     changed
 }
@@ -187,33 +187,44 @@ impl Upstream {
             let kind = incoming.kind;
             self.incoming = None;
             self.is_known = true;
-            match kind {
-                FrameKind::Reply => self.finish_reply(session),
-                FrameKind::Waits => {
-                    self.is_blocked = true;
-                    self.waiting_since = None; // The command has reached a leader.
-                }
-                FrameKind::Report => self.take_report(host, session),
-                FrameKind::Push => {
-                    self.replica = self.replica.map(|_| "online");
-                    // This is empty unless the message was buffered.
-                    send_to_client(session, &std::mem::take(&mut self.buffered));
-                }
-                FrameKind::Changed => {
-                    self.rewritten = read_commands(&std::mem::take(&mut self.buffered)).pop();
-                }
-                FrameKind::Killed if self.buffered.is_empty() => session.closing = Closing::Now,
-                FrameKind::Killed => {
-                    // The leader refused the client, so no command has an unknown outcome.
-                    self.pending.clear();
-                    self.retries.clear();
-                    send_to_client(session, &self.buffered);
-                    session.closing = Closing::AfterReplies;
-                    return Err(Disconnect::Broken);
-                }
-                FrameKind::Moved => {}
-            }
+            self.finish_frame(kind, host, session)?;
         }
+    }
+
+    /// Acts on a frame whose payload is complete.
+    fn finish_frame(
+        &mut self,
+        kind: FrameKind,
+        host: &mut impl Host,
+        session: &mut Session,
+    ) -> Result<(), Disconnect> {
+        match kind {
+            FrameKind::Reply => self.finish_reply(session),
+            FrameKind::Waits => {
+                self.is_blocked = true;
+                self.waiting_since = None; // The command has reached a leader.
+            }
+            FrameKind::Report => self.take_report(host, session),
+            FrameKind::Push => {
+                self.replica = self.replica.map(|_| "online");
+                // This is empty unless the message was buffered.
+                send_to_client(session, &std::mem::take(&mut self.buffered));
+            }
+            FrameKind::Changed => {
+                self.rewritten = read_commands(&std::mem::take(&mut self.buffered)).pop();
+            }
+            FrameKind::Killed if self.buffered.is_empty() => session.closing = Closing::Now,
+            FrameKind::Killed => {
+                // The leader refused the client, so no command has an unknown outcome.
+                self.pending.clear();
+                self.retries.clear();
+                send_to_client(session, &self.buffered);
+                session.closing = Closing::AfterReplies;
+                return Err(Disconnect::Broken);
+            }
+            FrameKind::Moved => {}
+        }
+        Ok(())
     }
 
     /// Counts the calls reported for the client's command, but not those for the setup before it.
@@ -285,7 +296,7 @@ impl Upstream {
         let bytes = pending.bytes;
         match &pending.request {
             Request::ReadIndex => {
-                self.read_index = Some(read_integer(std::mem::take(&mut self.buffered)))
+                self.read_index = Some(read_integer(std::mem::take(&mut self.buffered)));
             }
             Request::Counts => self.counts_reply = Some(std::mem::take(&mut self.buffered)),
             Request::Admission { reply, is_silent } => {
