@@ -173,7 +173,7 @@ pub mod snapshot {
     }
 
     pub mod place {
-        pub use crate::storage::snapshot::position::{LogPosition as Place, Sum};
+        pub use crate::storage::snapshot::position::{LogPosition as Place, Summary as Sum};
     }
 
     pub mod reading {

@@ -1,4 +1,4 @@
-//! The server binary: reads the command line, sets the log up, runs the node.
+//! The server binary: parses the command line, sets up logging and runs the node.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -14,36 +14,36 @@ use tracing::{error, warn};
 static ALLOCATOR: Counting = Counting;
 
 fn main() -> ExitCode {
-    end_on_panic();
+    abort_on_panic();
     match command_line::parse(std::env::args_os().skip(1)) {
         Ok(Start::Print(text)) => {
-            // A reader that has gone away has seen enough.
+            // A closed pipe, as with `--help | head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS
         }
         Ok(Start::Serve(config)) => serve(*config),
-        Err(error) => refuse(&error.to_string()),
+        Err(error) => fail_early(&error.to_string()),
     }
 }
 
-/// Whatever panicked may have left data half changed, and what is done to it from then on would go into the log. So the process ends:
-/// a restart recovers what was acknowledged, and nothing else.
-fn end_on_panic() {
+/// Aborts the process on any panic. The panic may have left the data half modified, and later
+/// writes would carry that into the log. A restart recovers every acknowledged write.
+fn abort_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         logging::flush();
         report(panic);
-        // Best effort: the report is out.
+        // Best effort: the panic has been reported already.
         let _ = writeln!(
             std::io::stderr(),
-            "holdfast: this is a bug, and the process ends before it can do harm; a restart recovers everything acknowledged"
+            "holdfast: this is a bug; aborting to protect the data; a restart recovers every acknowledged write"
         );
         std::process::abort();
     }));
 }
 
-/// There is no log yet: the reason goes to standard error as it is.
-fn refuse(reason: &str) -> ExitCode {
+/// Reports an error that occurs before logging is set up.
+fn fail_early(reason: &str) -> ExitCode {
     let _ = writeln!(std::io::stderr(), "holdfast: {reason}");
     ExitCode::FAILURE
 }
@@ -51,11 +51,11 @@ fn refuse(reason: &str) -> ExitCode {
 fn serve(mut config: Config) -> ExitCode {
     match logging::set_up(&config) {
         Ok(control) => config.logging.level_control = control,
-        Err(error) => return refuse(&format!("cannot open the log file: {error}")),
+        Err(error) => return fail_early(&format!("cannot open the log file: {error}")),
     }
     config.warn_of_unfollowed();
     if let Err(error) = allocator::start_purging() {
-        warn!(%error, "free memory is given back by the core, as no thread for that can be started");
+        warn!(%error, "cannot start the purge thread; the command thread returns free memory itself");
     }
     descriptors::make_room_at_start(&mut config);
     let code = match holdfast::server::run(config) {

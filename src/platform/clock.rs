@@ -2,12 +2,12 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The wall clock, in milliseconds since 1970.
+/// The wall clock, in milliseconds since the Unix epoch.
 pub fn wall_ms() -> i64 {
     wall_us() / 1000
 }
 
-/// The wall clock, in microseconds since 1970.
+/// The wall clock, in microseconds since the Unix epoch.
 pub(crate) fn wall_us() -> i64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)

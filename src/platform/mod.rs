@@ -1,5 +1,13 @@
-//! Services of the process that know nothing of the database: memory accounting, lazy free, the
-//! system clock, randomness, the server log, and latency and rate measurement.
+//! Process-wide services that know nothing of the database.
+//!
+//! | module | job |
+//! |---|---|
+//! | `allocator`, `lazy_free` | count allocated bytes; free large values in the background |
+//! | `clock`, `random` | the system clock; random identifiers |
+//! | `logging` | the server log |
+//! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
+//! | `mailbox` | a queue to one task |
+//! | `version` | the versions that this build reports |
 
 pub mod allocator;
 pub(crate) mod clock;

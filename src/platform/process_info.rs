@@ -1,30 +1,30 @@
-//! What the operating system knows of the process, from /proc. A value that cannot be read is zero:
-//! INFO is for looking at, and nothing is decided by it.
+//! Memory and CPU usage of the process, read from `/proc`. A value that cannot be read is zero:
+//! INFO only reports these values, and no decision depends on them.
 
 use std::fs;
 
-/// Time that a process or thread has run, in seconds.
+/// The CPU time of a process or thread, in seconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CpuTime {
     pub(crate) user: f64,
     pub(crate) system: f64,
 }
 
-/// Bytes of the process in memory.
+/// The resident set size.
 pub(crate) fn resident_bytes() -> usize {
     let statm = fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages: usize = field(&statm, 1);
     pages * rustix::param::page_size()
 }
 
-/// Bytes of memory that the machine has.
+/// The machine's total memory.
 pub(crate) fn machine_bytes() -> usize {
     let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let line = meminfo.lines().find(|line| line.starts_with("MemTotal:"));
     line.map_or(0, |line| field::<usize>(line, 1) * 1024)
 }
 
-/// The processor time of the process, of its finished children, and of the calling thread.
+/// The CPU time of the process, of its terminated children, and of the calling thread.
 pub(crate) fn cpu_times() -> [CpuTime; 3] {
     let process = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let thread = fs::read_to_string("/proc/thread-self/stat").unwrap_or_default();
@@ -35,7 +35,8 @@ pub(crate) fn cpu_times() -> [CpuTime; 3] {
     ]
 }
 
-/// The two times from a field on, counted after the name, which may hold blanks.
+/// Parses the user and system time from field `at` on. Fields are counted from the end of the
+/// process name, which may contain spaces.
 fn cpu_time(stat: &str, at: usize) -> CpuTime {
     let rest = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
     let ticks = rustix::param::clock_ticks_per_second() as f64;

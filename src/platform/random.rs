@@ -7,7 +7,7 @@ pub fn random_u64() -> u64 {
     std::hash::RandomState::new().build_hasher().finish()
 }
 
-/// Forty random hexadecimal digits: Redis's form of ids.
+/// Forty random hexadecimal digits, the format of Redis's run and replication ids.
 pub fn random_hex() -> String {
     let digits: String = (0..3).map(|_| format!("{:016x}", random_u64())).collect();
     digits.chars().take(40).collect()

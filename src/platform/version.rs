@@ -1,4 +1,4 @@
 //! The versions that this build reports.
 
-/// The Redis version that clients are told, and whose behaviour they find here.
+/// The Redis version that is reported to clients, and whose behaviour they can expect.
 pub const REDIS_VERSION: &str = "7.0.15";

@@ -1,4 +1,5 @@
-//! Refuses clients that the node has no capacity for: beyond `maxclients`, or when it is out of file descriptors.
+//! Refuses clients that the node has no capacity for: beyond `maxclients`, or when it is out of
+//! file descriptors.
 
 use std::fs::File;
 use std::io;
@@ -15,8 +16,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Handles the failures of one listener.
 ///
-/// Without a free descriptor, `accept` fails and leaves the client hanging in the backlog. A spare descriptor is therefore
-/// held back, and released just long enough to accept the client and refuse it.
+/// Without a free descriptor, `accept` fails and leaves the client hanging in the backlog. A spare
+/// descriptor is therefore held back, and released just long enough to accept the client and refuse
+/// it.
 #[derive(Debug)]
 pub(super) struct AcceptFailures {
     spare: Option<File>,
@@ -39,7 +41,8 @@ impl AcceptFailures {
         }
     }
 
-    /// Logs the first of a series of failures. If descriptors ran out, refuses the client that `accept` yields.
+    /// Logs the first of a series of failures. If descriptors ran out, refuses the client that
+    /// `accept` yields.
     pub(super) async fn handle(
         &mut self,
         error: &io::Error,
@@ -68,7 +71,8 @@ impl AcceptFailures {
 #[derive(Debug)]
 pub(super) struct Refused;
 
-/// Sends a reply to a client that was just accepted and is about to be closed. Best effort; a TLS client is told nothing.
+/// Sends a reply to a client that was just accepted and is about to be closed. Best effort; a TLS
+/// client is told nothing.
 pub(super) fn refuse(stream: &Stream, reply: &[u8]) {
     if !stream.is_tls() {
         // Not `try_write`: the runtime does not know yet that a new socket is writable.

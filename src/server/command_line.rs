@@ -1,4 +1,5 @@
-//! Parses the server's command line. `holdfast_config` does the work; this module tells it the version and the command names.
+//! Parses the server's command line. `holdfast_config` does the work; this module tells it the
+//! version and the command names.
 
 use std::ffi::OsString;
 

@@ -1,4 +1,4 @@
-//! What must happen without a command, `hz` times a second: one task of the core, started by `server`.
+//! The cron task: periodic work on the command thread, `hz` times a second.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::node::tasks::{events, eviction, expiry, snapshot};
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
 
-/// Expiry, idle clients, rates: what must happen without a command.
+/// Runs until the process exits or replication fails.
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = Instant::now();
     loop {
@@ -37,7 +37,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
         return;
     }
-    note_longest_fsync(core);
+    record_longest_fsync(core);
     replicas::ping_if_due(core);
     idle::check_sessions(core, last_idle_check);
     tracking::limit_tracking(core);
@@ -60,8 +60,8 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     }
 }
 
-fn note_longest_fsync(core: &mut Core) {
-    // The status is a picture that is drawn on demand: not for a monitor that is off.
+fn record_longest_fsync(core: &mut Core) {
+    // Building Raft's status has a cost, so skip it while the latency monitor is off.
     if core.config.latency_threshold_ms > 0 {
         let longest = core.shard.raft().status().wal.sync_max;
         let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);

@@ -1,7 +1,7 @@
-//! The sockets that clients connect to: who listens where, and who is let in. `server::serve` begins it, `CONFIG SET` of `port`,
-//! `tls-port` and `bind` moves it.
+//! Accepts client connections. CONFIG SET of `port`, `tls-port` or `bind` replaces the TCP
+//! listeners.
 //!
-//! Always holds: every connection that is let in is a session, and counts against `maxclients`.
+//! Every accepted connection becomes a session and counts against `maxclients`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -46,11 +46,11 @@ fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener>
     Ok(listener)
 }
 
-/// Accepts at these sockets until `CONFIG SET` puts others in the place of those of a port.
-pub(super) async fn accept_at(shared: Shared, begin: [Listeners; 2]) {
+/// Accepts on the plain and TLS ports, and switches to the listeners that CONFIG SET opens.
+pub(super) async fn accept_tcp(shared: Shared, initial: [Listeners; 2]) {
     let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
     let mut listening = Listening::new(sender);
-    begin.into_iter().for_each(|it| listening.accept_at(it));
+    initial.into_iter().for_each(|it| listening.accept_at(it));
     *shared.borrow_mut().process.listening_mut() = Some(listening);
     let mut tasks: BTreeMap<Port, Vec<JoinHandle<()>>> = BTreeMap::new();
     while let Some(Listeners { port, sockets }) = changes.recv().await {
@@ -70,7 +70,7 @@ pub(super) async fn accept(shared: Shared, listener: Listener) {
         match accept_one(&shared, &listener).await {
             Ok(stream) => {
                 failures.clear();
-                welcome(&shared, stream);
+                open_session(&shared, stream);
             }
             // The socket was shut down: another one replaces it, or it listens again if that fails.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -104,7 +104,7 @@ fn with_tls(shared: &Shared, socket: TcpStream) -> io::Result<Stream> {
     Ok(Stream::Tls(Box::new(RefCell::new(stream))))
 }
 
-fn welcome(shared: &Shared, stream: Stream) {
+fn open_session(shared: &Shared, stream: Stream) {
     let mut core = shared.borrow_mut();
     core.process.stats_mut().connections += 1;
     let refusal = refusal(&core, &stream);
@@ -115,15 +115,15 @@ fn welcome(shared: &Shared, stream: Stream) {
             return;
         }
     }
-    if let Err(error) = prepare(&stream, core.config.tcp_keepalive_seconds) {
-        warn!(%error, "cannot set the options of a socket");
+    if let Err(error) = set_socket_options(&stream, core.config.tcp_keepalive_seconds) {
+        warn!(%error, "cannot set socket options");
     }
     let stream = Rc::new(stream);
     let id = core.clients.sessions_mut().next_id();
     let user = Rc::clone(core.clients.users().default_user());
     let mut session = Session::new(id, Rc::clone(&stream), user);
     if let Some(refusal) = refusal {
-        // It is heard once the handshake is over, which is the connection's to make.
+        // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);
         session.out.release_all();
         session.closing = Closing::AfterReplies;
@@ -133,7 +133,7 @@ fn welcome(shared: &Shared, stream: Stream) {
     tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
 }
 
-/// What a client is told that may not connect.
+/// The error reply for a client that may not connect.
 fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
     if core.clients.sessions().len() >= core.config.clients_max {
         return Some(TOO_MANY_CLIENTS);
@@ -153,15 +153,15 @@ fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
     None
 }
 
-fn prepare(stream: &Stream, keepalive_seconds: u32) -> io::Result<()> {
+fn set_socket_options(stream: &Stream, keepalive_seconds: u32) -> io::Result<()> {
     match stream {
-        Stream::Tcp(socket) => prepare_tcp(socket, keepalive_seconds),
-        Stream::Tls(stream) => prepare_tcp(stream.borrow().socket(), keepalive_seconds),
+        Stream::Tcp(socket) => set_tcp_options(socket, keepalive_seconds),
+        Stream::Tls(stream) => set_tcp_options(stream.borrow().socket(), keepalive_seconds),
         Stream::Unix(_) => Ok(()),
     }
 }
 
-fn prepare_tcp(stream: &TcpStream, keepalive_seconds: u32) -> io::Result<()> {
+fn set_tcp_options(stream: &TcpStream, keepalive_seconds: u32) -> io::Result<()> {
     use rustix::net::sockopt;
     stream.set_nodelay(true)?;
     if keepalive_seconds > 0 {

@@ -1,5 +1,16 @@
-//! Puts the node together: data directory, log, core thread, listeners; runs until it is told to
-//! end, and ends in order.
+//! Starts a node, runs it until it is told to exit, and shuts it down. [`run`] is the entry point.
+//!
+//! | module | job |
+//! |---|---|
+//! | `command_line`, `banner` | parse the options; write the first log line |
+//! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
+//! | `recovery` | falls back to older data if a snapshot or the log is damaged |
+//! | `startup` | opens the log and builds the node's state |
+//! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
+//! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
+//! | `shutdown` | handles signals and drains the clients |
+//! | `errors` | why a node cannot start |
+//! | `simulation` | a node without sockets, for the deterministic simulation |
 
 mod admission;
 pub mod command_line;
@@ -50,11 +61,11 @@ use crate::storage::{data_files, first_log};
 use crate::transfer::import::{self, primary};
 use crate::transfer::{export, jobs, migration};
 use directory::Claim;
-use listeners::{accept, accept_at, listen_unix};
+use listeners::{accept, accept_tcp, listen_unix};
 use permissions::Umasks;
-use runtime_files::OwnFiles;
+use runtime_files::RuntimeFiles;
 
-/// How many ready tasks run before sockets and other threads are looked at again.
+/// How many ready tasks run before the runtime polls sockets and wake-ups from other threads.
 const TASKS_PER_POLL: u32 = 61;
 
 /// Why the server could not start.
@@ -67,35 +78,35 @@ pub enum ServerError {
     #[error(transparent)]
     Raft(#[from] RaftError),
     /// The log is damaged.
-    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; put a copy of the data directory in its place, or give up what is damaged: a node alone with --accept-data-loss, one of a cluster with --rejoin", path.display())]
+    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; restore the data directory from a backup, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin in a cluster", path.display())]
     Log {
-        /// Its directory.
+        /// The log's directory.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The damage.
         source: RaftError,
     },
-    /// Data loss was accepted, and still there is nothing that could be served.
-    #[error("--accept-data-loss does not help, as nothing whole is left to begin with: {0}")]
+    /// Even with `--accept-data-loss` there is no intact data to start from.
+    #[error("cannot recover with --accept-data-loss: no intact snapshot or log to start from: {0}")]
     Beyond(Box<ServerError>),
-    /// An address cannot be listened on.
+    /// A listener cannot be opened.
     #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// There is no port and no Unix socket.
-    #[error("nobody could connect: `port` and `tls-port` are 0, and there is no `unixsocket`")]
+    #[error("no client could connect: `port` and `tls-port` are 0, and there is no `unixsocket`")]
     Nowhere,
-    /// The users that the configuration defines are not plain.
+    /// The configured users are invalid.
     #[error(transparent)]
     Users(#[from] UserConfigError),
-    /// An export was asked for, and no node has ever run here.
-    #[error("{} holds no data of this server: name the data directory with --dir", .0.display())]
+    /// `--export` was given for a directory that no node has used.
+    #[error("{} holds no Holdfast data: name the data directory with --dir", .0.display())]
     NothingToExport(PathBuf),
-    /// An import was begun and not finished.
-    #[error("an import into {} was not finished: give --import or --replicaof once more, or remove the directory", .0.display())]
+    /// An earlier import was interrupted.
+    #[error("an import into {} was not finished: start with --import or --replicaof again, or remove the directory", .0.display())]
     Unfinished(PathBuf),
     /// A `--rejoin` was interrupted while it moved the node's files.
     #[error("an earlier --rejoin on {} was interrupted: start with --rejoin again to finish it", .0.display())]
@@ -104,32 +115,34 @@ pub enum ServerError {
     #[error("cannot write to the data directory: {0}")]
     Directory(io::Error),
     /// The snapshots cannot be listed.
-    #[error("cannot look for snapshots in {}: {source}", path.display())]
+    #[error("cannot list the snapshots in {}: {source}", path.display())]
     Snapshots {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The snapshot cannot be used.
-    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or put a copy of the data directory in its place", path.display(), path.display())]
+    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or restore the data directory from a backup", path.display(), path.display())]
     Snapshot {
-        /// Its file.
+        /// The snapshot's file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The reason.
         source: InstallError,
     },
-    /// The snapshot is sound, and has keys in this database.
-    #[error("there are keys in database {0}, and this node has fewer: raise `databases`")]
+    /// The snapshot is intact, but has keys in this database, which is beyond `databases`.
+    #[error(
+        "the snapshot has keys in database {0}, which this node does not have: raise `databases`"
+    )]
     TooFewDatabases(u64),
-    /// TLS is wanted and cannot be spoken.
+    /// TLS is configured but cannot be set up.
     #[error("TLS: {0}")]
     Tls(#[from] TlsError),
-    /// The options about other nodes cannot be followed.
+    /// The cluster options are invalid, or conflict with other options.
     #[error("{0}")]
     Cluster(String),
-    /// The runtime cannot be made.
-    #[error("cannot start the core thread: {0}")]
+    /// The async runtime cannot be created.
+    #[error("cannot start the async runtime: {0}")]
     Runtime(io::Error),
 }
 
@@ -140,7 +153,8 @@ impl From<BindError> for ServerError {
 }
 
 impl ServerError {
-    /// A snapshot did not load. The number of a database may be what is damaged in it.
+    /// The error for a snapshot that failed to load. An unknown database number may itself be
+    /// corruption, so the file is checked before the configuration is blamed.
     fn of_snapshot(path: PathBuf, source: InstallError) -> Self {
         match source {
             InstallError::Database(number) => match reader::check(&path, reader::ReadMode::Start) {
@@ -151,23 +165,23 @@ impl ServerError {
         }
     }
 
-    /// Whether it is the files' fault, so that a start from other files may help.
+    /// Whether the stored data is at fault, so that starting from other files may help.
     const fn is_damage(&self) -> bool {
         matches!(self, Self::Log { .. } | Self::Snapshot { .. })
     }
 }
 
-/// Runs a node until it is told to end. Returns the status for the operating system.
+/// Runs a node until it is told to exit. Returns the process's exit code.
 ///
 /// # Errors
-/// The node could not start; nothing was served.
+/// The node could not start, and has served no data.
 pub fn run(mut config: Config) -> Result<i32, ServerError> {
-    refuse_huge_pages();
+    disable_huge_pages();
     if let Some(loaded) = config.tls.load()? {
         config.tls.credentials.replace(loaded);
     }
     let umasks = Umasks::install(config.file_mode);
-    let claim = Claim::of(&mut config)?;
+    let claim = Claim::acquire(&mut config)?;
     let (identity, peers) = (&claim.identity, &claim.peers);
     let failed = |source| ServerError::Snapshots {
         path: config.dir.clone(),
@@ -176,29 +190,33 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |beginning: Beginning| run_from(&config, identity, peers, umasks, beginning);
-    let result = start(Beginning::with(generations.first(), Loss::Nothing));
+    let start = |start_point: StartPoint| run_from(&config, identity, peers, umasks, start_point);
+    let result = start(StartPoint::with(generations.first(), Loss::Nothing));
     let result = match result {
-        // The log was kept from the older snapshot on, for this.
+        // The log is retained from the older snapshot on for exactly this case.
         Err(ServerError::Snapshot { .. }) => recovery::try_older(result, &generations, &start),
         result => result,
     };
     match result {
         Err(error) if config.once.accept_data_loss && error.is_damage() => {
-            let is_alone = peers.is_none() && identity.cluster_id.is_none();
-            recovery::accept_loss(error, &config, is_alone, &generations, &start)
+            let is_single_node = peers.is_none() && identity.cluster_id.is_none();
+            recovery::accept_loss(error, &config, is_single_node, &generations, &start)
         }
         result => result,
     }
 }
 
-/// What Raft and its log need to know of the configuration.
-fn options_of(
+/// The options of Raft and its log.
+fn raft_options(
     config: &Config,
     identity: &Identity,
     peers: &Option<PeerOptions>,
     loss: Loss,
 ) -> Options {
+    assert!(
+        loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),
+        "only a single node with --accept-data-loss may abandon a part of its log"
+    );
     let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
     options.peers = peers.clone();
     options.force_alone = config.once.force_new_cluster;
@@ -216,50 +234,50 @@ fn options_of(
     options
 }
 
-/// What a node begins with.
+/// The stored data that a node starts from.
 #[derive(Clone, Debug, Default)]
-struct Beginning {
-    /// The snapshot; without one, an empty keyspace.
+struct StartPoint {
+    /// The snapshot to load. Without one, the keyspace starts empty.
     generation: Option<Generation>,
-    /// What may be lost.
+    /// The part of the log that may be abandoned.
     loss: Loss,
-    /// Why it is not the newest snapshot, for INFO.
-    passed_over: Option<String>,
+    /// Why the newest snapshot was skipped, for INFO.
+    fallback_reason: Option<String>,
 }
 
-impl Beginning {
+impl StartPoint {
     fn with(generation: Option<&Generation>, loss: Loss) -> Self {
         Self {
             generation: generation.cloned(),
             loss,
-            passed_over: None,
+            fallback_reason: None,
         }
     }
 }
 
-/// Runs a node.
+/// Runs a node from one start point, until it exits or finds that data damaged.
 fn run_from(
     config: &Config,
     identity: &Identity,
     peers: &Option<PeerOptions>,
     umasks: Umasks,
-    beginning: Beginning,
+    start_point: StartPoint,
 ) -> Result<i32, ServerError> {
-    let Beginning {
+    let StartPoint {
         generation,
         loss,
-        passed_over,
-    } = beginning;
-    let mut options = options_of(config, identity, peers, loss);
-    let (clients, passed) = unbounded_channel();
+        fallback_reason,
+    } = start_point;
+    let mut options = raft_options(config, identity, peers, loss);
+    let (clients, forwarded) = unbounded_channel();
     options.clients = Some(clients);
     let segment_bytes = options.wal.segment_bytes;
     if let Some(generation) = &generation {
-        let place = files::position_of(generation).map_err(|source| ServerError::Snapshot {
+        let stored = files::position_of(generation).map_err(|source| ServerError::Snapshot {
             path: generation.path.clone(),
             source,
         })?;
-        options.snapshot = Some(place.position);
+        options.snapshot = Some(stored.position);
     }
     let (raft, events) = start_raft(config, options)?;
     umasks.restrict_existing(config, &identity.log_id);
@@ -286,7 +304,7 @@ fn run_from(
     core.shard
         .snapshots_mut()
         .set_log_bytes_at_start(segments as u64 * segment_bytes);
-    core.shard.snapshots_mut().facts.last_error = passed_over;
+    core.shard.snapshots_mut().facts.last_error = fallback_reason;
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
     core.clients.users_mut().configured = ConfiguredUsers::read(config, core.execution.registry())?;
     reconfigure::apply(&mut core);
@@ -296,13 +314,16 @@ fn run_from(
     local.spawn_local(admin::run_answers(Rc::clone(&shared)));
     local.spawn_local(crate::node::forward::accept::run(
         Rc::clone(&shared),
-        passed,
+        forwarded,
     ));
     local.spawn_local(wait::run(Rc::clone(&shared)));
-    let mut own_files = OwnFiles::new(umasks);
-    let result = local.block_on(&runtime, serve(&shared, events, generation, &mut own_files));
+    let mut runtime_files = RuntimeFiles::new(umasks);
+    let result = local.block_on(
+        &runtime,
+        serve(&shared, events, generation, &mut runtime_files),
+    );
     raft.shutdown();
-    drop(own_files);
+    drop(runtime_files);
     result.map(|shutdown| {
         info!(reason = shutdown.reason, "stopped");
         shutdown.exit_code
@@ -324,11 +345,11 @@ fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), Serve
     })
 }
 
-/// A huge page is cleared when it is first touched: milliseconds in which nobody is served, for
-/// each two megabytes of growth. Small pages cost microseconds (docs/internals/performance.md).
-fn refuse_huge_pages() {
+/// Disables transparent huge pages. The first touch of a huge page zeroes 2 MiB, which stalls all
+/// commands for milliseconds; small pages cost microseconds (`docs/internals/performance.md`).
+fn disable_huge_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        warn!(%error, "transparent huge pages cannot be turned off; growth may stall commands");
+        warn!(%error, "cannot disable transparent huge pages; memory growth may stall commands");
     }
 }
 
@@ -348,22 +369,22 @@ async fn serve(
     shared: &Shared,
     events: Events,
     generation: Option<Generation>,
-    own_files: &mut OwnFiles,
+    runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
     let config = shared.borrow().config.clone();
     let plain = listen(&config, Port::Plain)?;
-    let secured = listen(&config, Port::Tls)?;
-    let unix_listener = listen_unix(&config, own_files.socket_mode(&config))?;
-    let is_reachable = [&plain, &secured].iter().any(|one| !one.sockets.is_empty());
+    let tls = listen(&config, Port::Tls)?;
+    let unix_listener = listen_unix(&config, runtime_files.socket_mode(&config))?;
+    let is_reachable = [&plain, &tls].iter().any(|one| !one.sockets.is_empty());
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);
     }
-    own_files.take_over(&config);
-    directory::note_start(&config)?;
+    runtime_files.claim(&config);
+    directory::record_start(&config)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::clear_replica_marker(&config.dir).map_err(ServerError::Directory)?;
     }
-    let learner = timed::spawn(shared, |shared| {
+    let event_task = timed::spawn(shared, |shared| {
         events::run(shared, events, generation.clone())
     });
     timed::spawn(shared, commit::run);
@@ -376,8 +397,8 @@ async fn serve(
     if let Some(path) = config.once.import.clone() {
         tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path));
     }
-    if let Some(wish) = config.once.export.clone() {
-        tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), wish));
+    if let Some(options) = config.once.export.clone() {
+        tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));
     }
     timed::spawn(shared, primary::run);
     timed::spawn(shared, jobs::run);
@@ -388,14 +409,14 @@ async fn serve(
     if let Some(listener) = unix_listener {
         tokio::task::spawn_local(accept(Rc::clone(shared), listener));
     }
-    tokio::task::spawn_local(accept_at(Rc::clone(shared), [plain, secured]));
-    let shutdown = shutdown::until_shutdown(shared).await;
+    tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
+    let shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().shard.loading_mut().failure.take();
     if let Some(source) = failure {
         let path = generation.map(|generation| generation.path);
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
-    shutdown::end_in_order(shared).await;
-    learner.abort();
+    shutdown::run(shared).await;
+    event_task.abort();
     Ok(shutdown)
 }

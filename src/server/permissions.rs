@@ -1,7 +1,8 @@
 //! Keeps data files private: they hold all keys and the users' password hashes.
 //!
-//! The process's umask enforces `holdfast-file-mode`, so it covers every file and directory that any part of the server creates.
-//! The Unix socket, the pidfile and the server log hold no data. They get the mode that the operator's own umask gives them.
+//! The process's umask enforces `holdfast-file-mode`, so it covers every file and directory that
+//! any part of the server creates. The Unix socket, the pidfile and the server log hold no data.
+//! They get the mode that the operator's own umask gives them.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -40,7 +41,8 @@ impl Umasks {
         requested & !self.inherited
     }
 
-    /// Removes surplus permissions from the files of earlier starts. Log segments are reused, so they would keep their mode forever.
+    /// Removes surplus permissions from the files of earlier starts. Log segments are reused, so
+    /// they would keep their mode forever.
     pub(super) fn restrict_existing(self, config: &Config, log_id: &[u8; 16]) {
         let archive = config.log_archive.dir.as_ref();
         let archive =
@@ -68,7 +70,8 @@ impl Umasks {
     }
 }
 
-/// An explicit mode replaces the operator's umask. Directories are searchable for everyone who may read or write files.
+/// An explicit mode replaces the operator's umask. Directories are searchable for everyone who may
+/// read or write files.
 fn data_umask(inherited: u32, file_mode: Option<u32>) -> u32 {
     let Some(mode) = file_mode else {
         return inherited | DEFAULT_UMASK;

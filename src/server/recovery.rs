@@ -1,36 +1,36 @@
-//! Starts of a data directory in which something is damaged: from an older snapshot, which costs nothing, or
-//! with a loss that was accepted. `server::run` calls it.
+//! Starts a node whose data directory is damaged: from an older snapshot, which loses nothing, or
+//! with `--accept-data-loss`.
 //!
-//! Always holds: what a loss gives up is kept beside, a cluster's data is never given up by one node, and only damage is a
-//! reason to try something else.
+//! Only corruption triggers a fallback. Abandoned files are set aside and never deleted, and a
+//! member of a cluster never abandons data on its own.
 
 use holdfast_config::Config;
 use holdfast_raft::Loss;
 use tracing::error;
 
-use super::{Beginning, ServerError};
+use super::{ServerError, StartPoint};
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
 
-/// Starts from the newest of the older snapshots that lets the node start.
+/// Tries the older snapshots, newest first, until the node starts.
 pub(super) fn try_older(
     mut result: Result<i32, ServerError>,
     generations: &[Generation],
-    start: &impl Fn(Beginning) -> Result<i32, ServerError>,
+    start: &impl Fn(StartPoint) -> Result<i32, ServerError>,
 ) -> Result<i32, ServerError> {
-    // Without any, a log from which nothing was purged still holds all.
+    // The last attempt uses no snapshot, which works if the log has never been purged.
     for generation in generations.iter().skip(1).map(Some).chain([None]) {
         if let Err(error) = &result {
             let older = generation.map(|generation| generation.path.display().to_string());
-            let older = older.unwrap_or_else(|| "the log alone".to_owned());
-            error!(%error, older, "ALARM: the newest snapshot is damaged, trying what is older");
+            let older = older.unwrap_or_else(|| "the log only".to_owned());
+            error!(%error, older, "ALARM: the newest snapshot is damaged; falling back to older data");
         }
-        let beginning = Beginning {
-            passed_over: result.as_ref().err().map(ToString::to_string),
-            ..Beginning::with(generation, Loss::Nothing)
+        let start_point = StartPoint {
+            fallback_reason: result.as_ref().err().map(ToString::to_string),
+            ..StartPoint::with(generation, Loss::Nothing)
         };
-        match start(beginning) {
-            Err(error) if error.is_damage() => error!(%error, "that does not help"),
+        match start(start_point) {
+            Err(error) if error.is_damage() => error!(%error, "the fallback failed"),
             ended => {
                 result = ended;
                 break;
@@ -40,27 +40,27 @@ pub(super) fn try_older(
     result
 }
 
-/// Starts with what can be had of a directory that a node alone refused: first without what is behind the
-/// damage in the log, then without the log, from the newest snapshot that is whole.
+/// Starts a single node with the data that is intact. First truncates the log at the corruption. If
+/// that fails, abandons the log and starts from the newest intact snapshot.
 pub(super) fn accept_loss(
     error: ServerError,
     config: &Config,
-    is_alone: bool,
+    is_single_node: bool,
     generations: &[Generation],
-    start: &impl Fn(Beginning) -> Result<i32, ServerError>,
+    start: &impl Fn(StartPoint) -> Result<i32, ServerError>,
 ) -> Result<i32, ServerError> {
-    if !is_alone {
+    if !is_single_node {
         let reason = format!(
-            "{error}; --accept-data-loss is for a node alone: in a cluster, --rejoin takes the data of the others, and \
-             --force-new-cluster goes on without them"
+            "{error}; --accept-data-loss is for a single node: in a cluster, --rejoin fetches the \
+             data from the other nodes, and --force-new-cluster continues without them"
         );
         return Err(ServerError::Cluster(reason));
     }
-    let is_of_log = matches!(error, ServerError::Log { .. });
+    let is_log_damage = matches!(error, ServerError::Log { .. });
     error!(%error, "ALARM: data loss is accepted");
     let mut last = error;
-    if is_of_log {
-        match start(Beginning::with(generations.first(), Loss::Tail)) {
+    if is_log_damage {
+        match start(StartPoint::with(generations.first(), Loss::Tail)) {
             Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }
@@ -69,12 +69,12 @@ pub(super) fn accept_loss(
         if let Err(source) = reader::check(&generation.path, reader::ReadMode::Start) {
             let path = generation.path.clone();
             last = ServerError::Snapshot { path, source };
-            error!(error = %last, "the snapshot does not help");
+            error!(error = %last, "cannot start from this snapshot");
             continue;
         }
         files::set_aside_newer(&config.dir, generation, &config.dump_file)
             .map_err(ServerError::Directory)?;
-        match start(Beginning::with(Some(generation), Loss::All)) {
+        match start(StartPoint::with(Some(generation), Loss::All)) {
             Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }

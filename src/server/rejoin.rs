@@ -1,7 +1,9 @@
-//! `--rejoin`: moves the node's files into a `set-aside-<time>` folder, so that it can join its cluster as a new member.
+//! `--rejoin`: moves the node's files into a `set-aside-<time>` folder, so that it can join its
+//! cluster as a new member.
 //!
-//! Files are first collected in a staging folder, which gets its final name last. While that folder holds anything, the
-//! data directory is incomplete: only another `--rejoin` may start on it, and that finishes the move. Nothing is deleted.
+//! Files are first collected in a staging folder, which gets its final name last. While that folder
+//! holds anything, the data directory is incomplete: only another `--rejoin` may start on it, and
+//! that finishes the move. Nothing is deleted.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -18,20 +20,24 @@ use crate::storage::marker::Marker;
 /// Sets the node's files aside, unless the previous start did so.
 ///
 /// # Errors
-/// The options name no other node, the directory belongs to another node or server, or a file cannot be moved.
+/// The options name no other node, the directory belongs to another node or server, or a file
+/// cannot be moved.
 pub(super) fn run(config: &Config) -> Result<(), ServerError> {
     if config.cluster.len() < 2 {
-        let reason = "--rejoin needs `cluster` with the other nodes: this one's data would be gone";
+        let reason =
+            "--rejoin needs `cluster` to list the other nodes, which supply this node's data";
         return Err(ServerError::Cluster(reason.to_owned()));
     }
     let dir = &config.dir;
     let is_resumed = staging_folder(dir).exists();
     match Identity::load(dir, config.node_id) {
         Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
-        // The node may be a member again. If the option stayed in the service files of a majority, a restart would lose all data.
+        // The node may be a member again. If the option were left in the service files of a quorum,
+        // a restart would lose all data.
         Ok(Some(_)) if Marker::REJOINED.is_set(dir) && !is_resumed => {
             warn!(
-                "--rejoin is ignored, as the last start had it, too; to put the data aside again, start once without it"
+                "--rejoin is ignored because the previous start also had it; to set the data aside \
+                 again, start once without it"
             );
             return Ok(());
         }
@@ -53,7 +59,8 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Refuses a start without `--rejoin` on a directory that an interrupted `--rejoin` left incomplete.
+/// Refuses a start without `--rejoin` on a directory that an interrupted `--rejoin` left
+/// incomplete.
 ///
 /// # Errors
 /// `UnfinishedRejoin`, or the staging folder cannot be inspected.

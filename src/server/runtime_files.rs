@@ -1,6 +1,7 @@
-//! Files by which others find this process: `pidfile` and `unixsocket`. `server` makes them once it listens.
+//! The `pidfile` and the `unixsocket`, through which others find this process.
 //!
-//! Always holds: a start that is refused takes neither from a process that runs.
+//! They are claimed only after all listeners are open, so a failed start never removes those of a
+//! running process.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -12,14 +13,14 @@ use tracing::warn;
 
 use super::permissions::Umasks;
 
-/// Those that this process has made. They go with it.
+/// The files that this process has created. They are removed on drop.
 #[derive(Debug)]
-pub(super) struct OwnFiles {
+pub(super) struct RuntimeFiles {
     paths: Vec<PathBuf>,
     umasks: Umasks,
 }
 
-impl OwnFiles {
+impl RuntimeFiles {
     pub(super) const fn new(umasks: Umasks) -> Self {
         Self {
             paths: Vec::new(),
@@ -34,7 +35,7 @@ impl OwnFiles {
     }
 
     /// Called once all listeners are open: claims the socket and writes the pidfile.
-    pub(super) fn take_over(&mut self, config: &Config) {
+    pub(super) fn claim(&mut self, config: &Config) {
         self.paths.extend(config.unix_socket.clone());
         let Some(path) = &config.pid_file else {
             return;
@@ -56,10 +57,10 @@ impl OwnFiles {
     }
 }
 
-impl Drop for OwnFiles {
+impl Drop for RuntimeFiles {
     fn drop(&mut self) {
         for path in &self.paths {
-            // Best effort: a file that is left over names a process that is gone.
+            // Best effort: a leftover file only points to a process that has exited.
             drop(fs::remove_file(path));
         }
     }

@@ -1,4 +1,5 @@
-//! The end of the process: `server` waits here until it is asked for, and until clients have what they are owed.
+//! Graceful shutdown: waits for the request, transfers leadership, takes the final snapshot, and
+//! delivers the pending replies.
 
 use std::io;
 use std::rc::Rc;
@@ -17,18 +18,19 @@ use crate::node::tasks::{admin, commit, snapshot};
 use crate::shard::replication::Phase;
 use crate::shard::snapshots::{self, AfterSave, Purpose};
 
-/// How long the end of the process waits for replies to leave.
+/// How long shutdown waits for pending replies.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it waits for clients alone, while none of them takes a byte.
+/// How long shutdown waits for clients that make no progress.
 const STALL_MAX: Duration = Duration::from_secs(1);
-/// What is read at a time of input that will not be executed any more.
-const DROPPED_AT_ONCE_BYTES: usize = 256 * 1024;
+/// The buffer size for discarding input that will not be executed.
+const DISCARD_BUFFER_BYTES: usize = 256 * 1024;
 
-/// SIGTERM and SIGINT, from when this is made.
+/// The handlers of SIGTERM and SIGINT.
 struct Signals([Signal; 2]);
 
 impl Signals {
-    /// A terminal that is closed ends no server: SIGHUP is caught, for good, and nobody listens.
+    /// Installs the handlers. SIGHUP is caught and ignored, so closing a terminal does not stop the
+    /// server.
     fn catch() -> io::Result<Self> {
         drop(signal(SignalKind::hangup())?);
         Ok(Self([
@@ -37,7 +39,7 @@ impl Signals {
         ]))
     }
 
-    /// The next one's name, and what the configuration wants for it.
+    /// Waits for a signal. Returns its name and the accessor of its `shutdown-on-*` option.
     async fn next(&mut self) -> (&'static str, fn(&Config) -> LastSnapshot) {
         let [terminate, interrupt] = &mut self.0;
         tokio::select! {
@@ -47,20 +49,21 @@ impl Signals {
     }
 }
 
-/// Waits for a signal, for SHUTDOWN, or for a failure. Signals are followed from now on, to the end of the process.
-pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
+/// Waits for a signal, SHUTDOWN or a fatal error. Signals are handled from now until the process
+/// exits.
+pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
     match Signals::catch() {
         Ok(mut signals) => {
             let shared = Rc::clone(shared);
             tokio::task::spawn_local(async move {
                 loop {
-                    let (name, wish) = signals.next().await;
-                    follow_signal(&mut shared.borrow_mut(), name, wish);
+                    let (name, policy) = signals.next().await;
+                    on_signal(&mut shared.borrow_mut(), name, policy);
                 }
             });
         }
         Err(error) => {
-            warn!(%error, "signals cannot be caught; use SHUTDOWN to end the process in order");
+            warn!(%error, "cannot handle signals; use SHUTDOWN for a graceful shutdown");
         }
     }
     loop {
@@ -71,22 +74,24 @@ pub(super) async fn until_shutdown(shared: &Shared) -> Shutdown {
     }
 }
 
-/// Returns when the process may end.
-pub(super) async fn end_in_order(shared: &Shared) {
+/// Shuts down gracefully. Returns when the process may exit.
+pub(super) async fn run(shared: &Shared) {
     admin::transfer_before_exit(shared).await;
-    // Only now: commands that waited for the hand-over go to the next leader.
+    // Start draining only now, so that commands which waited for the transfer are forwarded to the
+    // new leader.
     shared.borrow_mut().process.start_draining();
-    save_at_end(shared).await;
+    save_at_exit(shared).await;
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     drain(shared, deadline).await;
     linger(shared, deadline).await;
 }
 
-/// Takes the snapshot that was asked for. If it fails nothing is lost: the log holds all.
-async fn save_at_end(shared: &Shared) {
+/// Takes the final snapshot, if one was requested. A failure loses nothing, because the log holds
+/// all writes.
+async fn save_at_exit(shared: &Shared) {
     {
         let mut core = shared.borrow_mut();
-        if !may_save_at_end(&core) {
+        if !may_save_at_exit(&core) {
             return;
         }
         snapshots::request(&mut core.shard, Purpose::Save);
@@ -94,7 +99,7 @@ async fn save_at_end(shared: &Shared) {
     loop {
         {
             let core = shared.borrow();
-            if !core.shard.snapshots().is_busy() || !may_save_at_end(&core) {
+            if !core.shard.snapshots().is_busy() || !may_save_at_exit(&core) {
                 return;
             }
         }
@@ -102,13 +107,13 @@ async fn save_at_end(shared: &Shared) {
     }
 }
 
-/// Whether a session has replies that this node, or the leader, has still to let go.
-fn has_replies_to_come(session: &Session) -> bool {
+/// Whether a session waits for replies that this node or the leader still holds.
+fn has_pending_replies(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
     session.out.is_holding() || upstream.is_some_and(|upstream| upstream.expects_reply())
 }
 
-/// Lets what was executed be committed and its replies leave.
+/// Waits until the executed writes have committed and their replies have been sent.
 async fn drain(shared: &Shared, deadline: Instant) {
     info!("shutting down: waiting for the last writes to be committed");
     let (mut sent_bytes, mut sent_at) = (0, Instant::now());
@@ -119,20 +124,21 @@ async fn drain(shared: &Shared, deadline: Instant) {
                 (sent_bytes, sent_at) = (core.process.stats().traffic.sent_bytes, Instant::now());
             }
             let is_sending = sent_at.elapsed() < STALL_MAX;
-            let is_owed = |session: &Session| match session.out.sendable() {
-                [] => has_replies_to_come(session),
+            let is_waiting = |session: &Session| match session.out.sendable() {
+                [] => has_pending_replies(session),
                 _ => is_sending,
             };
             if core.execution.scripts().is_busy() {
-                // What the script did so far is in no batch: the log will hold nothing of it.
+                // Drop the unfinished script's effects, so that none of them reaches the log.
                 core.shard.replication_mut().effects.take();
             }
             commit::seal(&mut core);
-            // Who does not lead has told its clients that the outcome is open, and may never learn it itself.
+            // A former leader has told its clients that the outcome is unknown, and may never learn
+            // it.
             let is_leading = core.shard.phase() == Phase::Leading;
             let is_busy = is_leading && core.shard.replication().uncommitted_bytes() > 0
                 || !core.execution.scripts().is_busy()
-                    && core.clients.sessions().iter().any(is_owed);
+                    && core.clients.sessions().iter().any(is_waiting);
             if !is_busy || Instant::now() >= deadline {
                 return;
             }
@@ -141,27 +147,29 @@ async fn drain(shared: &Shared, deadline: Instant) {
     }
 }
 
-/// A socket that is closed with unread input is reset, and the replies that the kernel still holds are lost. So those who are still
-/// sending are told that nothing more comes, and what they send is dropped until they end, or pause for [`STALL_MAX`].
+/// Closing a socket with unread input resets the connection, which discards the replies that the
+/// kernel has not sent yet. So half-close such sockets, and discard their input until the client
+/// closes or pauses for [`STALL_MAX`].
 async fn linger(shared: &Shared, deadline: Instant) {
     let mut sending = Vec::new();
     for session in shared.borrow_mut().clients.sessions_mut().iter_mut() {
         let stream = &session.stream;
         if stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0)) {
-            session.closing = Closing::Now; // its task must not parse what is left between the dropped parts
+            // The connection's task must not parse the fragments between discarded reads.
+            session.closing = Closing::Now;
             stream.end();
-            // It may be broken already: then the next read says so.
+            // If the connection is broken, the next read reports it.
             let _ = stream.with_socket(|socket| shutdown(socket, rustix::net::Shutdown::Write));
             sending.push(Rc::clone(stream));
         }
     }
-    let (mut dropped, mut heard_at) = (vec![0; DROPPED_AT_ONCE_BYTES], Instant::now());
-    while !sending.is_empty() && Instant::now() < deadline.min(heard_at + STALL_MAX) {
+    let (mut discarded, mut read_at) = (vec![0; DISCARD_BUFFER_BYTES], Instant::now());
+    while !sending.is_empty() && Instant::now() < deadline.min(read_at + STALL_MAX) {
         sending.retain(|stream| {
-            match stream.with_socket(|socket| rustix::io::read(socket, &mut dropped)) {
+            match stream.with_socket(|socket| rustix::io::read(socket, &mut discarded)) {
                 Ok(0) => false,
                 Ok(_) => {
-                    heard_at = Instant::now();
+                    read_at = Instant::now();
                     true
                 }
                 Err(error) => error == Errno::AGAIN,
@@ -171,31 +179,31 @@ async fn linger(shared: &Shared, deadline: Instant) {
     }
 }
 
-/// Ends the process as the configuration says for this signal. A second one does not wait for the snapshot of the first, and
-/// none waits for a script.
-fn follow_signal(core: &mut Core, name: &str, wish: fn(&Config) -> LastSnapshot) {
-    let snapshot = wish(&core.config);
+/// Shuts down as configured for this signal. A second signal, or a busy script, skips the snapshot.
+fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
+    let snapshot = policy(&core.config);
     if core.process.shutdown().is_some()
         || core.shard.snapshots().delays_shutdown()
         || core.execution.scripts().is_busy()
     {
         if snapshot != LastSnapshot::None {
             warn!(
-                "{name}: no snapshot is waited for, as a script is busy or the end was asked for before; the log holds all writes"
+                "{name}: exiting without a snapshot, because a script is busy or shutdown was \
+                 already requested; the log holds all writes"
             );
         }
         core.process
             .request_clean_shutdown(LastSnapshot::None, name);
     } else if snapshot::must_precede_shutdown(core, snapshot) {
-        info!("{name}: the process ends once a snapshot is taken; another signal ends it without");
+        info!("{name}: taking a snapshot before exiting; a second signal skips it");
         snapshots::request_then(&mut core.shard, AfterSave::Shutdown(None));
     } else {
         core.process.request_clean_shutdown(snapshot, name);
     }
 }
 
-/// A busy script keeps its batch open, perhaps for ever, and no snapshot can begin.
-fn may_save_at_end(core: &Core) -> bool {
+/// A busy script may hold its batch open forever, and no snapshot can start until it is sealed.
+fn may_save_at_exit(core: &Core) -> bool {
     core.process.saves_at_exit()
         && core.shard.replication().can_save()
         && !core.execution.scripts().is_busy()

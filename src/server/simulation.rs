@@ -1,8 +1,10 @@
-//! The core of a node in a simulation: the data, the write path and the snapshots of a server, without its sockets.
+//! A node for the deterministic simulation in `tests/simulation`: the keyspace, the write path and
+//! snapshots, without sockets.
 //!
-//! `tests/simulation` calls it, on a runtime whose time it makes. What decides what is committed, valid, released or rolled back
-//! is the server's own: [`Replication`], `ReplyQueue`, the engine, snapshots. Only what `core.rs` and `dispatch.rs` do around them
-//! is repeated here, for sessions that send plain commands. What always holds: nothing here reads a clock or waits.
+//! Everything that decides what is committed, released or rolled back is the server's own code:
+//! [`Replication`], `ReplyQueue`, the engine and the snapshot files. Only the glue of `node::exec`
+//! and `node::tasks` is repeated here, for sessions that send plain commands. Nothing here reads a
+//! clock or waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -24,30 +26,30 @@ use crate::client::refusal::Refusal;
 use crate::client::reply_queue::ReplyQueue;
 use crate::shard::replication::{Change, Phase, Replication};
 use crate::shard::snapshots::Snapshots;
-use crate::shard::snapshots::simulated::{Saving, note_published};
+use crate::shard::snapshots::simulated::{Saving, record_published};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader::{self, LoadProgress};
 
 pub use crate::shard::cluster::check_payload;
 
-/// What the nodes send to each other where the log does not reach.
+/// How Raft finds and checks the snapshots that it sends to followers.
 pub const SNAPSHOT_FILES: SnapshotFiles = crate::storage::snapshot::TRANSFER_FILES;
 
-/// A batch, as the log holds it.
+/// One log entry of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Term, incarnation and number.
+    /// The batch's term, incarnation and sequence number.
     pub id: (u64, u32, u64),
-    /// The same of the batch that it was executed on.
+    /// The id of the batch that this one was executed on.
     pub before: (u64, u32, u64),
-    /// Which part of how many this is.
+    /// This entry's part number, and the number of parts.
     pub part: (u32, u32),
     /// The effects, as commands.
     pub body: Bytes,
 }
 
-/// Reads an entry's payload.
+/// Decodes an entry's payload.
 #[must_use]
 pub fn batch_of(payload: &Bytes) -> Option<Batch> {
     let (header, body) = holdfast_engine::batch::BatchHeader::decode(payload).ok()?;
@@ -60,34 +62,34 @@ pub fn batch_of(payload: &Bytes) -> Option<Batch> {
     })
 }
 
-/// What a data directory says of the snapshot to begin with.
+/// The position of the newest snapshot in a data directory.
 ///
 /// # Errors
-/// It cannot be read.
+/// The directory or the snapshot cannot be read.
 pub fn newest_snapshot(dir: &Path) -> Result<Option<SnapshotPosition>, String> {
     let found = files::list(dir).map_err(|error| error.to_string())?;
     let Some(generation) = found.first() else {
         return Ok(None);
     };
-    let place = files::position_of(generation).map_err(|error| error.to_string())?;
-    Ok(Some(place.position))
+    let snapshot = files::position_of(generation).map_err(|error| error.to_string())?;
+    Ok(Some(snapshot.position))
 }
 
-/// What became of a command.
+/// The outcome of submitting a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// It was executed or refused: the reply stands in the session's queue.
+    /// The command was executed or refused, and its reply is in the session's queue.
     Answered,
-    /// Too much is uncommitted: it is to be given again.
+    /// Too much is uncommitted. The command must be submitted again.
     Parked,
 }
 
 /// What a session has received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Received {
-    /// Replies, in the words of the protocol.
+    /// The replies, encoded as RESP.
     pub bytes: Vec<u8>,
-    /// The connection has ended behind them.
+    /// The connection was closed after these replies.
     pub ended: bool,
 }
 
@@ -106,7 +108,7 @@ impl Session {
     }
 }
 
-/// See the module.
+/// A simulated node.
 #[derive(Debug)]
 pub struct Node {
     replication: Replication,
@@ -118,11 +120,11 @@ pub struct Node {
     saving: Option<Saving>,
     is_save_requested: bool,
     published: Vec<u64>,
-    compared: (u64, Cursor),
+    consistency_check: (u64, Cursor),
 }
 
 impl Node {
-    /// A node that begins with the newest snapshot of its directory, if there is one.
+    /// Starts a node from the newest snapshot in its directory, if there is one.
     ///
     /// # Errors
     /// The snapshot cannot be read.
@@ -157,7 +159,7 @@ impl Node {
             saving: None,
             is_save_requested: false,
             published: Vec::new(),
-            compared: (0, Cursor::default()),
+            consistency_check: (0, Cursor::default()),
         };
         files::remove_temporaries(dir).map_err(|error| error.to_string())?;
         let generations = files::list(dir).map_err(|error| error.to_string())?;
@@ -179,36 +181,40 @@ impl Node {
             &progress,
             empty,
         );
-        let (replacement, place) = loaded.map_err(|error| error.to_string())?;
-        if place.position.index != generation.index {
-            return Err(format!("{} is of another entry", path.display()));
+        let (replacement, snapshot) = loaded.map_err(|error| error.to_string())?;
+        if snapshot.position.index != generation.index {
+            return Err(format!(
+                "the position of {} contradicts its name",
+                path.display()
+            ));
         }
         self.keyspace.install(replacement);
-        self.replication.resume_from(&place);
-        self.keyspace.set_now_ms(place.log_time_ms);
-        self.snapshots.loaded(generation, place.log_id);
+        self.replication.resume_from(&snapshot);
+        self.keyspace.set_now_ms(snapshot.log_time_ms);
+        self.snapshots.loaded(generation, snapshot.log_id);
         Ok(())
     }
 
-    /// What this node may do.
+    /// This node's role in the group.
     #[must_use]
     pub const fn phase(&self) -> Phase {
         self.replication.phase()
     }
 
-    /// Whether it leads and no other node can.
+    /// Whether this node is the leader and holds a valid lease.
     #[must_use]
     pub fn may_serve(&self) -> bool {
         self.replication.may_serve()
     }
 
-    /// The last entry that it has executed.
+    /// The index of the last applied entry.
     #[must_use]
     pub const fn applied_index(&self) -> Option<u64> {
         self.replication.applied_index()
     }
 
-    /// The digest of what these keys hold, and how many keys there are, if nothing is in them that is not committed.
+    /// The digest of these keys' slots and the total key count, if the keyspace holds only
+    /// committed data.
     #[must_use]
     pub fn committed_digest(&self, keys: &[&[u8]]) -> Option<String> {
         let is_committed = self.replication.uncommitted_bytes() == 0
@@ -227,12 +233,12 @@ impl Node {
         Some(format!("{digest} of {count} keys"))
     }
 
-    /// The snapshots that were published since this was last asked, by their last entries.
+    /// The indexes of the snapshots published since the last call.
     pub fn take_published(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.published)
     }
 
-    /// Sets the time at which commands run, as the node's own clock shows it.
+    /// Sets the time that commands see, given the node's own clock.
     pub fn tick(&mut self, clock_ms: i64) {
         let log_time_ms = self.replication.log_time_ms();
         let now_ms = match self.phase() {
@@ -242,10 +248,10 @@ impl Node {
         self.keyspace.set_now_ms(now_ms);
     }
 
-    /// Takes in one thing that Raft says.
+    /// Applies one Raft event.
     ///
     /// # Errors
-    /// The process must stop.
+    /// The process must exit.
     pub fn learn(&mut self, event: Event) -> Result<(), String> {
         if let Event::Install {
             position,
@@ -261,12 +267,12 @@ impl Node {
             .replication
             .apply_event(event, &mut self.keyspace, &self.table);
         let change = learned.map_err(|error| error.to_string())?;
-        self.act_on(change);
+        self.on_change(change);
         Ok(())
     }
 
     fn install(&mut self, position: &SnapshotPosition, path: &Path) -> Result<(), String> {
-        self.drop_save();
+        self.abort_save();
         self.replication.begin_install();
         self.keyspace.reset();
         let index = position.index;
@@ -276,25 +282,25 @@ impl Node {
         Ok(())
     }
 
-    /// What follows once all that Raft had to say was taken in.
+    /// Releases replies and seals the open batch, after all ready events have been applied.
     pub fn learned(&mut self) {
         self.release();
         self.replication.seal(&mut self.keyspace);
         self.begin_save_if_due();
     }
 
-    fn act_on(&mut self, change: Option<Change>) {
+    fn on_change(&mut self, change: Option<Change>) {
         match change {
-            None | Some(Change::Committed) => self.place_save(),
+            None | Some(Change::Committed) => self.fix_snapshot_position(),
             Some(Change::Leading) => {}
             Some(Change::Frozen) => self.fail_held(),
             Some(Change::RolledBack) => {
                 if self
                     .saving
                     .as_ref()
-                    .is_some_and(|saving| saving.place.is_none())
+                    .is_some_and(|saving| saving.position.is_none())
                 {
-                    self.drop_save();
+                    self.abort_save();
                 }
                 self.fail_held();
             }
@@ -320,34 +326,34 @@ impl Node {
         }
     }
 
-    /// What happens ten times a second without a command.
+    /// The periodic work of the cron task.
     pub fn look_after(&mut self) {
         let change = self.replication.check_lease(&self.keyspace);
-        self.act_on(change);
+        self.on_change(change);
         self.replication.propose_again();
         self.release();
     }
 
-    /// Lets all nodes compare a part of their keys.
+    /// Logs one step of the consistency check.
     pub fn compare(&mut self) {
         let executed = self.replication.executed_seq(&self.keyspace);
         if !self.may_serve()
-            || executed == self.compared.0
+            || executed == self.consistency_check.0
             || !self.replication.effects.is_empty()
             || self.replication.is_full()
         {
             return;
         }
-        self.compared.0 = self.keyspace.dirty.filling();
+        self.consistency_check.0 = self.keyspace.dirty.filling();
         comparison::log_step(
             &self.keyspace,
-            &mut self.compared.1,
+            &mut self.consistency_check.1,
             &mut self.replication.effects,
         );
     }
 
-    /// One command of a session, which begins with its first.
-    pub fn command(&mut self, session: u64, words: &[&[u8]]) -> Taken {
+    /// Executes one command. A session is created by its first command.
+    pub fn command(&mut self, session: u64, arguments: &[&[u8]]) -> Taken {
         let refusal = match self.phase() {
             Phase::Loading => Some(Refusal::Loading),
             Phase::Following | Phase::Frozen => Some(Refusal::NoLeader),
@@ -357,97 +363,97 @@ impl Node {
         let found = self.sessions.entry(session).or_insert_with(Session::new);
         let out = &mut found.out;
         let reply_start = out.reply.len();
-        let mut need = 0;
+        let mut required_seq = 0;
         if let Some(refusal) = refusal {
             out.reply.error(refusal.to_string());
         } else {
-            need = execute(
+            required_seq = execute(
                 &mut self.keyspace,
                 &mut self.replication,
                 &self.table,
-                words,
+                arguments,
                 &mut out.reply,
             );
-            let is_decided = need <= self.replication.committed();
-            if is_decided && !self.replication.may_serve() {
+            let is_committed = required_seq <= self.replication.committed();
+            if is_committed && !self.replication.may_serve() {
                 out.reply.truncate(reply_start);
                 out.reply.error(Refusal::NoLeader.to_string());
-                need = 0;
+                required_seq = 0;
             }
         }
-        out.finish(need, self.replication.committed());
+        out.finish(required_seq, self.replication.committed());
         Taken::Answered
     }
 
-    /// Who leads, if that is another node which was heard of late.
+    /// The leader's id, if the leader is another node that was heard from recently.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
         self.replication.live_leader().map(|(id, _)| *id)
     }
 
-    /// What a leader answers to `RAFT INDEX`; `None` if it may not say.
+    /// The leader's reply to `RAFT INDEX`, or `None` without a valid lease.
     #[must_use]
     pub fn acknowledged_end(&self) -> Option<u64> {
         let end = self.replication.acknowledged_end();
         self.may_serve().then_some(end)
     }
 
-    /// A linearizable read on a node that follows, once the leader has said where its log ends. Returns whether this node was
-    /// that far.
-    pub fn read_at(&mut self, end: u64, session: u64, words: &[&[u8]]) -> bool {
-        let is_there = self.applied_index().map_or(0, |index| index + 1) >= end;
-        if !is_there || self.phase() == Phase::Loading {
+    /// Executes a linearizable read on a follower, given the leader's read index. Returns `false`
+    /// if this node has not applied that far yet.
+    pub fn read_at(&mut self, end: u64, session: u64, arguments: &[&[u8]]) -> bool {
+        let is_caught_up = self.applied_index().map_or(0, |index| index + 1) >= end;
+        if !is_caught_up || self.phase() == Phase::Loading {
             return false;
         }
         let found = self.sessions.entry(session).or_insert_with(Session::new);
-        let need = execute(
+        let required_seq = execute(
             &mut self.keyspace,
             &mut self.replication,
             &self.table,
-            words,
+            arguments,
             &mut found.out.reply,
         );
-        found.out.finish(need, self.replication.committed());
+        found.out.finish(required_seq, self.replication.committed());
         true
     }
 
-    /// Answers a command that is not executed.
+    /// Refuses a command without executing it.
     pub fn refuse(&mut self, session: u64) {
         let found = self.sessions.entry(session).or_insert_with(Session::new);
         found.out.reply.error(Refusal::NoLeader.to_string());
         found.out.finish(0, self.replication.committed());
     }
 
-    /// What any key holds here, committed or not.
+    /// Executes a read against the local keyspace, including uncommitted writes.
     #[must_use]
-    pub fn peek(&mut self, words: &[&[u8]]) -> Vec<u8> {
+    pub fn peek(&mut self, arguments: &[&[u8]]) -> Vec<u8> {
         let mut reply = Reply::new(Protocol::Resp2);
         execute(
             &mut self.keyspace,
             &mut self.replication,
             &self.table,
-            words,
+            arguments,
             &mut reply,
         );
         reply.joined().to_vec()
     }
 
-    /// A turn has ended: what it filled is proposed.
+    /// Ends an event-loop iteration by sealing the open batch.
     pub fn close_turn(&mut self) {
         self.replication.seal(&mut self.keyspace);
         self.begin_save_if_due();
     }
 
-    /// The last turn before time goes on has ended.
+    /// Ends the last event-loop iteration before simulated time advances.
     ///
     /// # Errors
-    /// A snapshot cannot be written: there is a bug, or the real disk under the simulation is full.
+    /// A snapshot cannot be written, because of a bug or because the real disk is full.
     pub fn end_turn(&mut self) -> Result<(), String> {
         self.close_turn();
         self.step_save()
     }
 
-    /// What a session has received since this was last asked.
+    /// What a session has received since the last call.
     pub fn receive(&mut self, session: u64) -> Received {
         let Some(found) = self.sessions.get_mut(&session) else {
             return Received::default();
@@ -464,12 +470,12 @@ impl Node {
         Received { bytes, ended }
     }
 
-    /// A client has gone.
+    /// Closes a session from the client's side.
     pub fn hang_up(&mut self, session: u64) {
         self.sessions.remove(&session);
     }
 
-    /// Asks for a snapshot.
+    /// Requests a snapshot.
     pub fn request_save(&mut self) {
         self.is_save_requested = self.saving.is_none();
     }
@@ -479,39 +485,45 @@ impl Node {
             return;
         }
         self.is_save_requested = false;
-        let need = self.replication.executed_seq(&self.keyspace);
+        let required_seq = self.replication.executed_seq(&self.keyspace);
         let term = self.replication.term();
-        self.saving = Some(Saving::begin(&self.dir, &mut self.keyspace, need, term));
-        self.place_save();
+        self.saving = Some(Saving::begin(
+            &self.dir,
+            &mut self.keyspace,
+            required_seq,
+            term,
+        ));
+        self.fix_snapshot_position();
     }
 
-    /// Looks whether the last batch of the snapshot in progress is committed: to be asked after each event of the log.
-    fn place_save(&mut self) {
+    /// Fixes the position of the snapshot in progress once its last batch has committed. Must be
+    /// called after each event.
+    fn fix_snapshot_position(&mut self) {
         let Some(saving) = &mut self.saving else {
             return;
         };
-        if saving.place.is_some() {
+        if saving.position.is_some() {
             return;
         }
         if self.replication.term() != saving.term {
-            return self.drop_save();
+            return self.abort_save();
         }
-        if self.replication.is_applied_through(saving.need) {
-            saving.place = self
+        if self.replication.is_applied_through(saving.required_seq) {
+            saving.position = self
                 .replication
                 .log_position(self.keyspace.encodings.seed.0);
-            if saving.place.is_none() {
-                self.drop_save();
+            if saving.position.is_none() {
+                self.abort_save();
             }
         }
     }
 
-    fn drop_save(&mut self) {
+    fn abort_save(&mut self) {
         self.keyspace.end_capture();
         self.saving = None;
     }
 
-    /// Goes on with the snapshot in progress.
+    /// Advances the snapshot in progress.
     fn step_save(&mut self) -> Result<(), String> {
         let Some(saving) = &mut self.saving else {
             return Ok(());
@@ -525,23 +537,23 @@ impl Node {
         };
         let generation = saving.write(&self.keyspace)?;
         let index = generation.index;
-        let purge_through = note_published(&mut self.snapshots, &self.dir, generation)?;
+        let purge_through = record_published(&mut self.snapshots, &self.dir, generation)?;
         self.replication.raft().snapshot_taken(index, purge_through);
         self.published.push(index);
         Ok(())
     }
 }
 
-/// Executes one command of the engine; returns the batch that its reply depends on.
+/// Executes one engine command. Returns the sequence number that its reply requires.
 fn execute(
     keyspace: &mut Keyspace,
     replication: &mut Replication,
     table: &CommandTable,
-    words: &[&[u8]],
+    arguments: &[&[u8]],
     reply: &mut Reply,
 ) -> u64 {
-    let Some((handler, skip)) = table.find(words) else {
-        unreachable!("{words:?} is no command of the engine");
+    let Some((handler, skip)) = table.find(arguments) else {
+        unreachable!("{arguments:?} is not an engine command");
     };
     let mut engine = Engine {
         keyspace,
@@ -549,6 +561,6 @@ fn execute(
     };
     let database = DatabaseIndex(0);
     engine
-        .execute(handler, words, skip, database, Caller::default(), reply)
+        .execute(handler, arguments, skip, database, Caller::default(), reply)
         .need
 }

@@ -1,4 +1,5 @@
-//! The core's own tasks keep clients waiting as commands do: each of their polls counts for `longest_turn_usec`.
+//! Times background tasks. They delay clients just as commands do, so each poll counts towards
+//! `longest_turn_usec`.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -9,7 +10,7 @@ use tokio::task::JoinHandle;
 
 use crate::node::core::Shared;
 
-/// Starts the task that `make` makes of the core, and times it.
+/// Spawns the task that `make` returns, and records the duration of each poll.
 pub(super) fn spawn<Task>(shared: &Shared, make: impl FnOnce(Shared) -> Task) -> JoinHandle<()>
 where
     Task: Future<Output = ()> + 'static,

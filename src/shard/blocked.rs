@@ -1,4 +1,4 @@
-//! The FIFO queues of sessions blocked on each key, maintained by `blocked`.
+//! The FIFO queues of sessions blocked on each key. `node::exec::blocking` maintains them.
 //!
 //! Adding a session, removing one and finding the next never scan a queue.
 
@@ -83,12 +83,12 @@ impl BlockedKeys {
             return;
         };
         for key in keys {
-            let place = (database, key.clone());
-            if let Some(queue) = self.queues.get_mut(&place) {
+            let database_key = (database, key.clone());
+            if let Some(queue) = self.queues.get_mut(&database_key) {
                 queue.all.remove(&ticket);
                 queue.on_removal.remove(&ticket);
                 if queue.all.is_empty() {
-                    self.queues.remove(&place);
+                    self.queues.remove(&database_key);
                 }
             }
         }
@@ -98,10 +98,10 @@ impl BlockedKeys {
     pub(crate) fn next_after(
         &self,
         last: Ticket,
-        place: &DatabaseKey,
+        database_key: &DatabaseKey,
         state: KeyState,
     ) -> Option<(Ticket, SessionId)> {
-        let queue = self.queues.get(place)?;
+        let queue = self.queues.get(database_key)?;
         let candidates = match state {
             KeyState::Exists => &queue.all,
             KeyState::Missing => &queue.on_removal,

@@ -1,8 +1,9 @@
-//! The leader's time: monotone, anchored to the wall clock, and never stepped (RULES.md 14).
+//! The leader's time, which is the only time that commands see. See "Leader clock" in
+//! `docs/internals/invariants.md`.
 //!
-//! Commands see this time only. It follows the wall clock by running at most 5 % faster or slower,
-//! so a step of the wall clock expires nothing at once. A clock that is far ahead of the log when a leadership begins is
-//! believed only with somebody who agrees: a wrong one would expire every session that there is.
+//! The time is monotonic and is slewed towards the wall clock by at most 5 %, so a step of the wall
+//! clock expires nothing at once. A wall clock that is far ahead of the log at the start of a term
+//! is trusted only if a peer's clock agrees, because a wrong one would expire every key with a TTL.
 
 use std::time::{Duration, Instant};
 
@@ -12,89 +13,93 @@ use tracing::{error, info, warn};
 use crate::platform::clock::wall_us;
 use crate::shard::Shard;
 
-/// A difference from the wall clock that is worth an alarm.
+/// An offset from the wall clock above this is logged as a step.
 const STEP_ALARM_US: i64 = 1_000_000;
 const US_PER_MS: i64 = 1_000;
 /// The clock runs at most this much faster or slower than the monotonic one.
 const SLEW_PERCENT: i64 = 5;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Among several nodes, a clock that is further ahead of the log needs another node's that agrees this closely.
-const AGREEMENT: Duration = Duration::from_secs(600);
+/// In a cluster, a clock that is further ahead of the log than this needs a peer's clock that
+/// agrees within the same tolerance.
+const PEER_TOLERANCE: Duration = Duration::from_secs(600);
 
 /// The clock of a leader.
 #[derive(Debug)]
 pub struct LeaderClock {
     anchor: Instant,
-    /// In microseconds: whole milliseconds would leave the clock behind by what was cut off, and a deadline that a client
-    /// reckons from its own clock would look further away than it is.
+    /// In microseconds. Truncating to milliseconds would leave this clock behind, and an expiry
+    /// time that a client computes from its own clock would look too far away.
     anchor_us: i64,
-    alarmed: bool,
-    /// The clocks of other nodes, where there may be any.
-    others: Option<PeerClocks>,
-    /// Time goes on from the log's until another node's clock agrees with this one's.
-    is_doubted: bool,
+    has_reported_step: bool,
+    /// The clocks of the other nodes, in a cluster.
+    peers: Option<PeerClocks>,
+    /// Time continues from the log's until a peer's clock confirms the wall clock.
+    is_distrusted: bool,
 }
 
 impl LeaderClock {
-    /// Starts at the wall clock. The only time that it is believed: whatever it does later is followed slowly, whether this
-    /// node leads or not, so that a leadership which begins behind a step of the wall clock expires nothing early.
+    /// Starts at the wall clock's time. Later changes of the wall clock are slewed whether or not
+    /// this node leads, so a term that starts after a step expires nothing early.
     pub fn start() -> Self {
-        // Read first: a stall between the two leaves the clock behind, which expires nothing early.
+        // Read the wall clock first: a stall between the two readings then leaves this clock
+        // behind, which expires nothing early.
         let anchor_us = wall_us();
         Self {
             anchor: Instant::now(),
             anchor_us,
-            alarmed: false,
-            others: None,
-            is_doubted: false,
+            has_reported_step: false,
+            peers: None,
+            is_distrusted: false,
         }
     }
 
-    /// From here on this clock is compared with those of other nodes.
-    pub fn set_peer_clocks(&mut self, others: PeerClocks) {
-        self.others = Some(others);
+    /// Sets the peer clocks that can confirm this one.
+    pub fn set_peer_clocks(&mut self, peers: PeerClocks) {
+        self.peers = Some(peers);
     }
 
-    /// Goes on from `floor_ms`, the newest time in the log, if it is behind that.
+    /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
     pub fn advance_to(&mut self, floor_ms: i64) {
         let now = Instant::now();
         self.anchor_us = self.us_at(now).max(floor_ms.saturating_mul(US_PER_MS));
         self.anchor = now;
     }
 
-    /// How far the clock is ahead of the log, if that is more than `believed` and no other node's clock agrees.
-    fn unconfirmed(&mut self, log_time_ms: i64, believed: Duration) -> Option<Duration> {
+    /// How far the clock is ahead of the log, if that exceeds `ahead_max` and no peer's clock
+    /// agrees.
+    fn unconfirmed_lead(&mut self, log_time_ms: i64, ahead_max: Duration) -> Option<Duration> {
         let now_ms = self.now_ms();
         let ahead_ms = u64::try_from(now_ms.saturating_sub(log_time_ms)).unwrap_or(0);
         let ahead = Duration::from_millis(ahead_ms);
-        let agrees = |others| agrees(others, now_ms);
-        let is_confirmed = ahead <= believed || self.others.as_ref().is_some_and(agrees);
+        let agrees = |peers| agrees(peers, now_ms);
+        let is_confirmed = ahead <= ahead_max || self.peers.as_ref().is_some_and(agrees);
         (!is_confirmed).then_some(ahead)
     }
 
-    /// Lets time go on from `log_time_ms`, as the clock cannot be believed.
-    fn hold_at(&mut self, log_time_ms: i64) {
+    /// Distrusts the wall clock, and continues from `log_time_ms`.
+    fn continue_from(&mut self, log_time_ms: i64) {
         self.anchor = Instant::now();
         self.anchor_us = log_time_ms.saturating_mul(US_PER_MS);
-        self.is_doubted = true;
+        self.is_distrusted = true;
     }
 
-    /// Believes the wall clock once another node agrees with it. To be called about every second.
+    /// Returns to a distrusted wall clock once a peer's clock agrees with it. Called by the cron
+    /// task.
     pub(crate) fn resync_if_confirmed(&mut self) {
-        if !self.is_doubted {
+        if !self.is_distrusted {
             return;
         }
         let wall_us = wall_us();
-        let agrees = |others| agrees(others, wall_us / US_PER_MS);
-        if self.others.as_ref().is_some_and(agrees) {
+        let agrees = |peers| agrees(peers, wall_us / US_PER_MS);
+        if self.peers.as_ref().is_some_and(agrees) {
             self.anchor_us = self.now_us().max(wall_us);
             self.anchor = Instant::now();
-            self.is_doubted = false;
-            info!("another node's clock agrees with this one's; time goes on from there");
+            self.is_distrusted = false;
+            info!("another node's clock agrees; the leader's time follows the system clock again");
         }
     }
 
-    /// The time in milliseconds since 1970.
+    /// The time in milliseconds since the Unix epoch.
     pub fn now_ms(&mut self) -> i64 {
         self.now_us() / US_PER_MS
     }
@@ -103,8 +108,8 @@ impl LeaderClock {
         self.us_at(Instant::now())
     }
 
-    /// The time at `now`, which must be the only reading of the monotonic clock: what passes between two of them, which is
-    /// minutes where the machine stalls, would be lost.
+    /// The time at `now`. This must not read the monotonic clock again: the time between two
+    /// readings, which can be minutes if the machine stalls, would be lost.
     fn us_at(&mut self, now: Instant) -> i64 {
         let elapsed = now.saturating_duration_since(self.anchor);
         let now_us = self.anchor_us + i64::try_from(elapsed.as_micros()).unwrap_or(i64::MAX / 2);
@@ -118,23 +123,23 @@ impl LeaderClock {
 
     /// Moves `now_us` towards the wall clock by as much as the time since the anchor allows.
     fn slew(&mut self, now_us: i64, wall_us: i64) -> i64 {
-        let away = wall_us - now_us;
-        if away.abs() > STEP_ALARM_US && !self.alarmed {
+        let offset_us = wall_us - now_us;
+        if offset_us.abs() > STEP_ALARM_US && !self.has_reported_step {
             warn!(
-                away_ms = away / US_PER_MS,
-                "the wall clock stepped; the leader's time follows it slowly"
+                offset_ms = offset_us / US_PER_MS,
+                "the system clock stepped; the leader's time is slewed towards it"
             );
         }
-        self.alarmed = away.abs() > STEP_ALARM_US;
+        self.has_reported_step = offset_us.abs() > STEP_ALARM_US;
         let allowed = (now_us - self.anchor_us) * SLEW_PERCENT / 100;
-        now_us + away.clamp(-allowed, allowed)
+        now_us + offset_us.clamp(-allowed, allowed)
     }
 }
 
-/// Whether another node's clock shows about the same.
-fn agrees(others: &PeerClocks, now_ms: i64) -> bool {
-    let is_near = |other: &i64| u128::from(other.abs_diff(now_ms)) <= AGREEMENT.as_millis();
-    others.others_ms().iter().any(is_near)
+/// Whether some peer's clock is within the tolerance of `now_ms`.
+fn agrees(peers: &PeerClocks, now_ms: i64) -> bool {
+    let is_near = |other: &i64| u128::from(other.abs_diff(now_ms)) <= PEER_TOLERANCE.as_millis();
+    peers.others_ms().iter().any(is_near)
 }
 
 /// The system clock of a single node is so far ahead of its log that the node must not serve.
@@ -152,15 +157,15 @@ pub(crate) fn start_term(shard: &mut Shard, ahead_max: Duration) -> Result<(), C
     let plausible = if is_single_node || ahead_max == Duration::MAX {
         ahead_max
     } else {
-        AGREEMENT
+        PEER_TOLERANCE
     };
     // In a cluster the next leader's time continues from this one's, so a wrong time would stay.
     let may_harm = log_time_ms > 0 && (!is_single_node || shard.keyspace.has_deadlines());
-    let ahead = shard.clock.unconfirmed(log_time_ms, plausible);
+    let ahead = shard.clock.unconfirmed_lead(log_time_ms, plausible);
     let Some(ahead) = ahead.filter(|_| may_harm) else {
         return Ok(());
     };
-    shard.clock.hold_at(log_time_ms);
+    shard.clock.continue_from(log_time_ms);
     let ahead_seconds = ahead.as_secs();
     if is_single_node {
         error!(
@@ -196,30 +201,30 @@ mod tests {
     fn time_in_which_the_machine_stalls_is_not_lost() {
         let mut clock = LeaderClock::start();
         let (began, began_us) = (clock.anchor, clock.anchor_us);
-        // Each reading was taken long before it is looked at.
+        // Each reading is used long after it was taken.
         for seconds in 1..=600 {
             clock.us_at(began + Duration::from_secs(seconds));
         }
         let passed_us = clock.anchor_us - began_us;
-        // The wall clock has stood still: 5 % is what following it may cost.
+        // The wall clock has barely moved, so slewing towards it may cost 5 %.
         assert!(passed_us >= 570_000_000, "{passed_us} µs of 600 s");
     }
 
     #[test]
-    fn it_is_not_behind_a_wall_clock_that_runs_evenly() {
+    fn the_clock_keeps_up_with_a_steady_wall_clock() {
         let is_behind = |_: &i32| {
             std::thread::sleep(Duration::from_micros(137));
             let mut clock = LeaderClock::start();
             let wall = wall_us();
             clock.now_us() < wall - 10
         };
-        // A stall between the two readings of its start leaves a clock behind: that happens to few.
+        // A stall between the two readings in `start` leaves a clock behind, but that is rare.
         let behind_count = (0..200).filter(is_behind).count();
         assert!(behind_count < 50, "{behind_count} of 200");
     }
 
     #[test]
-    fn the_log_is_never_behind() {
+    fn the_clock_is_never_behind_the_log() {
         let far = wall_ms() + 1_000_000;
         let mut clock = LeaderClock::start();
         clock.advance_to(far);
@@ -231,26 +236,37 @@ mod tests {
         let day = Duration::from_secs(86_400);
         let log_time_ms = wall_ms() - 3_600_000;
         let mut clock = LeaderClock::start();
-        assert_eq!(clock.unconfirmed(log_time_ms, day), None, "a node alone");
-        let ahead = clock.unconfirmed(log_time_ms, day / 48);
+        assert_eq!(
+            clock.unconfirmed_lead(log_time_ms, day),
+            None,
+            "a single node"
+        );
+        let ahead = clock.unconfirmed_lead(log_time_ms, day / 48);
         assert_eq!(ahead.map(|ahead| ahead.as_secs() / 60), Some(60));
 
-        let others = PeerClocks::new(wall_ms);
-        clock.set_peer_clocks(others.clone());
-        assert!(clock.unconfirmed(log_time_ms, AGREEMENT).is_some());
-        assert_eq!(clock.unconfirmed(wall_ms() - 1000, AGREEMENT), None);
-        clock.hold_at(log_time_ms);
-        others.heard(2, log_time_ms);
+        let peers = PeerClocks::new(wall_ms);
+        clock.set_peer_clocks(peers.clone());
+        assert!(
+            clock
+                .unconfirmed_lead(log_time_ms, PEER_TOLERANCE)
+                .is_some()
+        );
+        assert_eq!(
+            clock.unconfirmed_lead(wall_ms() - 1000, PEER_TOLERANCE),
+            None
+        );
+        clock.continue_from(log_time_ms);
+        peers.heard(2, log_time_ms);
         clock.resync_if_confirmed();
         assert!(clock.now_ms() < log_time_ms + 60_000, "nobody agrees");
-        others.heard(3, wall_ms() + 1000);
+        peers.heard(3, wall_ms() + 1000);
         clock.resync_if_confirmed();
         assert!(clock.now_ms() >= wall_ms() - 10);
-        assert_eq!(clock.unconfirmed(log_time_ms, AGREEMENT), None);
+        assert_eq!(clock.unconfirmed_lead(log_time_ms, PEER_TOLERANCE), None);
     }
 
     #[test]
-    fn a_leadership_does_not_begin_at_a_wall_clock_that_stepped() {
+    fn a_term_does_not_start_at_a_stepped_wall_clock() {
         let mut clock = LeaderClock::start();
         clock.anchor_us -= 3_600_000_000; // the wall clock is an hour ahead of where it was
         let before = clock.now_ms();

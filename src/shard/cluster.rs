@@ -1,4 +1,4 @@
-//! The other nodes: what the options say of them, and how the data directory comes to belong to a cluster.
+//! Turns the cluster options into Raft's peer options, and judges the health of peers.
 
 use std::io;
 use std::net::TcpListener;
@@ -23,20 +23,20 @@ use crate::platform::clock::wall_ms;
 use crate::storage::identity::Identity;
 use crate::storage::snapshot;
 
-/// What is wrong with a password in a cluster that [`is_open_to_peers`].
-pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but whoever reaches the peer port would need none: set `cluster-secret`, the same on all nodes";
+/// The error for a client password in a cluster that [`is_open_to_peers`].
+pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but the peer port is unauthenticated: set the same `cluster-secret` on all nodes";
 
-/// Whether anybody who reaches the peer port is taken for a node, and may name any user.
+/// Whether the peer port is unauthenticated, so that anyone who reaches it can act as any user.
 pub(crate) fn is_open_to_peers(config: &Config) -> bool {
     !config.cluster.is_empty() && config.cluster_secret.is_empty() && !config.tls.is_between_nodes()
 }
 
-/// Whether the options ask clients for a password.
+/// Whether the configuration may require a password from clients.
 fn has_password(config: &Config) -> bool {
     !config.passwords.is_empty() || config.acl.file.is_some() || !config.acl.user_lines.is_empty()
 }
 
-/// The port for peers of the node that these options describe.
+/// The port on which this node listens for peers.
 fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
     if config.peer_port > 0 {
         return Some(config.peer_port);
@@ -48,24 +48,24 @@ fn listed_peer_port(listed: &Listed) -> Option<u16> {
     read_port(listed.peer_address.rsplit(':').next()?)
 }
 
-fn list_by(config: &Config, offset: i32) -> Result<Vec<Listed>, String> {
+fn parse_members(config: &Config, offset: i32) -> Result<Vec<Listed>, String> {
     let text = config.settings.text("cluster").unwrap_or_default();
     parse_list(&String::from_utf8_lossy(text), offset)
 }
 
-/// How far above the clients' port a peer port lies that is not named. Where the entry of this node, `id`, names none, its
-/// `peer-port` says that for all.
+/// The offset from a client port to its default peer port. If the entry of node `id` in `cluster`
+/// names no peer port, that node's `peer-port` sets the offset for all entries.
 pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
-    let own_port_by = |offset| {
+    let own_port_with = |offset| {
         listed_peer_port(
-            list_by(config, offset)
+            parse_members(config, offset)
                 .ok()?
                 .iter()
                 .find(|listed| listed.id == id)?,
         )
     };
-    let is_named = own_port_by(0) == own_port_by(-1);
-    match own_port_by(0) {
+    let is_named = own_port_with(0) == own_port_with(-1);
+    match own_port_with(0) {
         Some(port) if config.peer_port > 0 && !is_named => {
             i32::from(config.peer_port) - i32::from(port)
         }
@@ -73,21 +73,21 @@ pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
     }
 }
 
-/// What `raft/` is told of the other nodes; `None` if the options name none.
+/// Opens the peer port and returns Raft's peer options, or `None` if `cluster` is not set.
 ///
 /// # Errors
-/// The options contradict each other, or the address for peers is taken.
+/// The options contradict each other, or the peer port is in use.
 pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerOptions>, String> {
     if config.cluster.is_empty() {
         return Ok(None);
     }
-    let mut list = list_by(config, peer_port_offset(config, identity.node_id))?;
+    let mut list = parse_members(config, peer_port_offset(config, identity.node_id))?;
     let own = list
         .iter()
         .find(|listed| listed.id == identity.node_id)
         .ok_or_else(|| {
             format!(
-                "`cluster` lists all nodes, but not this one, which is node {}",
+                "`cluster` must list all nodes, but has no entry for this one (node {})",
                 identity.node_id
             )
         })?;
@@ -98,7 +98,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     let listeners = listen(config, port)?;
     if config.cluster_secret.is_empty() && !listeners.iter().all(listener_is_local) {
         warn!(
-            "`cluster-secret` is empty: whoever reaches the peer port {port} can become a part of this cluster; \
+            "`cluster-secret` is empty: anyone who reaches peer port {port} can join this cluster; \
              set the same secret on all nodes"
         );
     }
@@ -108,7 +108,8 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     }
     let sockets = TcpAccept(listeners);
     let (accept, dial): (Arc<dyn Accept>, Arc<dyn Dial>) = if config.tls.is_between_nodes() {
-        // Two threads: a new leader connects to its followers while all of their clients connect to it.
+        // Separate threads, so that a new leader can dial its followers while they all connect to
+        // it to forward their clients.
         let start = || {
             HandshakeThread::start()
                 .map_err(|error| format!("cannot start a thread for TLS: {error}"))
@@ -130,7 +131,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         list,
         may_form: !config.once.rejoin,
         secret: config.cluster_secret.clone().into_bytes(),
-        belonging: belonging(&config.dir, identity),
+        belonging: cluster_identity(&config.dir, identity),
         accept: Some(accept),
         dial,
         seed: identity.hash_seed,
@@ -142,28 +143,30 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
     }))
 }
 
-/// Whether a leader may put this into this node's log: see [`check_entry`]. Runs on the raft thread.
+/// Validates a leader's entry before it is appended to this node's log; see [`check_entry`]. Runs
+/// on the Raft thread.
 ///
 /// # Errors
-/// It could not be replayed.
+/// The entry could not be replayed.
 pub fn check_payload(payload: &Bytes) -> io::Result<()> {
     static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
     check_entry(&TABLE, payload).map_err(io::Error::other)
 }
 
-/// Warns of an address that clients would follow in vain.
+/// Warns if this node does not listen on the port that is announced to clients.
 fn check_announced(config: &Config, address: &str) {
-    let told = Address::parse(address, Port::Plain).port;
-    if config.announced.port == 0 && ![config.port, config.tls.port].contains(&told) {
+    let port = Address::parse(address, Port::Plain).port;
+    if config.announced.port == 0 && ![config.port, config.tls.port].contains(&port) {
         warn!(
             port = config.port,
-            "clients are told to find this node at {address}, where it does not listen; correct `cluster`, or set `announce-port` \
-             if connections are passed on from there"
+            "this node announces {address} to clients but does not listen there; correct `cluster`, \
+             or set `announce-port` if that port is forwarded"
         );
     }
 }
 
-/// Where clients are told to find this node: what is announced before what the list says.
+/// The address that is announced to clients. The `announce-*` options override the entry in
+/// `cluster`.
 fn announced(config: &Config, listed: &str) -> String {
     let (host, _) = listed.rsplit_once(':').unwrap_or((listed, ""));
     let host = if config.announced.host.is_empty() {
@@ -171,13 +174,13 @@ fn announced(config: &Config, listed: &str) -> String {
     } else {
         &config.announced.host
     };
-    let [plain, tls] = [Port::Plain, Port::Tls].map(|told| Address::parse(listed, told).port);
-    let told_plain = config.advertised_port(Port::Plain, plain);
-    // One port in the list is that of all clients.
-    let told_tls = config.advertised_port(Port::Tls, if tls == plain { told_plain } else { tls });
-    match told_plain == told_tls {
-        true => format!("{host}:{told_plain}"),
-        false => format!("{host}:{told_plain}/{told_tls}"),
+    let [plain, tls] = [Port::Plain, Port::Tls].map(|port| Address::parse(listed, port).port);
+    let plain_port = config.advertised_port(Port::Plain, plain);
+    // An entry with a single port uses it for plain and TLS clients.
+    let tls_port = config.advertised_port(Port::Tls, if tls == plain { plain_port } else { tls });
+    match plain_port == tls_port {
+        true => format!("{host}:{plain_port}"),
+        false => format!("{host}:{plain_port}/{tls_port}"),
     }
 }
 
@@ -187,7 +190,7 @@ fn listen(config: &Config, port: u16) -> Result<Vec<TcpListener>, String> {
     )?;
     if listeners.is_empty() {
         return Err(format!(
-            "cannot listen for peers at port {port} of any address of `bind`"
+            "cannot listen for peers on port {port} of any `bind` address"
         ));
     }
     Ok(listeners)
@@ -199,7 +202,7 @@ fn listener_is_local(listener: &TcpListener) -> bool {
         .is_ok_and(|address| address.ip().is_loopback())
 }
 
-fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
+fn cluster_identity(dir: &Path, identity: &Identity) -> Arc<Belonging> {
     let (dir, identity) = (dir.to_owned(), identity.clone());
     let cluster = identity.cluster_id.map(|id| ClusterId {
         id,
@@ -216,13 +219,13 @@ fn belonging(dir: &Path, identity: &Identity) -> Arc<Belonging> {
     Arc::new(Belonging::new(cluster, Box::new(persist)))
 }
 
-/// Whether a member has answered its leader of late.
+/// Whether a peer has answered the leader recently.
 pub(crate) fn is_responsive(peer: &PeerStatus) -> bool {
     peer.silence
         .is_some_and(|silence| silence < crate::client::forwarding::LEADER_WAIT_MAX)
 }
 
-/// The other voters that have answered of late, and have room on their disks.
+/// The other voters that have answered recently and have free disk space.
 pub(crate) fn healthy_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     status
         .peers
@@ -235,19 +238,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_announced_comes_before_what_is_listed() {
+    fn announce_options_override_the_member_list() {
         let mut config = Config::default();
-        let told = |config: &Config, listed| announced(config, listed);
+
         (config.port, config.tls.port) = (6379, 6380);
-        assert_eq!(told(&config, "[::1]:6379/6380"), "[::1]:6379/6380");
+        assert_eq!(announced(&config, "[::1]:6379/6380"), "[::1]:6379/6380");
         config.announced.port = 16_379;
-        assert_eq!(told(&config, "a:6379/6380"), "a:16379/6380");
-        assert_eq!(told(&config, "a:6379"), "a:16379");
+        assert_eq!(announced(&config, "a:6379/6380"), "a:16379/6380");
+        assert_eq!(announced(&config, "a:6379"), "a:16379");
         config.announced.host = "b".to_owned();
         config.announced.tls_port = 16_380;
-        assert_eq!(told(&config, "a:6379"), "b:16379/16380");
-        // Where all use TLS there is one port.
+        assert_eq!(announced(&config, "a:6379"), "b:16379/16380");
+        // A node that serves only TLS announces one port.
         (config.port, config.announced.tls_port) = (0, 0);
-        assert_eq!(told(&config, "a:6380"), "b:16379");
+        assert_eq!(announced(&config, "a:6380"), "b:16379");
     }
 }

@@ -1,13 +1,24 @@
-//! The one write path: effects of a turn become a batch, batches become log entries, and what the
-//! log commits decides which replies may leave. DESIGN.md section 2; RULES.md 1-8.
+//! The only write path: effects become batches, batches become Raft log entries, and the committed
+//! log decides which replies may be sent.
 //!
-//! The dispatcher executes commands into `effects`; the turn's closer calls [`Replication::seal`];
-//! the core hands every event of Raft to [`Replication::apply_event`] and acts on the [`Change`]s.
-//! What always holds: the keyspace is the committed prefix plus `queue` plus `effects`; the queue
-//! is in the order of the log and has no gap.
+//! Dispatch executes commands into [`Replication::effects`], and the commit task calls
+//! [`Replication::seal`]. The event task passes every Raft event to [`Replication::apply_event`]
+//! and acts on the returned [`Change`].
 //!
-//! - `closing` when a batch leaves · `leader` who leads · `roll_back` what happens when others' batches took the place of ours
-//! - `holdfast_engine::batch` the bytes of a batch · `holdfast_engine::lineage` which batches count
+//! The keyspace always equals the committed log, plus the batches in flight, plus the open batch.
+//! The batches in flight are in log order and have no gap. See "Gapless commit" and "Batch chain"
+//! in `docs/internals/invariants.md`.
+//!
+//! | module | job |
+//! |---|---|
+//! | `batching` | seals the open batch and proposes it |
+//! | `events` | dispatches Raft's events, and changes this node's role |
+//! | `apply` | commits this node's batches and replays those of other leaders |
+//! | `progress` | reports how far execution, commit and apply have come |
+//! | `fencing`, `leader` | watch this leader's lease; track which node leads |
+//! | `rollback` | rebuilds the keyspace when uncommitted batches were superseded |
+//! | `snapshots` | says where a snapshot may start, and resumes from one |
+//! | `errors` | fatal errors, and the replies while the log cannot grow |
 
 mod batching;
 mod fencing;
@@ -39,32 +50,34 @@ use crate::storage::identity::Owner;
 use crate::storage::snapshot::position::LogPosition;
 use leader::Leader;
 
-/// Bits of a proposal's token that name the batch; the rest count the attempts.
+/// The low bits of a proposal's token hold the batch's sequence number. The others hold the
+/// attempt.
 const TOKEN_SEQ_BITS: u32 = 40;
 
-/// What this node may do.
+/// This node's role in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// The log is being replayed; no command has been executed yet.
+    /// The node is loading a snapshot or replaying the log, and executes no commands.
     Loading,
-    /// It leads: commands run.
+    /// The node is the leader and executes commands.
     Leading,
-    /// It led, and whether its last batches are committed is not decided yet: nothing runs.
+    /// The node has stopped serving as leader and executes no commands. The outcome of its last
+    /// batches may still be unknown.
     Frozen,
-    /// Another node leads, or none.
+    /// Another node is the leader, or there is no leader.
     Following,
 }
 
-/// What the core must act on.
+/// A state change that the caller must act on.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Replies up to `committed()` may leave.
+    /// Replies that require at most [`Replication::committed`] may be sent.
     Committed,
-    /// Commands may run.
+    /// This node has started or resumed serving as leader.
     Leading,
-    /// No command may run; what was executed is not decided.
+    /// This node has stopped serving. The outcome of its uncommitted writes is unknown.
     Frozen,
-    /// What was executed and not committed is gone: other batches took its place.
+    /// The uncommitted writes were superseded and have been removed from the keyspace.
     RolledBack,
 }
 
@@ -72,7 +85,7 @@ pub enum Change {
 pub(crate) const fn write_refusal(shortage: Shortage) -> &'static str {
     match shortage {
         Shortage::DiskSpace => {
-            "MISCONF The disk is full: writes are refused until the log has room again. The server's log says more."
+            "MISCONF The disk is full: writes are refused until the log has space again. See the server log for details."
         }
         Shortage::Descriptors => {
             "MISCONF Too many open files: writes are refused until the log can open a new segment. Raise the limit on open files."
@@ -83,49 +96,49 @@ pub(crate) const fn write_refusal(shortage: Shortage) -> &'static str {
     }
 }
 
-/// Why the process cannot go on.
+/// A fatal replication error: the process must exit.
 #[derive(Debug, Error)]
 pub enum ReplicationError {
-    /// Raft or the log is dead.
+    /// Raft or its log has failed.
     #[error("the log failed: {0}")]
     Raft(#[from] RaftError),
-    /// The log holds something that is no batch.
+    /// A log entry is not a valid batch.
     #[error("log entry {index} (term {term}) cannot be read: {source}")]
     Batch {
-        /// Its index.
+        /// The entry's index.
         index: u64,
-        /// Its term.
+        /// The entry's term.
         term: u64,
-        /// What is wrong with it.
+        /// The decoding error.
         source: BatchReadError,
     },
-    /// An effect does not apply: this node's state is not the one that the log was written for.
-    #[error("log entry {index} (term {term}) does not apply, this node has diverged: {source}")]
+    /// An effect cannot be replayed, so this node's state differs from the leader's.
+    #[error("log entry {index} (term {term}) cannot be applied, this node has diverged: {source}")]
     Diverged {
-        /// Its index.
+        /// The entry's index.
         index: u64,
-        /// Its term.
+        /// The entry's term.
         term: u64,
-        /// What failed.
+        /// The replay error.
         source: ReplayError,
     },
 }
 
-/// An entry of the log that is no batch, or of a later version.
+/// A log entry that is not a batch, or whose format is newer than this build.
 #[derive(Debug, Error)]
 #[error(transparent)]
 pub struct BatchReadError(#[from] BatchError);
 
-/// A batch that was proposed and is not committed.
+/// A batch that has been proposed and not yet applied.
 #[derive(Debug)]
 struct InFlight {
     id: BatchId,
     bytes: usize,
-    /// Kept for another proposal under the same id, should this one be rejected.
+    /// Kept so that a rejected batch can be proposed again under the same id.
     entries: Vec<Bytes>,
 }
 
-/// Replication as the core thread sees it.
+/// The replication state of the command thread.
 #[derive(Debug)]
 pub struct Replication {
     raft: Raft,
@@ -134,38 +147,40 @@ pub struct Replication {
     term: u64,
     epoch: Epoch,
     lineage: Lineage,
-    /// The effects of the batch that is being filled.
+    /// The effects of the open batch.
     pub effects: Effects,
-    queue: VecDeque<InFlight>,
-    queue_bytes: usize,
-    /// The last batch that was proposed, or the last valid one: what the next is executed on.
+    in_flight: VecDeque<InFlight>,
+    in_flight_bytes: usize,
+    /// The last proposed batch on a leader, else the last valid one. The open batch is executed on
+    /// top of it.
     tip: BatchId,
     committed_seq: u64,
-    /// The last batch that is known to be committed; the log delivers it later.
-    decided_seq: u64,
-    /// The first batch that was proposed once only: word of an earlier one may be of an attempt that is void.
+    /// The last batch that a sole voter has committed by syncing it. Raft delivers its entry later.
+    local_commit_seq: u64,
+    /// The first batch that has been proposed only once. A local commit of an earlier batch may
+    /// refer to a stale attempt.
     proposed_once_from: u64,
     applied_index: Option<u64>,
-    /// The index behind the last entry that the log held when this process began.
+    /// The end of the log when this process started.
     log_end_at_start: u64,
     log_time_ms: i64,
-    /// How often the queue has been proposed: answers to older attempts mean nothing.
+    /// How often the batches in flight have been proposed again. Rejections of older attempts are
+    /// ignored.
     attempt: u64,
     must_propose_again: bool,
-    /// The batch must not be closed yet: a script that takes long adds to it.
+    /// A long-running script is adding to the open batch, which must not be sealed yet.
     is_held_open: bool,
-    /// Who leads, if that is another node.
     leader: Leader,
-    /// When the lease was first seen to be over.
-    lease_over_since: Option<Instant>,
+    /// When the lease was first seen to have expired.
+    lease_expired_since: Option<Instant>,
     limits: ReplicationLimits,
-    /// Where the snapshots are: for a roll-back.
+    /// The data directory, whose snapshots a rollback reads.
     dir: PathBuf,
     owner: Owner,
 }
 
 impl Replication {
-    /// Before the first event. The snapshots of `owner`'s log are in `dir`.
+    /// The state before the first Raft event. `dir` holds the snapshots of `owner`'s log.
     pub fn new(raft: Raft, limits: ReplicationLimits, dir: PathBuf, owner: Owner) -> Self {
         Self {
             lease: raft.lease(),
@@ -176,11 +191,11 @@ impl Replication {
             epoch: Epoch::default(),
             lineage: Lineage::default(),
             effects: Effects::default(),
-            queue: VecDeque::new(),
-            queue_bytes: 0,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
             tip: BatchId::default(),
             committed_seq: 0,
-            decided_seq: 0,
+            local_commit_seq: 0,
             proposed_once_from: 0,
             applied_index: None,
             log_time_ms: 0,
@@ -188,66 +203,67 @@ impl Replication {
             must_propose_again: false,
             is_held_open: false,
             leader: Leader::unknown(),
-            lease_over_since: None,
+            lease_expired_since: None,
             limits,
             dir,
             owner,
         }
     }
 
-    /// What this node may do.
+    /// This node's role in the group.
     pub const fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// Whether this node leads and no other can.
+    /// Whether this node is the leader and holds a valid lease.
     pub fn may_serve(&self) -> bool {
         self.phase == Phase::Leading && self.lease.is_valid_in(self.term)
     }
 
-    /// Whether this node leads and does not know yet that no other can: a majority may be about to answer, as at the beginning of a
-    /// leadership; if not, this node is soon fenced.
+    /// Whether this node is the leader but has no valid lease. Either a quorum is about to answer,
+    /// as at the start of a term, or this node will soon be fenced.
     pub(crate) fn awaits_lease(&self) -> bool {
         self.phase == Phase::Leading && !self.lease.is_valid_in(self.term)
     }
 
-    /// Whether this node leads and its log cannot grow beyond the reserve. Clients' writes are then refused.
+    /// Whether this node is the leader and its log has only the reserve left. Client writes are
+    /// then refused.
     pub fn is_log_full(&self) -> bool {
         self.log_shortage().is_some()
     }
 
-    /// Why the log cannot grow, if this node [lacks room](Self::is_log_full).
+    /// Why this leader's log cannot grow, if it [is full](Self::is_log_full).
     pub(crate) fn log_shortage(&self) -> Option<Shortage> {
         self.raft
             .log_shortage()
             .filter(|_| self.phase == Phase::Leading)
     }
 
-    /// Whether this node leads, and each majority has another one whose disk is so.
+    /// Whether this node is the leader and every quorum includes a follower whose disk is full.
     pub(crate) fn is_quorum_out_of_space(&self) -> bool {
         self.phase == Phase::Leading && self.raft.are_other_disks_full()
     }
 
-    /// The node that leads and where it is, if that is another one, known, and heard of late.
+    /// The leader's id and addresses, if the leader is another node that was heard from recently.
     pub fn live_leader(&self) -> Option<&(u64, Node)> {
-        self.leader.present(&self.raft)
+        self.leader.live(&self.raft)
     }
 
-    /// For how long no other leader has been known, or heard.
+    /// How long no other leader has been known or heard from.
     pub fn leaderless_for(&self) -> Duration {
         self.leader.absent_for(&self.raft)
     }
 
-    /// Whether this node has been elected, and leads once its log has been executed.
+    /// Whether this node has been elected and will serve once it has applied its log.
     pub fn is_about_to_lead(&self) -> bool {
         self.leader.is_self() && self.phase != Phase::Leading
     }
 
-    /// A script that was under way when this node stopped serving has left half of its effects: they go, and with them all that
-    /// is not committed.
+    /// Rolls back all uncommitted writes if the open batch is not empty. Called when this node
+    /// stops serving in the middle of a script, whose effects are incomplete.
     ///
     /// # Errors
-    /// The state cannot be rebuilt.
+    /// The committed state cannot be rebuilt.
     pub(crate) fn drop_open_batch(
         &mut self,
         keyspace: &mut Keyspace,
@@ -259,71 +275,74 @@ impl Replication {
         }
     }
 
-    /// The last batch whose effects are committed: replies that need no more may leave.
+    /// The sequence number of the last committed batch. Replies that require no more may be sent.
     pub fn committed(&self) -> u64 {
         if has(Mutant::AcknowledgedEarly) {
             return u64::MAX;
         }
-        self.committed_seq.max(self.decided_seq)
+        self.committed_seq.max(self.local_commit_seq)
     }
 
-    /// The term in which this node leads or follows, as far as the core knows.
+    /// The last term in which this node started to lead.
     pub const fn term(&self) -> u64 {
         self.term
     }
 
-    /// The newest time in the log, in milliseconds since 1970.
+    /// The latest time in the log, in milliseconds since the Unix epoch.
     pub const fn log_time_ms(&self) -> i64 {
         self.log_time_ms
     }
 
-    /// The last entry that the keyspace contains.
+    /// The index of the last applied entry.
     pub const fn applied_index(&self) -> Option<u64> {
         self.applied_index
     }
 
-    /// How many entries the keyspace contains.
+    /// The index after the last applied entry.
     pub(crate) fn applied_end(&self) -> u64 {
         self.applied_index.map_or(0, |index| index + 1)
     }
 
-    /// Whether the keyspace holds all that it may have held before this process began. A node that follows knows only from a leader
-    /// which of its entries count; those that do not, it has cut off by then.
+    /// Whether the keyspace contains everything that it may have contained before the restart. A
+    /// follower needs a leader to learn which of its entries are committed, and has truncated the
+    /// others by then.
     pub(crate) fn has_replayed_log(&self) -> bool {
         let end = self.applied_end();
         end > 0 && (end >= self.log_end_at_start || end >= self.raft.log_end())
     }
 
-    /// The index behind the last entry that clients may have been told of. Whoever asks wants a follower to have them.
+    /// The index after the last entry that may have been acknowledged to a client: the read index.
+    /// Also expedites replication, because the caller waits for a follower to get there.
     pub(crate) fn acknowledged_end(&self) -> u64 {
         self.raft.hurry();
         let applied_end = self.applied_end();
-        if self.decided_seq > self.committed_seq {
-            // Known to be decided, and not where: it is in the log.
+        if self.local_commit_seq > self.committed_seq {
+            // A locally committed batch is in the log, but its index is not known yet.
             return applied_end.max(self.raft.log_end());
         }
         applied_end
     }
 
-    /// Whose log this is.
+    /// The node or cluster that this log belongs to.
     pub const fn owner(&self) -> Owner {
         self.owner
     }
 
-    /// The keyspace is about to be replaced by a snapshot of a later state: nothing is served meanwhile.
+    /// Stops serving while a snapshot from the leader replaces the keyspace.
     ///
-    /// A node that led, and was cut off for longer than the new leader keeps its log, has work of its own that was never decided
-    /// here. What of it was committed is in the snapshot; the rest is void. Its clients were told that they do not know.
+    /// A former leader that was partitioned for longer than the new leader retains its log may
+    /// still have uncommitted batches. Those that committed are in the snapshot, and the others are
+    /// stale. Their clients have been told that the outcome is unknown.
     pub(crate) fn begin_install(&mut self) {
         assert!(
             self.phase != Phase::Leading,
-            "a node that leads is sent no snapshot"
+            "a leader must not install a snapshot"
         );
         self.forget_uncommitted();
         self.phase = Phase::Loading;
     }
 
-    /// It has been, or was not.
+    /// Resumes following after an install, whether or not it succeeded.
     pub(crate) fn end_install(&mut self) {
         self.phase = Phase::Following;
     }
@@ -333,7 +352,8 @@ impl Replication {
         &self.raft
     }
 
-    /// Whether the keyspace is what the log holds up to some batch, and a snapshot may begin here.
+    /// Whether the keyspace matches the log up to the end of some batch, so that a snapshot may
+    /// start.
     pub fn is_at_boundary(&self) -> bool {
         match self.phase {
             Phase::Leading => self.effects.is_empty() && self.may_serve(),
@@ -342,7 +362,8 @@ impl Replication {
         }
     }
 
-    /// Whether a snapshot can come to its end: one of a leader whose majority is gone does so once that is fenced.
+    /// Whether a requested snapshot will finish or fail in bounded time. On a leader that has lost
+    /// its quorum, the snapshot ends when the leader is fenced.
     pub(crate) fn can_save(&self) -> bool {
         match self.phase {
             Phase::Leading => true,
@@ -353,31 +374,31 @@ impl Replication {
         }
     }
 
-    /// The last batch that the keyspace contains, at a boundary.
+    /// The sequence number of the last sealed batch that the keyspace contains.
     pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
-        if self.queue.is_empty() {
+        if self.in_flight.is_empty() {
             self.committed_seq
         } else {
             keyspace.dirty.filling() - 1
         }
     }
 
-    /// Whether the keyspace holds nothing that could still be undone.
+    /// Whether the keyspace contains no write that could still be rolled back.
     pub fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
         self.effects.is_empty() && self.executed_seq(keyspace) <= self.committed()
     }
 
-    /// Whether all batches up to `need` have come back from the log, so that their places in it are known. Whoever asks waits for
-    /// that: those that are decided are on their way.
-    pub fn is_applied_through(&self, need: u64) -> bool {
-        let is_back = self.committed_seq >= need;
-        if !is_back && self.decided_seq >= need {
+    /// Whether Raft has delivered all batches up to `seq`, so that their log indexes are known. The
+    /// caller waits for that, so the delivery of locally committed batches is expedited.
+    pub fn is_applied_through(&self, seq: u64) -> bool {
+        let is_applied = self.committed_seq >= seq;
+        if !is_applied && self.local_commit_seq >= seq {
             self.raft.hurry();
         }
-        is_back
+        is_applied
     }
 
-    /// Where the last committed batch stands in the log.
+    /// The log position of a snapshot of the applied state.
     pub(crate) fn log_position(&self, hash_seed: u64) -> Option<LogPosition> {
         Some(LogPosition {
             log_id: self.owner.name(),
@@ -388,63 +409,68 @@ impl Replication {
         })
     }
 
-    /// The keyspace holds what a snapshot held: the log goes on from there.
-    pub(crate) fn resume_from(&mut self, place: &LogPosition) {
-        self.lineage = Lineage::from(place.batch);
-        self.tip = place.batch;
-        self.log_time_ms = self.log_time_ms.max(place.log_time_ms);
-        let index = place.position.index;
+    /// Continues after the snapshot at `snapshot`, which the keyspace now contains.
+    pub(crate) fn resume_from(&mut self, snapshot: &LogPosition) {
+        assert!(
+            self.in_flight.is_empty(),
+            "a snapshot replaced the keyspace under {} batches in flight",
+            self.in_flight.len()
+        );
+        self.lineage = Lineage::from(snapshot.batch);
+        self.tip = snapshot.batch;
+        self.log_time_ms = self.log_time_ms.max(snapshot.log_time_ms);
+        let index = snapshot.position.index;
         self.applied_index = Some(index);
         self.raft.applied(index);
     }
 
-    /// Bytes of effects that are not committed.
+    /// The size of the open batch and of the batches in flight.
     pub fn uncommitted_bytes(&self) -> usize {
-        self.queue_bytes + self.effects.bytes()
+        self.in_flight_bytes + self.effects.bytes()
     }
 
-    /// Bytes of the batches that have been proposed, and have not come back from the log.
+    /// The size of the batches that have been proposed and not yet applied.
     pub(crate) const fn in_flight_bytes(&self) -> usize {
-        self.queue_bytes
+        self.in_flight_bytes
     }
 
-    /// Whether write commands must wait until something is committed.
+    /// Whether too much is uncommitted, so that write commands must wait.
     pub fn is_full(&self) -> bool {
         self.uncommitted_bytes() >= self.limits.uncommitted_bytes_max
     }
 
-    /// Whether batches are decided by this node's own log, going by the last ones.
+    /// Whether the last batches were committed by this node's own sync, as on a sole voter.
     pub(crate) const fn commits_locally(&self) -> bool {
-        self.decided_seq > 0 && self.decided_seq >= self.committed_seq
+        self.local_commit_seq > 0 && self.local_commit_seq >= self.committed_seq
     }
 
-    /// How many batches are on their way to the disk.
-    fn undecided_count(&self) -> usize {
-        let is_decided = |batch: &&InFlight| batch.id.seq <= self.decided_seq;
-        self.queue.len() - self.queue.iter().take_while(is_decided).count()
+    /// The number of batches in flight that are not known to be committed.
+    fn unconfirmed_count(&self) -> usize {
+        let is_committed = |batch: &&InFlight| batch.id.seq <= self.local_commit_seq;
+        self.in_flight.len() - self.in_flight.iter().take_while(is_committed).count()
     }
 
-    /// Hands the queue's batches from `first` on to Raft.
+    /// Proposes the batches in flight from position `first` on.
     fn propose_from(&mut self, first: usize) {
-        for batch in self.queue.iter().skip(first) {
+        for batch in self.in_flight.iter().skip(first) {
             let token =
                 self.attempt << TOKEN_SEQ_BITS | (batch.id.seq & ((1 << TOKEN_SEQ_BITS) - 1));
             for entry in &batch.entries {
                 match self.raft.propose(self.term, token, entry.clone()) {
                     Ok(()) => {}
                     Err(ProposeError::Full) => {
-                        self.let_propose_again();
+                        self.schedule_retry();
                         return;
                     }
-                    // The reason comes as an event.
+                    // The cause arrives as an event.
                     Err(ProposeError::Stopped) => return,
                 }
             }
         }
     }
 
-    /// Proposes the whole queue once more, under the same ids, if an earlier proposal was rejected
-    /// and this node still leads. What was appended after all is void by the rule.
+    /// Proposes all batches in flight again under the same ids, if a proposal was rejected and this
+    /// node still leads. The batch chain check makes any duplicate stale.
     pub fn propose_again(&mut self) {
         if self.must_propose_again && self.may_serve() {
             self.must_propose_again = false;
@@ -453,10 +479,10 @@ impl Replication {
         }
     }
 
-    /// Takes in one event of Raft.
+    /// Applies one Raft event.
     ///
     /// # Errors
-    /// The process must stop: it can neither serve nor follow.
+    /// This node can neither lead nor follow: the process must exit.
     pub fn apply_event(
         &mut self,
         event: Event,
@@ -464,13 +490,13 @@ impl Replication {
         table: &CommandTable,
     ) -> Result<Option<Change>, ReplicationError> {
         match event {
-            Event::Committed(entry) => self.learn_committed(entry, keyspace, table),
-            Event::Decided { payload } => Ok(self.learn_decided(&payload)),
-            Event::LeaderStarted { term } => Ok(Some(self.lead(term, keyspace))),
+            Event::Committed(entry) => self.on_committed(entry, keyspace, table),
+            Event::Decided { payload } => Ok(self.on_local_commit(&payload)),
+            Event::LeaderStarted { term } => Ok(Some(self.start_leading(term, keyspace))),
             Event::LeaderStopped { term } => Ok(self.stop_leading(term)),
-            Event::LeaseHeld => Ok(None), // the core looks for what waits after each event
+            Event::LeaseHeld => Ok(None), // The caller releases replies after every event.
             Event::LeaderKnown { term, leader } => {
-                self.learn_leader(term, leader);
+                self.on_leader_known(term, leader);
                 Ok(None)
             }
             Event::Joined(cluster) => {
@@ -479,16 +505,16 @@ impl Replication {
                 Ok(None)
             }
             Event::Install { .. } => {
-                unreachable!("the core's task installs snapshots before it hands events on")
+                unreachable!("the event task installs snapshots itself")
             }
             Event::Rejected { token, reason } => {
-                self.learn_rejected(token, reason);
+                self.on_rejected(token, reason);
                 Ok(None)
             }
             Event::Unknown { token } => {
                 warn!(
                     token,
-                    "the outcome of a proposal is unknown; waiting for the log to decide"
+                    "the outcome of a proposal is unknown until later entries commit"
                 );
                 Ok(self.freeze())
             }
@@ -496,10 +522,10 @@ impl Replication {
         }
     }
 
-    fn lead(&mut self, term: u64, keyspace: &mut Keyspace) -> Change {
+    fn start_leading(&mut self, term: u64, keyspace: &mut Keyspace) -> Change {
         self.term = term;
         self.phase = Phase::Leading;
-        if self.queue.is_empty() {
+        if self.in_flight.is_empty() {
             self.epoch = Epoch {
                 term,
                 incarnation: 0,
@@ -510,8 +536,8 @@ impl Replication {
             keyspace.dirty.fill(first);
             keyspace.dirty.clear();
         } else {
-            // Elected again, and nothing foreign came in between: the same queue, the same ids.
-            self.let_propose_again();
+            // Re-elected with no batch of another leader in between, so the batches keep their ids.
+            self.schedule_retry();
             self.propose_again();
         }
         keyspace.set_now_ms(self.log_time_ms);
@@ -519,9 +545,9 @@ impl Replication {
         Change::Leading
     }
 
-    fn learn_leader(&mut self, term: u64, leader: Option<(u64, Node)>) {
-        self.leader.named(leader, self.raft.id());
-        self.follow_if_decided();
+    fn on_leader_known(&mut self, term: u64, leader: Option<(u64, Node)>) {
+        self.leader.update(leader, self.raft.id());
+        self.follow_if_settled();
         let Some((id, node)) = self.leader.other() else {
             return;
         };
@@ -529,15 +555,15 @@ impl Replication {
             term,
             leader = id,
             address = node.client_address,
-            "this node follows"
+            "following the leader"
         );
         if self.phase == Phase::Loading {
             self.phase = Phase::Following;
         }
     }
 
-    /// A node that stopped serving follows once all that it executed is decided and another one leads.
-    fn follow_if_decided(&mut self) {
+    /// A former leader becomes a follower once it has nothing uncommitted and another node leads.
+    fn follow_if_settled(&mut self) {
         if self.phase == Phase::Frozen && !self.has_uncommitted() && self.leader.other().is_some() {
             self.phase = Phase::Following;
         }
@@ -554,51 +580,51 @@ impl Replication {
         if self.phase != Phase::Leading {
             return None;
         }
-        self.leader.lost();
-        let nothing_open = self.queue.is_empty() && self.effects.is_empty();
-        self.phase = if nothing_open {
-            Phase::Following
-        } else {
+        self.leader.on_step_down();
+        self.phase = if self.has_uncommitted() {
             Phase::Frozen
+        } else {
+            Phase::Following
         };
         info!(term = self.term, phase = ?self.phase, "this node stopped leading");
         Some(Change::Frozen)
     }
 
-    fn learn_rejected(&mut self, token: u64, reason: Rejection) {
+    fn on_rejected(&mut self, token: u64, reason: Rejection) {
         if token >> TOKEN_SEQ_BITS != self.attempt {
-            return; // an answer to an attempt that has been made again since
+            return; // A later attempt has superseded this one.
         }
         warn!(
             ?reason,
-            "a batch was rejected; it is proposed again while this node leads"
+            "a batch was rejected; it will be proposed again if this node still leads"
         );
-        self.let_propose_again();
+        self.schedule_retry();
     }
 
-    /// The whole queue is to be proposed once more.
-    const fn let_propose_again(&mut self) {
+    /// Marks all batches in flight to be proposed again.
+    const fn schedule_retry(&mut self) {
         self.must_propose_again = true;
         self.proposed_once_from = self.tip.seq + 1;
     }
 
-    /// A batch is durable, and this node alone decides. It counts if nothing before it was rejected: Raft says that first.
-    fn learn_decided(&mut self, payload: &Bytes) -> Option<Change> {
+    /// A sole voter has synced a batch. That commits the batch unless an earlier one was rejected,
+    /// which Raft would have reported first.
+    fn on_local_commit(&mut self, payload: &Bytes) -> Option<Change> {
         let (header, _) = BatchHeader::decode(payload).ok()?;
-        let is_whole = header.part + 1 == header.parts;
-        let counts = self.phase == Phase::Leading
-            && is_whole
+        let is_last_part = header.part + 1 == header.parts;
+        let is_valid = self.phase == Phase::Leading
+            && is_last_part
             && header.id.seq >= self.proposed_once_from
-            && self.queue.iter().any(|own| own.id == header.id);
-        if !counts || header.id.seq <= self.decided_seq {
+            && self.in_flight.iter().any(|own| own.id == header.id);
+        if !is_valid || header.id.seq <= self.local_commit_seq {
             return None;
         }
-        self.decided_seq = header.id.seq;
+        self.local_commit_seq = header.id.seq;
         Some(Change::Committed)
     }
 
-    /// What an entry of the committed log means.
-    fn judge(
+    /// Runs the batch chain check on a committed entry.
+    fn check_chain(
         &mut self,
         index: u64,
         term: u64,
@@ -620,7 +646,7 @@ impl Replication {
             })
     }
 
-    fn learn_committed(
+    fn on_committed(
         &mut self,
         entry: Entry,
         keyspace: &mut Keyspace,
@@ -628,17 +654,17 @@ impl Replication {
     ) -> Result<Option<Change>, ReplicationError> {
         let (term, index) = (entry.term, entry.index);
         let change = match entry.kind {
-            EntryKind::Normal(payload) => match self.judge(index, term, &payload)? {
+            EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
                 Verdict::Valid { id, time_ms, body } => {
                     self.log_time_ms = self.log_time_ms.max(time_ms);
-                    let batch = Committed {
+                    let batch = ValidBatch {
                         id,
                         time_ms,
                         body,
                         term,
                         index,
                     };
-                    self.apply(batch, keyspace, table)?
+                    self.apply_batch(batch, keyspace, table)?
                 }
                 Verdict::Incomplete | Verdict::Void(_) => None,
             },
@@ -653,45 +679,55 @@ impl Replication {
     }
 
     fn has_uncommitted(&self) -> bool {
-        !self.queue.is_empty() || !self.effects.is_empty()
+        !self.in_flight.is_empty() || !self.effects.is_empty()
     }
 
-    /// A valid batch: ours has been executed already, another's is executed now.
-    fn apply(
+    /// Applies a valid batch. This node's own batch has been executed already; another leader's is
+    /// replayed.
+    fn apply_batch(
         &mut self,
-        batch: Committed,
+        batch: ValidBatch,
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<Option<Change>, ReplicationError> {
-        if self.queue.front().is_some_and(|front| front.id == batch.id) {
+        if self
+            .in_flight
+            .front()
+            .is_some_and(|front| front.id == batch.id)
+        {
             let popped = self
-                .queue
+                .in_flight
                 .pop_front()
-                .expect("its front was just looked at");
-            self.queue_bytes -= popped.bytes;
+                .expect("the front was just checked");
+            assert_eq!(
+                batch.id.seq,
+                self.committed_seq + 1,
+                "batches must commit without a gap"
+            );
+            self.in_flight_bytes -= popped.bytes;
             self.committed_seq = batch.id.seq;
             keyspace.dirty.commit(batch.id.seq);
-            self.follow_if_decided();
+            self.follow_if_settled();
             return Ok(Some(Change::Committed));
         }
         assert!(
-            !self.queue.iter().any(|own| own.id == batch.id),
-            "own batch {:?} was committed before the head of the queue {:?}",
+            !self.in_flight.iter().any(|own| own.id == batch.id),
+            "own batch {:?} was committed before the oldest batch in flight {:?}",
             batch.id,
-            self.queue.front().map(|front| front.id)
+            self.in_flight.front().map(|front| front.id)
         );
         if self.has_uncommitted() {
-            // The log holds this batch already, so the replay executes it.
+            // The rollback replays the log through this batch.
             return self.roll_back(keyspace, table, batch.index);
         }
-        self.execute(&batch, keyspace, table)?;
+        self.replay_batch(&batch, keyspace, table)?;
         self.tip = batch.id;
         Ok(None)
     }
 
-    fn execute(
+    fn replay_batch(
         &self,
-        batch: &Committed,
+        batch: &ValidBatch,
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<(), ReplicationError> {
@@ -706,8 +742,8 @@ impl Replication {
     }
 }
 
-/// A valid batch of the committed log.
-struct Committed {
+/// A valid batch from the committed log.
+struct ValidBatch {
     id: BatchId,
     time_ms: i64,
     body: Body,

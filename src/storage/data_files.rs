@@ -1,7 +1,7 @@
 //! Tells Holdfast's own files in the data directory from everything else there.
 //!
-//! The directory may be the top of a volume, and may hold configuration, certificates, logs and backups. Code that moves or
-//! changes the node's files takes its list from here.
+//! The directory may be the top of a volume, and may hold configuration, certificates, logs and
+//! backups. Code that moves or changes the node's files takes its list from here.
 
 use std::io;
 use std::path::{Path, PathBuf};

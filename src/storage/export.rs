@@ -12,53 +12,53 @@ use thiserror::Error;
 use crate::storage::snapshot::InstallError;
 use losses::Losses;
 
-/// What was exported.
+/// A finished export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exported {
-    /// Where it is.
+    /// The file or directory that was written.
     pub path: PathBuf,
-    /// The last entry of the log that it contains.
+    /// The index of the last log entry that the export contains.
     pub index: u64,
-    /// Keys that it holds.
+    /// The number of keys.
     pub keys_count: u64,
-    /// Its size.
+    /// The size of the RDB file.
     pub bytes: u64,
-    /// What it does not hold.
+    /// The data that the target server cannot store.
     pub losses: Losses,
 }
 
-/// Why nothing was exported.
+/// Why an export failed.
 #[derive(Debug, Error)]
 pub enum ExportError {
-    /// Something has the name already.
+    /// The output path is taken.
     #[error("{} exists already", .0.display())]
     Exists(PathBuf),
-    /// There is no snapshot to make it of.
+    /// There is no snapshot to export from.
     #[error("no snapshot could be taken: {0}")]
     NoSnapshot(String),
     /// The snapshot cannot be read.
     #[error("the snapshot cannot be read: {0}")]
     Snapshot(#[from] InstallError),
-    /// What was written is not what was meant.
+    /// Verification of the written file failed.
     #[error("{} was read back and is not what was written: {source}", path.display())]
     Unverified {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The difference that was found.
         source: InstallError,
     },
-    /// The operating system refused.
+    /// An I/O error.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// With which file.
+        /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
-    /// The thread that writes came to a bad end.
-    #[error("the thread that writes died")]
+    /// The export thread panicked.
+    #[error("the export thread panicked")]
     Died,
 }
 

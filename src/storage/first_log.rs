@@ -1,7 +1,8 @@
-//! A node makes its log once. The raft node opens it by way of this.
+//! Opens the Raft log, and creates it only on a node's first start.
 //!
-//! Always holds: a log that was there and is gone is never begun anew. Besides entries it holds the node's votes: who forgot
-//! them and went on under the old identity could vote twice in one term, and a cluster lose what it acknowledged.
+//! A log that has gone missing is never recreated. It also holds the node's votes: a node that
+//! forgot them but kept its identity could vote twice in one term, and the cluster could lose
+//! acknowledged writes.
 
 use std::io;
 use std::path::Path;
@@ -12,14 +13,14 @@ use holdfast_wal::{Create, Recovery, Shortage, Wal, WalError, WalOptions};
 
 use crate::storage::marker::Marker;
 
-/// A log that has not written anything by then has no room, or no disk that answers.
-const FIRST_FRAME_MAX: Duration = Duration::from_secs(30);
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+/// A new log that has not synced by then is on a full or unresponsive disk.
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Opens the log. It is made for a new node; one that has had a log must have it still.
+/// Opens the log. Creates it only if this node has never had one.
 ///
 /// # Errors
-/// It is damaged or gone, or cannot be made, or that cannot be noted.
+/// The log is damaged, missing or cannot be created, or the marker file cannot be written.
 pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
     let marker = Marker::LOG_BEGUN.path(dir);
     let failed = |action| {
@@ -30,23 +31,24 @@ pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), W
             source: Arc::new(source),
         }
     };
-    if marker.try_exists().map_err(failed("look for"))? {
+    if marker.try_exists().map_err(failed("check for"))? {
         let create = Create::Never;
         return Wal::open(WalOptions { create, ..options });
     }
     let (log, recovery) = Wal::open(options)?;
-    // From now on a log without a frame is a lost one. An idle log writes its first by itself, and a log that cannot ends the process.
+    // Once the marker exists, a log without a frame counts as lost, so wait for the first frame. An
+    // idle log writes it unprompted.
     let began = Instant::now();
     while log.stats().syncs_count == 0 {
-        if began.elapsed() >= FIRST_FRAME_MAX {
+        if began.elapsed() >= FIRST_FRAME_TIMEOUT {
             let cause = match log.shortage() {
                 Some(Shortage::DiskSpace) => io::ErrorKind::StorageFull.into(),
                 Some(shortage) => io::Error::other(shortage.to_string()),
                 None => io::ErrorKind::TimedOut.into(),
             };
-            return Err(failed("wait for the log before making")(cause));
+            return Err(failed("sync the new log before creating")(cause));
         }
-        std::thread::sleep(LOOK_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Marker::LOG_BEGUN.set(dir).map_err(failed("create"))?;
     Ok((log, recovery))
@@ -59,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_is_gone_is_not_begun_anew() {
+    fn a_missing_log_is_not_recreated() {
         let dir = tempfile::tempdir().expect("a directory");
         let wal = dir.path().join("wal");
         let opened =

@@ -1,5 +1,8 @@
-//! Who a data directory belongs to: written once, checked at every start. A directory that holds
-//! a log but no identity, or a damaged one, is refused: it is never taken for a new one (P4).
+//! The identity file, which ties a data directory to one node and one cluster and is checked at
+//! every start.
+//!
+//! A directory with a log but without a valid identity is refused, and never treated as new. See
+//! "Node identity and bootstrap" in `docs/internals/invariants.md`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -8,6 +11,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use crate::platform::random::random_u64;
+use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::marker::Marker;
 
 const FILE: &str = "identity";
@@ -18,7 +22,7 @@ const VERSION: &str = "1";
 /// The prefix of the folders that `--rejoin` moves the node's files to.
 pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
 
-/// What a data directory is.
+/// The contents of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// This node's id in its cluster.
@@ -27,30 +31,31 @@ pub struct Identity {
     pub log_id: [u8; 16],
     /// The seed of the keyspace's hash: part of the replicated state.
     pub hash_seed: u64,
-    /// The cluster that it belongs to, once it does.
+    /// The node's cluster, once it has joined one.
     pub cluster_id: Option<[u8; 16]>,
-    /// The cluster that it belonged to before a new one was forced.
+    /// The node's cluster before `--force-new-cluster`.
     pub former_cluster_id: Option<[u8; 16]>,
 }
 
-/// Whose log and snapshots these are: one node's, or a cluster's.
+/// The node or cluster that a log and its snapshots belong to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Owner {
-    /// The data directory's own log.
+    /// The id of this data directory's log.
     pub log_id: [u8; 16],
-    /// The cluster that it belongs to.
+    /// The node's cluster.
     pub cluster_id: Option<[u8; 16]>,
-    /// The cluster that it belonged to before: its snapshots are still this node's.
+    /// The node's previous cluster, whose snapshots remain valid here.
     pub former_cluster_id: Option<[u8; 16]>,
 }
 
 impl Owner {
-    /// What a new snapshot is marked with: all members of a cluster take each other's.
+    /// The id that new snapshots carry. In a cluster it is the cluster's, so that members can
+    /// exchange snapshots.
     pub fn name(&self) -> [u8; 16] {
         self.cluster_id.unwrap_or(self.log_id)
     }
 
-    /// Whether a snapshot with this mark stands for the log. One may be older than the cluster.
+    /// Whether a snapshot with this id belongs to this log. A snapshot may predate the cluster.
     pub fn has_name(&self, name: [u8; 16]) -> bool {
         name == self.log_id || [self.cluster_id, self.former_cluster_id].contains(&Some(name))
     }
@@ -59,51 +64,51 @@ impl Owner {
 /// Why a data directory cannot be used.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// The operating system refused.
+    /// An I/O error.
     #[error("cannot {doing} {}: {source}", path.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         doing: &'static str,
-        /// To which file.
+        /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
-    /// The identity cannot be read.
-    #[error("{} is damaged: {expected} expected in line {line}, found {found:?}; restore the file or the whole directory from a copy", path.display())]
+    /// The identity file is corrupt.
+    #[error("{} is damaged: {expected} expected in line {line}, found {found:?}; restore the file or the whole directory from a backup", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What should stand there.
+        /// What the line should contain.
         expected: &'static str,
-        /// What stands there.
+        /// What the line contains.
         found: String,
     },
-    /// The directory is another node's.
+    /// The directory belongs to another node.
     #[error("{} belongs to node {found}, not to node {expected} (node-id)", path.display())]
     OtherNode {
         /// The file.
         path: PathBuf,
-        /// What the options say.
+        /// The configured `node-id`.
         expected: u64,
-        /// What the file says.
+        /// The stored node id.
         found: u64,
     },
-    /// A process serves it.
+    /// Another process has locked the directory.
     #[error("{} is in use by another process", .0.display())]
     InUse(PathBuf),
-    /// A new directory is not empty: another server's data is in it.
+    /// A new directory contains another server's data.
     #[error("{} holds data of another server ({found}): add `--import {}` to load it, or name another directory with `--dir`", .dir.display(), .dir.display())]
     Foreign {
         /// The directory.
         dir: PathBuf,
-        /// What gave it away.
+        /// The name of the file or folder with that data.
         found: String,
     },
-    /// There is data without an identity.
-    #[error("{} holds a log but no identity file: it is not taken for an empty directory; restore `{FILE}` from a copy", .0.display())]
+    /// The directory has a log but no identity file.
+    #[error("{} holds a log but no identity file: restore `{FILE}` from a backup", .0.display())]
     Missing(PathBuf),
 }
 
@@ -112,8 +117,8 @@ pub(crate) fn is_own_name(name: &str) -> bool {
     [FILE, TEMPORARY].contains(&name)
 }
 
-/// Refuses a new data directory that holds files that Redis or Valkey would load: the operator expects those data to be served.
-/// After `--rejoin` the directory is not new, although it has no identity.
+/// Refuses a new data directory with files that Redis or Valkey would load, because the operator
+/// expects that data to be served. After `--rejoin` the directory has no identity but is not new.
 ///
 /// # Errors
 /// `Foreign`, or the directory cannot be read.
@@ -137,7 +142,7 @@ pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
         } else {
             match entries(&path) {
                 Ok(inner) => inner.iter().any(|inner| is_data(inner)),
-                // Another user's folder is none of our business, unless it has the name of Redis's.
+                // Ignore another user's folder, unless it has the name that Redis uses.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                     path.ends_with("appendonlydir")
                 }
@@ -156,12 +161,12 @@ pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
 }
 
 impl Identity {
-    /// Whether a directory has one.
+    /// Whether the directory has an identity file.
     pub(crate) fn exists(dir: &Path) -> bool {
         dir.join(FILE).exists()
     }
 
-    /// Whose log it is.
+    /// The owner of the directory's log and snapshots.
     pub fn owner(&self) -> Owner {
         Owner {
             log_id: self.log_id,
@@ -170,10 +175,11 @@ impl Identity {
         }
     }
 
-    /// Reads the identity of a data directory; makes one for a new directory. `node_id` is what the options say, if anything.
+    /// Reads the directory's identity, or creates one for a new directory. `node_id` is the
+    /// configured id, if any.
     ///
     /// # Errors
-    /// See [`IdentityError`]; nothing was changed.
+    /// See [`IdentityError`]. Nothing was changed.
     pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
         match Self::load(dir, node_id)? {
             Some(identity) => Ok(identity),
@@ -181,7 +187,7 @@ impl Identity {
         }
     }
 
-    /// The same, but `None` for a directory that has none.
+    /// Reads the directory's identity, if it has one.
     pub(crate) fn load(dir: &Path, node_id: Option<u64>) -> Result<Option<Self>, IdentityError> {
         let path = dir.join(FILE);
         let identity = match fs::read_to_string(&path) {
@@ -200,7 +206,7 @@ impl Identity {
     }
 
     fn create(dir: &Path, node_id: u64) -> Result<Self, IdentityError> {
-        if dir.join("wal").exists() {
+        if dir.join(LOG_DIRECTORY).exists() {
             return Err(IdentityError::Missing(dir.to_owned()));
         }
         let mut log_id = [0; 16];
@@ -218,15 +224,15 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Leaves the cluster: once this is stored, the next one will be a new one.
+    /// Leaves the cluster. Once this is stored, the node bootstraps a cluster with a new id.
     pub(crate) fn leave_cluster(&mut self) {
         self.former_cluster_id = self.cluster_id.take().or(self.former_cluster_id);
     }
 
-    /// Makes this the directory's identity, durably.
+    /// Replaces the identity file atomically and durably.
     ///
     /// # Errors
-    /// The operating system refused; then the directory has the identity that it had.
+    /// An I/O error. The file then holds either the old or the new identity.
     pub(crate) fn store(&self, dir: &Path) -> Result<(), IdentityError> {
         let temporary = dir.join(TEMPORARY);
         let mut file = File::create(&temporary).map_err(failed("create", &temporary))?;
@@ -267,14 +273,14 @@ impl Identity {
                 .strip_prefix(' ')
         };
         let version = value(1, MAGIC).filter(|version| *version == VERSION);
-        version.ok_or_else(|| damaged(1, "this file's name and version 1"))?;
+        version.ok_or_else(|| damaged(1, "the header of format version 1"))?;
         let node_id = value(2, "node-id").and_then(|text| text.parse().ok());
         let log_id = value(3, "log-id").and_then(parse_hex);
         let hash_seed = value(4, "hash-seed").and_then(|text| u64::from_str_radix(text, 16).ok());
         let identity = Self {
             node_id: node_id.ok_or_else(|| damaged(2, "the node's id"))?,
             log_id: log_id.ok_or_else(|| damaged(3, "the log's id"))?,
-            hash_seed: hash_seed.ok_or_else(|| damaged(4, "the seed of the hash"))?,
+            hash_seed: hash_seed.ok_or_else(|| damaged(4, "the hash seed"))?,
             cluster_id: value(5, "cluster-id").and_then(parse_hex),
             former_cluster_id: [5, 6]
                 .iter()
@@ -293,7 +299,7 @@ fn hex(bytes: &[u8; 16]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Whether a file of the data directory is what an earlier `--rejoin` has put aside.
+/// Whether a folder holds the files that an earlier `--rejoin` set aside.
 fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
     name.as_encoded_bytes()
@@ -395,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forced_cluster_keeps_the_snapshots_of_the_one_before() {
+    fn a_forced_cluster_accepts_the_snapshots_of_its_predecessor() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut identity = Identity::load_or_create(dir.path(), None).expect("made");
         identity.cluster_id = Some([1; 16]);

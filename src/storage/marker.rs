@@ -1,19 +1,22 @@
-//! Empty files in the data directory that say what its data are. Each change is durable when it returns.
+//! Empty files in the data directory that record facts for the next start. Setting or removing a
+//! marker is durable when the call returns.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// One such file.
+/// A marker file, identified by its name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Marker(&'static str);
 
 impl Marker {
-    /// An import was begun and not finished: the data must not be served.
+    /// An import is incomplete, so the data must not be served.
     pub(crate) const UNFINISHED: Self = Self("import-unfinished");
-    /// All data came from a primary, and no client has written since: another image may take their place.
+    /// All data came from a Redis primary and no client has written since, so a full
+    /// resynchronization may replace it.
     pub(crate) const COPY: Self = Self("copy-of-primary");
-    /// Users are defined. While the log is being replayed it is not known who may do what: nobody is let in until it is.
+    /// ACL users exist. Their permissions are unknown until the log has been replayed, so no client
+    /// is authenticated before then.
     pub(crate) const USERS: Self = Self("users-defined");
     /// The last start had `--force-new-cluster`.
     pub(crate) const FORCED: Self = Self("cluster-forced");
@@ -34,7 +37,7 @@ impl Marker {
 
     /// Whether a file in the data directory is a marker, judged by its name.
     pub(crate) fn is_own_name(name: &str) -> bool {
-        Self::ALL.iter().any(|mark| mark.0 == name)
+        Self::ALL.iter().any(|marker| marker.0 == name)
     }
 
     pub(crate) fn path(self, dir: &Path) -> PathBuf {
@@ -53,7 +56,8 @@ impl Marker {
     pub(crate) fn remove(self, dir: &Path) -> io::Result<()> {
         match fs::remove_file(self.path(dir)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            // Who removed it before may not have lived to sync that.
+            // Sync even if the file was missing: an earlier process may have crashed before its
+            // sync.
             _ => File::open(dir)?.sync_all(),
         }
     }

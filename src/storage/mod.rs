@@ -2,8 +2,8 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `identity` | says which node and cluster the directory belongs to |
-//! | `data_files`, `marker` | name Holdfast's own files; record facts that a restart needs |
+//! | `identity` | records which node and cluster the directory belongs to |
+//! | `data_files`, `marker` | list Holdfast's own files; record facts that a restart needs |
 //! | `first_log` | creates the log exactly once |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `export` | rewrites a snapshot for another server |

@@ -1,18 +1,19 @@
-//! Snapshots: the keyspace at one entry of the log as an RDB file, which lets the log forget what is
-//! before that (DESIGN.md section 7).
+//! Snapshot files. A snapshot is the keyspace at one log index as an RDB file, and lets the log be
+//! purged up to that index. `shard::snapshots` decides when to take one.
 //!
-//! - `saving` when one is taken, its walk on the core thread, what becomes of it · `triggers` why
-//! - `room` what the log leaves to it of the disk, and what goes when that is full
-//! - `writing` the thread that writes, verifies and publishes it · `reading` reads one back
-//! - `locating` where the damage of one that cannot be read is
-//! - `beside` what it holds that is no key
-//! - `files` names and generations · `place` what a snapshot says of itself
-//! - `simulated` one in a simulation, without a thread
-//! - `reload` DEBUG RELOAD, which goes through an image and back
+//! A file gets its final name only after everything in it is committed, synced and read back. The
+//! log is purged only up to the oldest retained snapshot. Two are retained, unless the
+//! configuration or a full disk allows only one.
 //!
-//! What always holds: a file gets its name only once all that it contains is committed (invariant
-//! I6), synced, and read back; the log loses nothing that is not in two such files, or in the one
-//! that the configuration is content with or a full disk has room for.
+//! | module | job |
+//! |---|---|
+//! | `writer` | writes, verifies and publishes a snapshot |
+//! | `reader`, `damage` | load or check a snapshot; locate its corruption |
+//! | `files` | names, lists and removes snapshot files |
+//! | `position`, `aux_fields` | the log position and summary; scripts, functions and users |
+//! | `image` | RDB files without a log position, for DEBUG RELOAD |
+//!
+//! This file has the errors, and the encoding that snapshots and images share.
 
 pub(crate) mod aux_fields;
 mod damage;
@@ -39,96 +40,96 @@ use tracing::debug;
 
 use aux_fields::AuxFields;
 
-/// What nodes send to each other where the log does not reach.
+/// How Raft finds and checks the snapshots that it sends to followers.
 pub(crate) const TRANSFER_FILES: SnapshotFiles = SnapshotFiles {
     path: files::path_of,
     check: |path| reader::check(path, reader::ReadMode::Transfer).map_err(io::Error::other),
     check_place: |path, cluster, at| {
-        files::check_place(path, cluster, at).map_err(io::Error::other)
+        files::check_position(path, cluster, at).map_err(io::Error::other)
     },
 };
 
-/// How much a thread that writes or reads beside others gives way, from 0 to 19.
+/// The nice value of threads that write or read snapshots in the background.
 const NICE: i32 = 10;
 
-/// Lets the threads that serve have the processor first.
-fn give_way() {
+/// Lowers the calling thread's priority below that of the threads that serve clients.
+fn lower_priority() {
     let thread = rustix::thread::gettid();
     if let Err(error) = rustix::process::setpriority_process(Some(thread), NICE) {
-        tracing::warn!(%error, "snapshots are written and read with the priority of commands");
+        tracing::warn!(%error, "cannot lower the priority of the snapshot thread");
     }
 }
 
-/// Why a snapshot cannot be read back.
+/// Why a snapshot cannot be loaded.
 #[derive(Debug, Error)]
 pub enum InstallError {
-    /// The file is not as it must be.
+    /// The file is not valid RDB.
     #[error("the snapshot cannot be read: {0}")]
     Format(#[from] FormatError),
-    /// It names a database that this server does not have.
+    /// The snapshot has keys in a database that this node does not have.
     #[error("the snapshot has keys in database {0}, which does not exist here")]
     Database(u64),
-    /// It has a key twice.
+    /// A key occurs twice.
     #[error("the snapshot has the key {0:?} twice")]
     Twice(String),
-    /// It has a value of which nothing can be made.
+    /// A key's value is empty or invalid.
     #[error("the snapshot has no value for the key {0:?}")]
     NoValue(String),
-    /// It is not there, or cannot be read.
+    /// The file cannot be opened or read.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// A field that every snapshot has is missing, or says something else than it should.
-    #[error("the field {0} is missing or says something else than it should")]
+    /// A required auxiliary field is missing or has the wrong value.
+    #[error("the field {0} is missing or has an unexpected value")]
     Field(&'static str),
-    /// It is marked as another cluster's, or as that of a node alone.
-    #[error("the snapshot was not taken in this cluster; a leader takes another one by itself")]
+    /// The snapshot belongs to another cluster or to a single node.
+    #[error("the snapshot was not taken in this cluster; the leader will take a new one")]
     OtherLog,
-    /// It holds something that this version does not keep.
-    #[error("at byte {at} is something that this version does not keep")]
+    /// The snapshot has a record that this version does not support.
+    #[error("the record at byte {at} is not supported by this version")]
     NotKept {
-        /// Where it begins.
+        /// The record's offset.
         at: u64,
     },
-    /// A block mark does not say what is before it.
-    #[error("the block mark at byte {at} does not say what is before it")]
+    /// A block mark does not match the block before it.
+    #[error("the block mark at byte {at} does not match the block before it")]
     Mark {
-        /// Where it begins.
+        /// The mark's offset.
         at: u64,
     },
-    /// It is damaged, and this is where.
+    /// The snapshot is corrupt, and the block marks locate the corruption.
     #[error("damaged between bytes {start} and {end}: {source}")]
     Damaged {
-        /// First byte of the block.
+        /// The offset of the corrupt block.
         start: u64,
-        /// The byte behind it.
+        /// The offset after the corrupt block.
         end: u64,
-        /// What the reader stumbled over.
+        /// The error that revealed the corruption.
         source: Box<Self>,
     },
-    /// It has no checksum.
+    /// The file has no checksum.
     #[error("the file has no checksum at its end")]
     NoChecksum,
-    /// Something follows its end.
+    /// The file has trailing bytes.
     #[error("the snapshot ends at byte {at}, but the file has {size} bytes")]
     Behind {
         /// Where the snapshot ends.
         at: u64,
-        /// Size of the file.
+        /// The size of the file.
         size: u64,
     },
-    /// It holds another number of keys than it says.
-    #[error("the snapshot has {found} keys, and says that it has {expected}")]
+    /// The number of keys differs from the recorded one.
+    #[error("the snapshot has {found} keys, but records a count of {expected}")]
     Count {
-        /// What it says.
+        /// The recorded number.
         expected: u64,
-        /// What it has.
+        /// The number that was read.
         found: u64,
     },
-    /// It has a function library without a name.
-    #[error("the snapshot has a function library whose first line is not right")]
+    /// A function library has no name.
+    #[error("the snapshot has a function library with an invalid first line")]
     Library,
-    /// What came back is not what was written.
-    #[error("the data differ from what was written: digest {found}, not {expected}")]
+    /// The data that was read back differs from what was written.
+    #[error("the data differs from what was written: digest {found}, not {expected}")]
     Differs {
         /// The digest of the keyspace.
         expected: String,
@@ -137,10 +138,11 @@ pub enum InstallError {
     },
 }
 
-/// Writes an image of all databases, the expired keys that nobody has removed yet included. Returns the stream.
+/// Writes all databases as RDB, including expired keys that have not been removed yet. Returns the
+/// stream.
 ///
 /// # Errors
-/// What the stream says.
+/// The stream fails.
 pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression) -> io::Result<W> {
     let mut writer = RdbWriter::new(stream, compression)?;
     write_head(&mut writer, false)?;
@@ -152,7 +154,7 @@ pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression)
     writer.finish()
 }
 
-/// The fields with which Redis begins a file.
+/// Writes the auxiliary fields that start every Redis RDB file.
 pub(crate) fn write_head<W: Write>(
     writer: &mut RdbWriter<W>,
     is_base_of_aof: bool,
@@ -189,7 +191,8 @@ fn write_database<W: Write>(
     Ok(())
 }
 
-/// What stands beside a value: how it was used only where a policy looks at that, as in Redis.
+/// A key's expiry time and access data. As in Redis, access data is written only if the eviction
+/// policy uses it.
 fn attributes(keyspace: &Keyspace, entry: &Entry) -> KeyAttributes {
     let usage = keyspace.access.usage(entry);
     KeyAttributes {
@@ -199,10 +202,11 @@ fn attributes(keyspace: &Keyspace, entry: &Entry) -> KeyAttributes {
     }
 }
 
-/// Reads a snapshot into a replacement. Expired keys are kept: only the log removes them.
+/// Reads an RDB image into a replacement keyspace. Expired keys are kept, because only log entries
+/// remove keys.
 ///
 /// # Errors
-/// The snapshot is damaged or does not fit; the replacement is of no further use then.
+/// The image is corrupt or does not fit this node. The replacement must then be dropped.
 pub fn read<R: Read>(
     stream: R,
     size: Option<u64>,
@@ -212,10 +216,10 @@ pub fn read<R: Read>(
     let mut reader = RdbReader::new(stream, size)?;
     let access = into.keyspace().access.clone();
     let mut database = 0;
-    let mut beside = AuxFields::default();
+    let mut aux = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
     while let Some(record) = reader.next_record()? {
-        let Some(record) = beside.take(record)? else {
+        let Some(record) = aux.take(record)? else {
             continue;
         };
         match record {
@@ -228,19 +232,19 @@ pub fn read<R: Read>(
                     let mut value = builder.finish().ok_or_else(name)?;
                     let given = deadlines.give(&mut value, encodings.seed);
                     given.map_err(|_| name())?;
-                    put(into, arriving(&access, database, &record, value)?)?;
+                    put(into, decode_key(&access, database, &record, value)?)?;
                 }
             }
             Record::Aux { name, value } if name == FIELD_DEADLINES => deadlines.take(value),
-            other => debug!(?other, "passed over in a snapshot"),
+            other => debug!(?other, "skipped a record in a snapshot"),
         }
     }
-    beside.put(into);
+    aux.put(into);
     Ok(())
 }
 
-/// A key as it was read, ready for the keyspace.
-fn arriving(
+/// Prepares a decoded key for insertion.
+fn decode_key(
     clock: &AccessClock,
     database: u64,
     record: &KeyRecord,
@@ -264,8 +268,8 @@ fn arriving(
     ))
 }
 
-fn put(into: &mut Replacement, arriving: ArrivingKey) -> Result<(), InstallError> {
-    into.put(arriving).map_err(|refused| {
+fn put(into: &mut Replacement, decode_key: ArrivingKey) -> Result<(), InstallError> {
+    into.put(decode_key).map_err(|refused| {
         let database = refused.database();
         if database.0 < into.keyspace().databases_count() {
             InstallError::Twice(String::from_utf8_lossy(refused.key()).into_owned())

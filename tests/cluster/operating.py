@@ -137,7 +137,7 @@ def a_start_that_is_refused_changes_nothing(binary):
             cluster.start(node, "--force-new-cluster")
             assert "cannot listen for peers" in cluster.refuses_to_start(node)
         cluster.start(node, "--rejoin", "--import", str(cluster.directory / "dump.rdb"))
-        assert "--import is for a node alone" in cluster.refuses_to_start(node)
+        assert "--import is for a single node" in cluster.refuses_to_start(node)
         cluster.start(node, "--rejoin", "--node-id", str(cluster.leader()))
         assert f"belongs to node {node}" in cluster.refuses_to_start(node)
         cluster.start(node)

@@ -26,7 +26,7 @@ _UNKNOWN_PERCENT_MAX = 2.0
 _EXERCISED = {
     "elections": "this node leads and serves commands",
     "leaders fenced": "this node stops serving",
-    "gone on": "this node goes on",
+    "leaders resumed": "this node resumes serving",
     "rolled back": "rolling back by replay",
     "snapshots": "snapshot saved and verified",
     "snapshots received": "receiving a snapshot",

@@ -1,36 +1,38 @@
-//! Many clients that write without a pause go to the log in two halves.
+//! Double-buffered group commit: splits many busy writers into two groups that alternate.
 //!
-//! Left to themselves they end up in one batch: then the core is idle while that is synced, and the disk while the next one fills.
-//! A batch that is closed when half of them are in it is synced while the other half is served. Smaller groups cost more syncs than
-//! they gain (docs/internals/performance.md).
+//! Such clients otherwise converge on one batch. The command thread then idles during the sync, and
+//! the disk idles while the next batch fills. A batch that is sealed with half of the clients is
+//! synced while the other half is served. Smaller groups cost more in syncs than they gain
+//! (`docs/internals/performance.md`).
 
 use std::time::{Duration, Instant};
 
 use crate::client::session::WriterMark;
 
-/// Such clients are counted anew for each period of this length.
+/// Writers are counted over periods of this length.
 const PERIOD: Duration = Duration::from_millis(50);
-/// Fewer clients than this do not keep the core busy for as long as a sync takes.
-const HALF_MIN: usize = 8;
-/// Fewer commands in a period, 10,000 a second, are not worth a core that looks out for more.
+/// A smaller group does not keep the command thread busy for the duration of a sync.
+const GROUP_CLIENTS_MIN: usize = 8;
+/// A lower rate than this, 10,000 commands a second, is not worth busy-polling.
 const COMMANDS_MIN: usize = 500;
-/// Clients that send fewer in a period, on average, do not write again as soon as they are answered.
-const COMMANDS_EACH_MIN: usize = 4;
+/// Clients that average fewer commands in a period pause between their writes.
+const COMMANDS_PER_CLIENT_MIN: usize = 4;
 
-/// See the module.
+/// Counts the distinct writers of the current period and of the open batch.
 #[derive(Debug, Default)]
 pub(super) struct DoubleBuffer {
     period: Option<Instant>,
-    period_count: usize,
+    period_clients_count: usize,
     commands_count: usize,
-    /// Half as many clients as there were in the period before, if they were busy.
-    half_count: Option<usize>,
+    /// Half the number of writers in the previous period, if they were busy.
+    group_size: Option<usize>,
     batch: u64,
-    batch_count: usize,
+    batch_clients_count: usize,
 }
 
 impl DoubleBuffer {
-    /// A client has added to `batch` with so many commands. Returns whether that holds half of them now.
+    /// Records that a client added commands to `batch`. Returns whether the batch now holds half of
+    /// the writers.
     pub(super) fn add(
         &mut self,
         client: &mut WriterMark,
@@ -42,32 +44,35 @@ impl DoubleBuffer {
             self.begin_period(now);
         }
         if self.batch != batch {
-            (self.batch, self.batch_count) = (batch, 0);
+            (self.batch, self.batch_clients_count) = (batch, 0);
         }
         self.commands_count += commands_count;
-        self.period_count += usize::from(client.period != self.period);
-        self.batch_count += usize::from(client.batch != batch);
+        self.period_clients_count += usize::from(client.period != self.period);
+        self.batch_clients_count += usize::from(client.batch != batch);
         (client.period, client.batch) = (self.period, batch);
         self.is_filled(batch)
     }
 
     fn begin_period(&mut self, now: Instant) {
-        let clients_count = std::mem::take(&mut self.period_count);
+        let clients_count = std::mem::take(&mut self.period_clients_count);
         let commands_count = std::mem::take(&mut self.commands_count);
-        let is_busy = commands_count >= COMMANDS_MIN.max(clients_count * COMMANDS_EACH_MIN);
-        let half_count = clients_count.div_ceil(2);
-        self.half_count = (is_busy && half_count >= HALF_MIN).then_some(half_count);
+        let is_busy = commands_count >= COMMANDS_MIN.max(clients_count * COMMANDS_PER_CLIENT_MIN);
+        let group_size = clients_count.div_ceil(2);
+        self.group_size = (is_busy && group_size >= GROUP_CLIENTS_MIN).then_some(group_size);
         self.period = Some(now);
     }
 
-    /// Whether `batch` holds one of two halves.
+    /// Whether `batch` holds half of the writers.
     pub(super) fn is_filled(&self, batch: u64) -> bool {
-        self.batch == batch && self.half_count.is_some_and(|half| self.batch_count >= half)
+        self.batch == batch
+            && self
+                .group_size
+                .is_some_and(|half| self.batch_clients_count >= half)
     }
 
-    /// Whether there are two halves that take turns.
+    /// Whether two groups of writers are alternating.
     pub(super) fn is_active(&self, now: Instant) -> bool {
-        self.half_count.is_some() && self.period.is_some_and(|began| now < began + PERIOD)
+        self.group_size.is_some() && self.period.is_some_and(|began| now < began + PERIOD)
     }
 }
 
@@ -75,32 +80,32 @@ impl DoubleBuffer {
 mod tests {
     use super::*;
 
-    /// With which of so many clients a batch is closed, once they have all been seen twice with so many commands.
-    fn closed_by(clients_count: usize, commands_count: usize) -> Option<usize> {
-        let (mut halves, began) = (DoubleBuffer::default(), Instant::now());
+    /// How many clients fill a batch, after a period in which each of them wrote twice.
+    fn sealed_by(clients_count: usize, commands_count: usize) -> Option<usize> {
+        let (mut buffer, began) = (DoubleBuffer::default(), Instant::now());
         let mut clients = vec![WriterMark::default(); clients_count];
         let mut round = |batch, now| {
             clients
                 .iter_mut()
-                .position(|client| halves.add(client, commands_count, batch, now))
+                .position(|client| buffer.add(client, commands_count, batch, now))
         };
         assert_eq!((round(1, began), round(2, began)), (None, None));
-        let closed_by = round(3, began + PERIOD).map(|position| position + 1);
-        assert_eq!(halves.is_active(began + PERIOD), closed_by.is_some());
-        assert!(!halves.is_filled(4), "the next batch is empty");
-        assert!(!halves.is_active(began + 2 * PERIOD), "they have stopped");
-        closed_by
+        let sealed_by = round(3, began + PERIOD).map(|position| position + 1);
+        assert_eq!(buffer.is_active(began + PERIOD), sealed_by.is_some());
+        assert!(!buffer.is_filled(4), "the next batch is empty");
+        assert!(!buffer.is_active(began + 2 * PERIOD), "they have stopped");
+        sealed_by
     }
 
     #[test]
-    fn a_batch_is_closed_with_half_of_the_clients_unless_they_are_few() {
-        let closed_by = [50, 51, 4].map(|clients_count| closed_by(clients_count, 64));
-        assert_eq!(closed_by, [Some(25), Some(26), None]);
+    fn a_batch_is_sealed_with_half_of_the_clients_unless_they_are_few() {
+        let sealed_by = [50, 51, 4].map(|clients_count| sealed_by(clients_count, 64));
+        assert_eq!(sealed_by, [Some(25), Some(26), None]);
     }
 
     #[test]
-    fn clients_that_write_now_and_then_have_no_halves() {
-        assert_eq!((closed_by(50, 4), closed_by(50, 5)), (None, Some(25)));
-        assert_eq!((closed_by(900, 1), closed_by(900, 2)), (None, Some(450)));
+    fn occasional_writers_are_not_split_into_groups() {
+        assert_eq!((sealed_by(50, 4), sealed_by(50, 5)), (None, Some(25)));
+        assert_eq!((sealed_by(900, 1), sealed_by(900, 2)), (None, Some(450)));
     }
 }

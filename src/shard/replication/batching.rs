@@ -1,4 +1,4 @@
-//! When the batch that is being filled is closed, and proposed to the log.
+//! Seals the open batch and proposes it to Raft, again if the proposal is rejected.
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchHeader, BatchId};
@@ -6,27 +6,27 @@ use holdfast_engine::batch::{BatchHeader, BatchId};
 use super::{InFlight, Phase, Replication};
 
 impl Replication {
-    /// Whether the batch is large enough to be closed before its turn ends.
+    /// Whether the open batch is large enough to be sealed before the event-loop iteration ends.
     pub fn batch_is_large(&self) -> bool {
         self.effects.bytes() >= self.limits.batch_bytes_target
     }
 
-    /// Keeps the batch that is being filled open, over the ends of turns.
+    /// Keeps the open batch from being sealed until [`Self::allow_seal`].
     pub(crate) const fn hold_open(&mut self) {
         self.is_held_open = true;
     }
 
-    /// Whether it is kept so.
+    /// Whether the open batch is being held open.
     pub(crate) const fn is_held_open(&self) -> bool {
         self.is_held_open
     }
 
-    /// Lets it be closed again.
+    /// Ends [`Self::hold_open`].
     pub(crate) const fn allow_seal(&mut self) {
         self.is_held_open = false;
     }
 
-    /// Whether there is something to propose, and it can be now.
+    /// Whether the open batch has effects and can be proposed now.
     pub(crate) fn may_seal(&self) -> bool {
         self.may_seal_within(self.in_flight_max())
     }
@@ -36,32 +36,39 @@ impl Replication {
             && !self.is_held_open
             && self.phase == Phase::Leading
             && !self.must_propose_again
-            && self.undecided_count() < in_flight_max
+            && self.unconfirmed_count() < in_flight_max
     }
 
-    /// Ends a turn: proposes what it filled, unless enough is in flight already. In that case the
-    /// batch goes on filling and leaves when one of those is committed.
+    /// Seals and proposes the open batch, unless too many batches are in flight. In that case the
+    /// batch keeps growing until one of them commits.
     pub fn seal(&mut self, keyspace: &mut Keyspace) {
         if self.may_seal() {
-            self.propose_effects(keyspace);
+            self.seal_and_propose(keyspace);
         }
     }
 
-    /// Proposes a batch that is worth a sync of its own before its turn ends. The one before may be durable by now, which the
-    /// core hears only between turns: so on a node that is alone, too, it does not wait for that.
+    /// Seals a batch that is worth its own sync before the event-loop iteration ends. The previous
+    /// batch may be durable already, but that is only reported between iterations, so the
+    /// single-node limit of one batch in flight does not apply.
     pub(crate) fn seal_early(&mut self, keyspace: &mut Keyspace) {
         if self.may_seal_within(self.limits.batches_in_flight_max) {
-            self.propose_effects(keyspace);
+            self.seal_and_propose(keyspace);
         }
     }
 
-    fn propose_effects(&mut self, keyspace: &mut Keyspace) {
+    fn seal_and_propose(&mut self, keyspace: &mut Keyspace) {
         let seq = keyspace.dirty.filling();
         let id = BatchId {
             epoch: self.epoch,
             seq,
         };
         assert!(id > self.tip, "batch {id:?} does not follow {:?}", self.tip);
+        // Otherwise replies that require this batch would be released before it commits.
+        let committed = self.committed_seq.max(self.local_commit_seq);
+        assert!(
+            seq > committed,
+            "batch {seq} is sealed after batch {committed} has committed"
+        );
         let body = self.effects.take();
         let bytes = body.len();
         let header = BatchHeader {
@@ -72,17 +79,17 @@ impl Replication {
             parts: 1,
         };
         let entries = header.entries(body);
-        self.queue.push_back(InFlight { id, bytes, entries });
-        self.queue_bytes += bytes;
+        self.in_flight.push_back(InFlight { id, bytes, entries });
+        self.in_flight_bytes += bytes;
         self.tip = id;
         keyspace.dirty.fill(seq + 1);
-        self.propose_from(self.queue.len() - 1);
+        self.propose_from(self.in_flight.len() - 1);
     }
 
-    /// How many batches may be on their way to the disk. Where the log decides before Raft has heard of them, the way is so short
-    /// that one is best: the next fills while it is synced. Among several nodes the next one leaves meanwhile.
+    /// The limit on batches in flight. A sole voter commits so quickly that one is best: the next
+    /// batch fills during the sync. In a cluster, batches are pipelined.
     fn in_flight_max(&self) -> usize {
-        if self.decided_seq > self.committed_seq {
+        if self.local_commit_seq > self.committed_seq {
             1
         } else {
             self.limits.batches_in_flight_max

@@ -1,4 +1,5 @@
-//! A leader whose lease is over stops serving, and goes on when a majority answers again.
+//! Fences a leader whose lease has expired, and resumes it when a quorum answers again. See "Leader
+//! lease" in `docs/internals/invariants.md`.
 
 use std::time::Duration;
 
@@ -9,19 +10,22 @@ use tracing::{info, warn};
 use super::{Change, Phase, Replication};
 use crate::shard::cluster::healthy_voters;
 
-/// A leader whose lease has been over for so long is fenced: with the 60 % of a lease that it may use, this is the whole one.
+/// How long after its lease has expired a leader is fenced. A leader uses only 60 % of the lease
+/// period, and this is the remainder.
 const FENCE_AFTER: Duration = Duration::from_millis(240);
 
 impl Replication {
-    /// Fences a leader whose lease is over, and lets it go on when it has one again. Called some times a second.
+    /// Fences a leader whose lease has expired, and resumes it when the lease is renewed. Called
+    /// several times a second.
     pub fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
         if self.lease.is_valid_in(self.term) {
-            self.lease_over_since = None;
+            self.lease_expired_since = None;
             return match self.phase {
-                // Only the leader of the term has a lease, and nothing foreign was committed: the state is whole.
-                Phase::Frozen => Some(self.thaw(keyspace)),
+                // Only the term's leader holds a lease, so no other leader's batch has committed
+                // and the keyspace is intact.
+                Phase::Frozen => Some(self.resume_serving(keyspace)),
                 Phase::Following => {
-                    self.hand_over();
+                    self.transfer_leadership();
                     None
                 }
                 Phase::Leading | Phase::Loading => None,
@@ -30,47 +34,48 @@ impl Replication {
         if self.phase != Phase::Leading {
             return None;
         }
-        let over_since = *self.lease_over_since.get_or_insert_with(Instant::now);
-        if over_since.elapsed() < FENCE_AFTER {
+        let expired_since = *self.lease_expired_since.get_or_insert_with(Instant::now);
+        if expired_since.elapsed() < FENCE_AFTER {
             return None;
         }
         warn!(
             term = self.term,
-            "no majority of the nodes answers, or takes entries: this node stops serving"
+            "no quorum answers or accepts entries: this node stops serving"
         );
         self.phase = Phase::Frozen;
         Some(Change::Frozen)
     }
 
-    /// The other voters that could lead, the furthest first.
+    /// The other voters that could lead, those with the longest log first.
     pub(crate) fn successors(&self) -> Vec<u64> {
         let status = self.raft.status();
-        let mut fit: Vec<_> = healthy_voters(&status).collect();
-        fit.sort_by_key(|peer| std::cmp::Reverse(peer.matched_index));
-        fit.iter().map(|peer| peer.id).collect()
+        let mut healthy: Vec<_> = healthy_voters(&status).collect();
+        healthy.sort_by_key(|peer| std::cmp::Reverse(peer.matched_index));
+        healthy.iter().map(|peer| peer.id).collect()
     }
 
-    /// This node leads, but has thrown away what it executed: another one must lead (RULES.md 2).
-    fn hand_over(&self) {
+    /// Transfers leadership. Raft still considers this node the leader, but it has rolled back
+    /// batches of this term and cannot continue their chain.
+    fn transfer_leadership(&self) {
         if let Some(&to) = self.successors().first() {
             self.raft
                 .change(holdfast_raft::Change::Transfer { to }, move |outcome| {
                     if let Err(error) = outcome {
-                        warn!(to, %error, "leadership was not handed over");
+                        warn!(to, %error, "leadership transfer failed");
                     }
                 });
         }
     }
 
-    fn thaw(&mut self, keyspace: &Keyspace) -> Change {
+    fn resume_serving(&mut self, keyspace: &Keyspace) -> Change {
         info!(
             term = self.term,
             batch = keyspace.dirty.filling(),
-            "a majority answers again: this node goes on"
+            "a quorum answers again: this node resumes serving"
         );
         self.phase = Phase::Leading;
-        if !self.queue.is_empty() {
-            self.let_propose_again();
+        if !self.in_flight.is_empty() {
+            self.schedule_retry();
         }
         self.propose_again();
         Change::Leading

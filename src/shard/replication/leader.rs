@@ -1,5 +1,5 @@
-//! Who leads, as far as this node knows: Raft goes on naming a leader that has been silent for long, and says nothing while
-//! terms pass without one.
+//! Tracks which node leads and whether it is reachable. Raft keeps naming a leader that has long
+//! been silent, and reports nothing while terms pass without a leader.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use tokio::time::Instant;
 
 use crate::client::forwarding::LEADER_WAIT_MAX;
 
-/// See the module.
+/// The leader that Raft last reported.
 #[derive(Debug)]
 pub(super) struct Leader {
-    /// Another node, and where it is.
+    /// The leader's id and addresses, if it is another node.
     other: Option<(u64, Node)>,
-    /// This node.
+    /// Whether this node is the leader.
     is_self: bool,
-    /// Since when that has been said.
+    /// When the reported leader last changed.
     since: Instant,
 }
 
 impl Leader {
-    /// Nobody yet.
+    /// No leader is known.
     pub(super) fn unknown() -> Self {
         Self {
             other: None,
@@ -29,12 +29,12 @@ impl Leader {
         }
     }
 
-    /// Raft names this one.
-    pub(super) fn named(&mut self, leader: Option<(u64, Node)>, own_id: u64) {
+    /// Records the leader that Raft reports.
+    pub(super) fn update(&mut self, leader: Option<(u64, Node)>, own_id: u64) {
         let is_self = leader.as_ref().is_some_and(|(id, _)| *id == own_id);
         let other = leader.filter(|(id, _)| *id != own_id);
         let id = |leader: &Option<(u64, Node)>| leader.as_ref().map(|(id, _)| *id);
-        // Terms may pass without a leader: that is one time without one.
+        // Consecutive terms without a leader count as one leaderless period.
         if id(&self.other) != id(&other) || self.is_self != is_self {
             self.since = Instant::now();
         }
@@ -42,33 +42,33 @@ impl Leader {
         self.other = other;
     }
 
-    /// This node leads no longer: who does is to be heard from now on.
-    pub(super) fn lost(&mut self) {
+    /// Starts the leaderless period when this node stops leading.
+    pub(super) fn on_step_down(&mut self) {
         self.since = Instant::now();
     }
 
-    /// Whether Raft names this node.
+    /// Whether Raft reports this node as the leader.
     pub(super) const fn is_self(&self) -> bool {
         self.is_self
     }
 
-    /// The other node that Raft names, however silent.
+    /// The leader if it is another node, however long it has been silent.
     pub(super) const fn other(&self) -> Option<&(u64, Node)> {
         self.other.as_ref()
     }
 
-    /// The same, if it was heard of late.
-    pub(super) fn present(&self, raft: &Raft) -> Option<&(u64, Node)> {
+    /// The leader if it is another node that was heard from recently.
+    pub(super) fn live(&self, raft: &Raft) -> Option<&(u64, Node)> {
         let leader = self.other.as_ref()?;
         (self.absent_for(raft) < LEADER_WAIT_MAX).then_some(leader)
     }
 
-    /// For how long no other leader has been known, or heard.
+    /// How long no other leader has been known or heard from.
     pub(super) fn absent_for(&self, raft: &Raft) -> Duration {
-        let said_for = self.since.elapsed();
+        let reported_for = self.since.elapsed();
         match &self.other {
-            Some(_) => said_for.min(raft.leader_silence()),
-            None => said_for,
+            Some(_) => reported_for.min(raft.leader_silence()),
+            None => reported_for,
         }
     }
 }
@@ -78,18 +78,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_without_a_leader_are_one_time_without_one() {
+    fn consecutive_terms_without_a_leader_are_one_leaderless_period() {
         let mut leader = Leader::unknown();
-        leader.named(Some((2, Node::default())), 1);
+        leader.update(Some((2, Node::default())), 1);
         let named = leader.since;
-        leader.named(Some((2, Node::default())), 1);
+        leader.update(Some((2, Node::default())), 1);
         assert_eq!(leader.since, named, "the same leader in a later term");
-        leader.named(None, 1);
+        leader.update(None, 1);
         let lost = leader.since;
         assert!(lost >= named && leader.other().is_none());
-        leader.named(None, 1);
+        leader.update(None, 1);
         assert_eq!(leader.since, lost, "none in a later term");
-        leader.named(Some((1, Node::default())), 1);
+        leader.update(Some((1, Node::default())), 1);
         assert!(leader.is_self() && leader.other().is_none());
     }
 }

@@ -1,4 +1,5 @@
-//! Rebuilding the keyspace from what is committed, when others' batches took the place of ours (RULES.md 2).
+//! Rebuilds the keyspace from a snapshot and the committed log when this node's uncommitted batches
+//! were superseded. See "Batch chain" in `docs/internals/invariants.md`.
 
 use std::sync::Arc;
 
@@ -8,16 +9,16 @@ use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_raft::EntryKind;
 use tracing::{error, warn};
 
-use super::{Change, Committed, Phase, Replication, ReplicationError};
+use super::{Change, Phase, Replication, ReplicationError, ValidBatch};
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, LoadProgress};
 
 impl Replication {
-    /// Puts the newest snapshot that can be read into the keyspace. Returns the entry behind it: the
-    /// first of all, if there is none.
-    fn install_snapshot(&mut self, keyspace: &mut Keyspace, through: u64) -> u64 {
+    /// Loads the newest readable snapshot that ends at or before `through`. Returns the index of
+    /// the first entry to replay, which is 0 without a snapshot.
+    fn load_newest_snapshot(&mut self, keyspace: &mut Keyspace, through: u64) -> u64 {
         let generations = files::list(&self.dir).unwrap_or_else(|error| {
-            error!(%error, "the snapshots cannot be listed");
+            error!(%error, "cannot list the snapshots");
             Vec::new()
         });
         for generation in generations {
@@ -34,10 +35,10 @@ impl Replication {
                 &progress,
                 empty,
             ) {
-                Ok((replacement, place)) => {
+                Ok((replacement, snapshot)) => {
                     keyspace.install(replacement);
-                    self.lineage = Lineage::from(place.batch);
-                    return place.position.index + 1;
+                    self.lineage = Lineage::from(snapshot.batch);
+                    return snapshot.position.index + 1;
                 }
                 Err(error) => {
                     error!(path = %generation.path.display(), %error, "ALARM: a snapshot is damaged");
@@ -47,16 +48,17 @@ impl Replication {
         0
     }
 
-    /// All that was executed and is not decided is void, or will be found in the log.
+    /// Drops the open batch and the batches in flight. Any of them that did commit is replayed from
+    /// the log like another leader's.
     pub(super) fn forget_uncommitted(&mut self) {
-        self.queue.clear();
-        self.queue_bytes = 0;
+        self.in_flight.clear();
+        self.in_flight_bytes = 0;
         self.effects.take();
         self.must_propose_again = false;
     }
 
-    /// Others' batches took the place of ours: forget all that is not in the log, and rebuild the
-    /// keyspace from the newest snapshot and the log up to `through`.
+    /// Drops all uncommitted batches, and rebuilds the keyspace from the newest snapshot and the
+    /// log through entry `through`, which must be the last entry that was checked.
     pub(crate) fn roll_back(
         &mut self,
         keyspace: &mut Keyspace,
@@ -64,14 +66,14 @@ impl Replication {
         through: u64,
     ) -> Result<Option<Change>, ReplicationError> {
         warn!(
-            batches = self.queue.len(),
-            "rolling back by replay: other batches took the place of ours"
+            batches = self.in_flight.len(),
+            "rolling back by replay: this node's uncommitted batches were superseded"
         );
         self.forget_uncommitted();
         self.phase = Phase::Following;
         keyspace.reset();
-        self.lineage = Lineage::default();
-        let mut next = self.install_snapshot(keyspace, through);
+        let last_valid = std::mem::take(&mut self.lineage).last();
+        let mut next = self.load_newest_snapshot(keyspace, through);
         while next <= through {
             let entries = self.raft.read(next..through + 1)?;
             for entry in entries {
@@ -79,11 +81,11 @@ impl Replication {
                 let EntryKind::Normal(payload) = entry.kind else {
                     continue;
                 };
-                let verdict = self.judge(entry.index, entry.term, &payload)?;
+                let verdict = self.check_chain(entry.index, entry.term, &payload)?;
                 if let Verdict::Valid { id, time_ms, body } = verdict {
                     let (term, index) = (entry.term, entry.index);
-                    self.execute(
-                        &Committed {
+                    self.replay_batch(
+                        &ValidBatch {
                             id,
                             time_ms,
                             body,
@@ -96,7 +98,13 @@ impl Replication {
                 }
             }
         }
-        self.tip = self.lineage.last();
+        // After a gap in the replay, every later batch would be skipped as stale.
+        assert_eq!(
+            self.lineage.last(),
+            last_valid,
+            "the rollback through entry {through} must end at the last committed batch"
+        );
+        self.tip = last_valid;
         Ok(Some(Change::RolledBack))
     }
 }

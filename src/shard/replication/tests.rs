@@ -1,4 +1,4 @@
-//! What counts as decided before the log delivers it.
+//! When a sole voter's batch counts as committed before Raft delivers it.
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::values::encodings::Encodings;
@@ -6,9 +6,9 @@ use holdfast_raft::{Events, Options};
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A node that leads alone. What its log says after that is learned when a test wishes it.
+/// A sole voter. Its events are applied only when a test asks for them.
 struct Node {
     _dir: tempfile::TempDir,
     events: Events,
@@ -38,104 +38,107 @@ impl Node {
             keyspace: Keyspace::new(1, Encodings::default(), 1),
             table: CommandTable::default(),
         };
-        node.learn_until(|replication| replication.phase() == Phase::Leading);
+        node.apply_until(|replication| replication.phase() == Phase::Leading);
         node
     }
 
-    fn learn_until(&mut self, is_so: impl Fn(&Replication) -> bool) {
+    fn apply_until(&mut self, condition: impl Fn(&Replication) -> bool) {
         let began = Instant::now();
-        while !is_so(&self.replication) {
-            assert!(began.elapsed() < PATIENCE, "nothing comes any more");
+        while !condition(&self.replication) {
+            assert!(began.elapsed() < TIMEOUT, "timed out waiting for an event");
             let mut drained = Vec::new();
             self.events.drain(&mut drained);
             for event in drained {
-                self.learn(event);
+                self.apply(event);
             }
             std::thread::yield_now();
         }
     }
 
-    fn learn(&mut self, event: Event) -> Option<Change> {
+    fn apply(&mut self, event: Event) -> Option<Change> {
         self.replication
             .apply_event(event, &mut self.keyspace, &self.table)
-            .expect("the node is well")
+            .expect("replication has not failed")
     }
 
-    /// Proposes a batch; its name, and what the log says once it is durable.
+    /// Proposes a batch. Returns its sequence number and the event that reports its sync.
     fn propose(&mut self) -> (u64, Event) {
         let set: [&[u8]; 3] = [b"SET", b"key", b"value"];
         self.replication.effects.push(DatabaseIndex(0), &set);
         self.replication.seal(&mut self.keyspace);
-        let batch = self.replication.queue.back().expect("it is in flight");
+        let batch = self.replication.in_flight.back().expect("it is in flight");
         let payload = batch.entries.last().expect("it has a part").clone();
         (batch.id.seq, Event::Decided { payload })
     }
 }
 
 #[test]
-fn what_is_durable_here_is_decided_before_it_is_delivered() {
+fn a_synced_batch_commits_before_it_is_delivered() {
     let mut node = Node::start();
     let (first, _) = node.propose();
-    let (second, decided) = node.propose();
+    let (second, synced) = node.propose();
     assert!(node.replication.committed() < first);
-    assert_eq!(node.learn(decided), Some(Change::Committed));
+    assert_eq!(node.apply(synced), Some(Change::Committed));
     assert_eq!(node.replication.committed(), second);
     assert!(
         !node.replication.is_applied_through(first),
-        "a snapshot's place is where the log has been delivered to"
+        "a snapshot's position needs the delivered entry"
     );
-    // The two of them no longer count as being in flight.
+    // The two committed batches no longer count against the limit.
     let (last, _) = node.propose();
-    assert_eq!(node.replication.queue.len(), 3);
+    assert_eq!(node.replication.in_flight.len(), 3);
     node.propose();
-    let in_flight_count = node.replication.queue.len();
-    assert_eq!(in_flight_count, 3, "one at a time, where the log decides");
-    node.learn_until(|replication| replication.is_applied_through(last));
+    let in_flight_count = node.replication.in_flight.len();
+    assert_eq!(in_flight_count, 3, "a sole voter syncs one batch at a time");
+    node.apply_until(|replication| replication.is_applied_through(last));
     assert_eq!(node.replication.committed(), last);
 }
 
 #[test]
-fn readers_on_other_nodes_wait_for_what_is_decided_and_not_delivered() {
+fn the_read_index_covers_locally_committed_batches() {
     let mut node = Node::start();
     let before = node.replication.acknowledged_end();
-    let (batch, decided) = node.propose();
+    let (batch, synced) = node.propose();
     let began = Instant::now();
     while node.replication.raft.log_end() <= before {
-        assert!(began.elapsed() < PATIENCE, "it never gets into the log");
+        assert!(
+            began.elapsed() < TIMEOUT,
+            "timed out waiting for the append"
+        );
         std::thread::yield_now();
     }
     assert_eq!(node.replication.acknowledged_end(), before);
-    node.learn(decided);
+    node.apply(synced);
     assert_eq!(node.replication.acknowledged_end(), before + 1);
-    node.learn_until(|replication| replication.is_applied_through(batch));
+    node.apply_until(|replication| replication.is_applied_through(batch));
     assert_eq!(node.replication.acknowledged_end(), before + 1);
 }
 
 #[test]
-fn word_of_a_batch_behind_one_that_was_rejected_does_not_count() {
+fn a_sync_after_a_rejected_batch_commits_nothing() {
     let mut node = Node::start();
     let (rejected, _) = node.propose();
-    let (void, decided) = node.propose();
+    let (stale, synced) = node.propose();
     let reason = Rejection::Fenced;
     let token = rejected;
-    node.learn(Event::Rejected { token, reason });
-    assert_eq!(node.learn(decided.clone()), None);
+    node.apply(Event::Rejected { token, reason });
+    assert_eq!(node.apply(synced.clone()), None);
     assert!(node.replication.committed() < rejected);
-    // The same name once more: the first one's word may still be on its way.
+    // After the retry, the event may still refer to the first attempt with the same id.
     node.replication.propose_again();
-    assert_eq!(node.learn(decided), None);
-    node.learn_until(|replication| replication.committed() == void);
-    let (next, decided) = node.propose();
-    node.learn(decided);
+    assert_eq!(node.apply(synced), None);
+    node.apply_until(|replication| replication.committed() == stale);
+    let (next, synced) = node.propose();
+    node.apply(synced);
     assert_eq!(node.replication.committed(), next);
 }
 
 #[test]
-fn nothing_is_decided_for_a_node_that_stopped_leading() {
+fn a_sync_after_stepping_down_commits_nothing() {
     let mut node = Node::start();
-    let (batch, decided) = node.propose();
+    let (batch, synced) = node.propose();
     let term = node.replication.term();
-    node.learn(Event::LeaderStopped { term });
-    assert_eq!(node.learn(decided), None);
+    node.apply(Event::LeaderStopped { term });
+    assert_eq!(node.apply(synced), None);
     assert!(node.replication.committed() < batch);
 }

@@ -114,7 +114,7 @@ pub(crate) fn start(
             Compression::None
         },
         encodings: shard.keyspace.encodings,
-        beside: AuxFields::of(&shard.keyspace),
+        aux: AuxFields::of(&shard.keyspace),
         sizes,
         progress: Arc::clone(&progress),
         written,

@@ -1,4 +1,4 @@
-//! A node that must forget what it executed rebuilds its data from a snapshot and the log behind it.
+//! Tests of rollback from a snapshot and the log after it, and of the snapshot writer's checks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use holdfast_resp::{Protocol, Reply};
 use crate::shard::replication::{Phase, Replication};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::aux_fields::AuxFields;
-use crate::storage::snapshot::position::Sum;
+use crate::storage::snapshot::position::Summary;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress, Published};
 use crate::storage::snapshot::{files, reader};
 
@@ -28,7 +28,7 @@ const OWNER: Owner = Owner {
     cluster_id: None,
     former_cluster_id: None,
 };
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node without sockets.
 struct Node {
@@ -63,7 +63,7 @@ impl Node {
                 .build()
                 .expect("a runtime"),
         };
-        node.until(|replication| replication.phase() == Phase::Leading);
+        node.apply_until(|replication| replication.phase() == Phase::Leading);
         node
     }
 
@@ -71,33 +71,36 @@ impl Node {
         self.dir.path()
     }
 
-    /// Learns until something is so.
-    fn until(&mut self, is_so: impl Fn(&Replication) -> bool) {
+    /// Applies Raft's events until the condition holds.
+    fn apply_until(&mut self, condition: impl Fn(&Replication) -> bool) {
         let started = Instant::now();
         let mut batch = Vec::new();
-        while !is_so(&self.replication) {
-            assert!(started.elapsed() < PATIENCE, "nothing comes any more");
+        while !condition(&self.replication) {
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "timed out waiting for an event"
+            );
             self.runtime.block_on(self.events.ready());
             self.events.drain(&mut batch);
             for event in batch.drain(..) {
                 self.replication
                     .apply_event(event, &mut self.keyspace, &self.table)
-                    .expect("an event of a node that is well");
+                    .expect("replication has not failed");
             }
             self.replication.seal(&mut self.keyspace);
         }
     }
 
     fn execute(&mut self, line: &str) {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let (handler, skip) = self.table.find(&words).expect("a command");
+        let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let (handler, skip) = self.table.find(&arguments).expect("a command");
         let mut engine = Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.replication.effects,
         };
         let outcome = engine.execute(
             handler,
-            &words,
+            &arguments,
             skip,
             DatabaseIndex(0),
             Caller::default(),
@@ -113,12 +116,12 @@ impl Node {
             self.execute(&format!("RPUSH list:{} {number}", number % 3));
             self.replication.seal(&mut self.keyspace);
         }
-        self.until(|replication| replication.uncommitted_bytes() == 0);
+        self.apply_until(|replication| replication.uncommitted_bytes() == 0);
         digest::of_keyspace(&self.keyspace)
     }
 
     fn snapshot(&mut self) -> Published {
-        let place = self
+        let position = self
             .replication
             .log_position(self.keyspace.encodings.seed.0);
         let job = Job {
@@ -126,14 +129,14 @@ impl Node {
             dump_file: String::new(),
             compression: Compression::Lzf,
             encodings: self.keyspace.encodings,
-            beside: AuxFields::of(&self.keyspace),
+            aux: AuxFields::of(&self.keyspace),
             sizes: self.keyspace.begin_capture(),
             progress: Arc::new(Progress::default()),
             written: std::sync::mpsc::sync_channel(1).0,
         };
         let (messages, receiver) = std::sync::mpsc::channel();
-        let send = |message| messages.send(message).expect("somebody receives");
-        send(Message::Begin(place.expect("a committed entry")));
+        let send = |message| messages.send(message).expect("the receiver is alive");
+        send(Message::Begin(position.expect("a committed entry")));
         while self.keyspace.walk_capture(7) == Walk::Underway {
             send(Message::Keys(
                 self.keyspace.take_captured(CapturedKeys::default()),
@@ -142,13 +145,16 @@ impl Node {
         send(Message::Keys(
             self.keyspace.take_captured(CapturedKeys::default()),
         ));
-        let end = self.keyspace.end_capture().expect("it was begun");
+        let end = self
+            .keyspace
+            .end_capture()
+            .expect("a capture is in progress");
         let keys_count = end.keys_count as u64;
         send(Message::End { keys_count });
         writer::run(&job, &receiver).expect("a good disk")
     }
 
-    /// Executes what is never committed, and is told to forget it.
+    /// Executes writes that never commit, and rolls them back.
     fn roll_back(&mut self) -> Digest {
         self.execute("SET key:1 never-committed");
         self.execute("FLUSHALL");
@@ -175,7 +181,7 @@ fn without_a_snapshot_the_log_alone_is_replayed() {
 }
 
 #[test]
-fn a_purged_log_is_replayed_behind_its_snapshot() {
+fn a_purged_log_is_replayed_from_its_snapshot() {
     let mut node = Node::start();
     node.commit(0..100);
     let published = node.snapshot();
@@ -184,14 +190,17 @@ fn a_purged_log_is_replayed_behind_its_snapshot() {
     node.replication.raft().snapshot_taken(index, Some(index));
     let started = Instant::now();
     while node.replication.raft().status().purged_index != Some(index) {
-        assert!(started.elapsed() < PATIENCE, "the purge does not come");
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "timed out waiting for the purge"
+        );
         std::thread::yield_now();
     }
     assert_eq!(node.roll_back(), committed);
 }
 
 #[test]
-fn a_damaged_snapshot_is_passed_over_while_the_log_reaches_further_back() {
+fn a_damaged_snapshot_is_skipped_while_the_log_reaches_further_back() {
     let mut node = Node::start();
     node.commit(0..60);
     let older = node.snapshot();
@@ -217,38 +226,38 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     library.expect("a library");
     node.keyspace.users.set(b"alice", b"on ~a (~b +get)");
     node.keyspace.users.note_seeded(b"0123");
-    let beside = AuxFields::of(&node.keyspace);
+    let aux = AuxFields::of(&node.keyspace);
     let seed = node.keyspace.encodings.seed.0;
-    let place = node.replication.log_position(seed).expect("an entry");
+    let position = node.replication.log_position(seed).expect("an entry");
     let published = node.snapshot();
-    let sum = Sum {
+    let summary = Summary {
         keys_count: published.keys_count,
         digest,
     };
     let path = published.generation.path;
     let encodings = node.keyspace.encodings;
-    reader::verify(&path, &encodings, &place, &sum, &beside).expect("it was just written");
+    reader::verify(&path, &encodings, &position, &summary, &aux).expect("it was just written");
     let bytes = std::fs::read(&path).expect("a file");
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1 << (at % 8);
         std::fs::write(&path, changed).expect("a file");
-        let found = reader::verify(&path, &encodings, &place, &sum, &beside);
+        let found = reader::verify(&path, &encodings, &position, &summary, &aux);
         assert!(found.is_err(), "byte {at} was changed");
     }
 }
 
 #[test]
-fn a_writer_that_is_left_alone_leaves_nothing_behind() {
+fn an_aborted_writer_leaves_no_files() {
     let mut node = Node::start();
     node.commit(0..10);
-    let place = node.replication.log_position(0);
+    let position = node.replication.log_position(0);
     let job = Job {
         dir: node.dir().to_owned(),
         dump_file: "dump.rdb".to_owned(),
         compression: Compression::None,
         encodings: node.keyspace.encodings,
-        beside: AuxFields::of(&node.keyspace),
+        aux: AuxFields::of(&node.keyspace),
         sizes: node.keyspace.begin_capture(),
         progress: Arc::new(Progress::default()),
         written: std::sync::mpsc::sync_channel(1).0,
@@ -256,22 +265,22 @@ fn a_writer_that_is_left_alone_leaves_nothing_behind() {
     for begins in [false, true] {
         let (messages, receiver) = std::sync::mpsc::channel();
         if begins {
-            let place = place.clone().expect("a committed entry");
-            messages.send(Message::Begin(place)).expect("received");
+            let position = position.clone().expect("a committed entry");
+            messages.send(Message::Begin(position)).expect("received");
             let keys = node.keyspace.take_captured(CapturedKeys::default());
             messages.send(Message::Keys(keys)).expect("received");
         }
         drop(messages);
-        writer::run(&job, &receiver).expect_err("it was given up");
+        writer::run(&job, &receiver).expect_err("the snapshot was aborted");
         let left: Vec<_> = files::list(node.dir()).expect("a directory");
         assert_eq!(left, []);
         assert!(!files::temporary(node.dir()).exists());
         assert!(!node.dir().join("dump.rdb").exists());
     }
-    // More keys were announced than came.
+    // The end message announces more keys than were sent.
     let (messages, receiver) = std::sync::mpsc::channel();
-    let place = place.expect("a committed entry");
-    messages.send(Message::Begin(place)).expect("received");
+    let position = position.expect("a committed entry");
+    messages.send(Message::Begin(position)).expect("received");
     let end = Message::End { keys_count: 1 };
     messages.send(end).expect("received");
     let error = writer::run(&job, &receiver).expect_err("a key is missing");

@@ -1,5 +1,6 @@
-//! A snapshot in a simulation: walked some keys a turn, and written where it is, so that no thread has a say in what comes
-//! first. The walk, the place, the file and its verification are those of a server.
+//! Snapshots in the simulation. They capture a few keys per event-loop iteration and are written on
+//! the calling thread, so that runs are deterministic. The capture, the file and its verification
+//! are the server's own code.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,50 +17,50 @@ use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress};
 
-/// How many snapshots the log reaches behind.
+/// How many snapshots are kept. The log is retained from the oldest one on.
 const GENERATIONS_KEPT: usize = 2;
-/// Keys of one turn.
-const KEYS_PER_TURN: usize = 3;
+/// The keys captured in one event-loop iteration.
+const KEYS_PER_STEP: usize = 3;
 
 /// A snapshot in progress.
 #[derive(Debug)]
 pub(crate) struct Saving {
-    /// The last batch that it contains.
-    pub(crate) need: u64,
-    /// The term under which it began.
+    /// The last batch that the snapshot contains.
+    pub(crate) required_seq: u64,
+    /// The term in which the snapshot started.
     pub(crate) term: u64,
-    /// Where it stands in the log, once its last batch is committed.
-    pub(crate) place: Option<LogPosition>,
+    /// The snapshot's log position, known once its last batch has committed.
+    pub(crate) position: Option<LogPosition>,
     dir: PathBuf,
-    beside: AuxFields,
+    aux: AuxFields,
     sizes: Vec<(usize, usize)>,
-    pieces: Vec<CapturedKeys>,
-    /// How many keys it has, once all were walked over.
+    chunks: Vec<CapturedKeys>,
+    /// The number of keys, known once the capture is complete.
     keys_count: Option<u64>,
 }
 
 impl Saving {
-    /// Begins one of what the keyspace holds now.
-    pub(crate) fn begin(dir: &Path, keyspace: &mut Keyspace, need: u64, term: u64) -> Self {
+    /// Starts a snapshot of the current keyspace.
+    pub(crate) fn begin(dir: &Path, keyspace: &mut Keyspace, required_seq: u64, term: u64) -> Self {
         Self {
-            need,
+            required_seq,
             term,
-            place: None,
+            position: None,
             dir: dir.to_owned(),
-            beside: AuxFields::of(keyspace),
+            aux: AuxFields::of(keyspace),
             sizes: keyspace.begin_capture(),
-            pieces: Vec::new(),
+            chunks: Vec::new(),
             keys_count: None,
         }
     }
 
-    /// Walks a step further.
+    /// Captures the next few keys.
     pub(crate) fn step(&mut self, keyspace: &mut Keyspace) {
         if self.keys_count.is_some() {
             return;
         }
-        let walked = keyspace.walk_capture(KEYS_PER_TURN);
-        self.pieces
+        let walked = keyspace.walk_capture(KEYS_PER_STEP);
+        self.chunks
             .push(keyspace.take_captured(CapturedKeys::default()));
         if walked == Walk::Done {
             let end = keyspace.end_capture();
@@ -67,17 +68,17 @@ impl Saving {
         }
     }
 
-    /// Whether it can be written.
+    /// Whether the snapshot can be written.
     pub(crate) const fn is_complete(&self) -> bool {
-        self.keys_count.is_some() && self.place.is_some()
+        self.keys_count.is_some() && self.position.is_some()
     }
 
-    /// Writes, verifies and publishes it, as the thread of a server does.
+    /// Writes, verifies and publishes the snapshot, as the server's writer thread does.
     ///
     /// # Errors
-    /// It came to nothing.
+    /// The snapshot is incomplete, or cannot be written or verified.
     pub(crate) fn write(self, keyspace: &Keyspace) -> Result<Generation, String> {
-        let (Some(place), Some(keys_count)) = (self.place, self.keys_count) else {
+        let (Some(position), Some(keys_count)) = (self.position, self.keys_count) else {
             return Err("the snapshot is not complete".to_owned());
         };
         let job = Job {
@@ -85,14 +86,14 @@ impl Saving {
             dump_file: String::new(),
             compression: Compression::None,
             encodings: keyspace.encodings,
-            beside: self.beside,
+            aux: self.aux,
             sizes: self.sizes,
             progress: Arc::new(Progress::default()),
             written: sync_channel(1).0,
         };
         let (messages, receiver) = channel();
-        let all = std::iter::once(Message::Begin(place))
-            .chain(self.pieces.into_iter().map(Message::Keys))
+        let all = std::iter::once(Message::Begin(position))
+            .chain(self.chunks.into_iter().map(Message::Keys))
             .chain([Message::End { keys_count }]);
         for message in all {
             messages.send(message).map_err(|error| error.to_string())?;
@@ -104,11 +105,11 @@ impl Saving {
     }
 }
 
-/// Notes a snapshot that counts; returns the last entry that the log may forget.
+/// Records a published snapshot. Returns the last entry that may be purged from the log.
 ///
 /// # Errors
-/// Older ones cannot be removed.
-pub(crate) fn note_published(
+/// Older snapshots cannot be removed.
+pub(crate) fn record_published(
     snapshots: &mut Snapshots,
     dir: &Path,
     generation: Generation,

@@ -1,7 +1,7 @@
-//! Writes a snapshot once more, in the form of another server, on a thread of its own.
+//! Converts a snapshot to another server's format. Runs on its own thread.
 //!
-//! What always holds: one value at a time is in memory; the output is written under another name, synced,
-//! and read back, and what is there must be what was meant, by number and digest.
+//! Only one value is in memory at a time. The output is written under a temporary name, synced, and
+//! verified by key count and digest before it is renamed.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,12 +22,12 @@ use super::losses::{Losses, file_version, keeps};
 use super::{ExportError, Exported};
 use crate::storage::snapshot::{InstallError, reader, write_head};
 
-/// The names that Redis gives by default.
+/// Redis's default file names.
 const BASE: &str = "appendonly.aof.1.base.rdb";
 const INCREMENTAL: &str = "appendonly.aof.1.incr.aof";
 const MANIFEST: &str = "appendonly.aof.manifest";
 
-/// What is to be written.
+/// The input and output of one export.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) snapshot: File,
@@ -37,21 +37,21 @@ pub(crate) struct Job {
     pub(crate) output: Output,
 }
 
-/// Where to.
+/// The form and path of the output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
-    /// One file.
+    /// A single RDB file.
     Rdb(PathBuf),
-    /// A directory with an image as its base, an empty file of commands, and a manifest.
+    /// An append-only directory: a base RDB file, an empty incremental file and a manifest.
     AppendOnly(PathBuf),
 }
 
 impl Output {
-    /// What the name asks for.
+    /// An RDB file if the path ends in `.rdb`, else a directory.
     pub(crate) fn at(path: &Path) -> Self {
         let path = path.to_owned();
         match path.extension() {
-            Some(ending) if ending.eq_ignore_ascii_case("rdb") => Self::Rdb(path),
+            Some(extension) if extension.eq_ignore_ascii_case("rdb") => Self::Rdb(path),
             _ => Self::AppendOnly(path),
         }
     }
@@ -62,18 +62,18 @@ impl Output {
         }
     }
 
-    /// The name before it is whole.
-    fn unfinished(&self) -> PathBuf {
+    /// The path of the output while it is being written.
+    fn temporary(&self) -> PathBuf {
         let mut name = self.path().as_os_str().to_owned();
         name.push(".tmp");
         name.into()
     }
 
-    /// The image, before the output has its name.
+    /// The path of the RDB file while the output is being written.
     fn image(&self) -> PathBuf {
         match self {
-            Self::Rdb(_) => self.unfinished(),
-            Self::AppendOnly(_) => self.unfinished().join(BASE),
+            Self::Rdb(_) => self.temporary(),
+            Self::AppendOnly(_) => self.temporary().join(BASE),
         }
     }
 }
@@ -87,20 +87,20 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Export
     }
 }
 
-/// Runs a job to its end.
+/// Runs an export.
 ///
 /// # Errors
-/// See [`ExportError`]; what was written is removed then.
+/// See [`ExportError`]. The temporary output is removed.
 pub(crate) fn run(job: Job) -> Result<Exported, ExportError> {
     let output = job.output.clone();
     // The cleanup below must remove only what this job creates.
-    super::refuse_existing(&output.unfinished())?;
+    super::refuse_existing(&output.temporary())?;
     let result = write_all(job);
     if result.is_err() {
-        // Best effort: the error that is told is the one that matters.
+        // Best effort: the original error is the one to report.
         drop(match &output {
-            Output::Rdb(_) => fs::remove_file(output.unfinished()),
-            Output::AppendOnly(_) => fs::remove_dir_all(output.unfinished()),
+            Output::Rdb(_) => fs::remove_file(output.temporary()),
+            Output::AppendOnly(_) => fs::remove_dir_all(output.temporary()),
         });
     }
     result
@@ -108,9 +108,9 @@ pub(crate) fn run(job: Job) -> Result<Exported, ExportError> {
 
 fn write_all(job: Job) -> Result<Exported, ExportError> {
     let (output, target) = (job.output.clone(), job.target);
-    let (unfinished, image) = (output.unfinished(), output.image());
+    let (temporary, image) = (output.temporary(), output.image());
     if let Output::AppendOnly(_) = output {
-        fs::create_dir(&unfinished).map_err(failed("create", &unfinished))?;
+        fs::create_dir(&temporary).map_err(failed("create", &temporary))?;
     }
     let encodings = job.encodings;
     let written = write_image(job, &image)?;
@@ -119,14 +119,14 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         source,
     })?;
     if let Output::AppendOnly(_) = output {
-        write_manifest(&unfinished).map_err(failed("write", &unfinished))?;
+        write_manifest(&temporary).map_err(failed("write", &temporary))?;
     }
     let path = output.path();
-    // Looked at once more: this may have taken minutes.
+    // Check again, because the export may have taken minutes.
     super::refuse_existing(path)?;
-    fs::rename(&unfinished, path).map_err(failed("rename", &unfinished))?;
+    fs::rename(&temporary, path).map_err(failed("rename", &temporary))?;
     sync_folder_of(path).map_err(failed("sync the directory of", path))?;
-    tracing::debug!(?target, "an export has its name");
+    tracing::debug!(?target, "export finished");
     Ok(Exported {
         path: path.to_owned(),
         index: written.index,
@@ -159,7 +159,7 @@ fn write_manifest(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// What an image holds.
+/// A summary of the RDB file's contents.
 #[derive(Debug, Default)]
 struct Written {
     index: u64,
@@ -176,7 +176,7 @@ fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
     let mut writer = RdbWriter::for_version(file, Compression::Lzf, version).map_err(write())?;
     let is_base = matches!(job.output, Output::AppendOnly(_));
     write_head(&mut writer, is_base).map_err(write())?;
-    let mut image = Image {
+    let mut image = Converter {
         writer,
         target: job.target,
         database: None,
@@ -190,9 +190,9 @@ fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
         |database, record, value, _| {
             let result = image.key(database, record, value);
             result.map_err(|error| {
-                let told = io::Error::from(error.kind());
+                let copy = io::Error::from(error.kind());
                 image.error = Some(error);
-                InstallError::Io(told)
+                InstallError::Io(copy)
             })
         },
     );
@@ -200,28 +200,28 @@ fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
         return Err(write()(error));
     }
     let read = read?;
-    let Image {
+    let Converter {
         mut writer,
         mut written,
         ..
     } = image;
-    for library in read.beside.scripts.libraries() {
+    for library in read.aux.scripts.libraries() {
         writer.function(&library.code).map_err(write())?;
     }
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-    let scripts = count(read.beside.scripts.scripts().count());
-    written.losses.add_beside("loaded scripts", scripts);
-    let users = count(read.beside.users.iter().count());
-    written.losses.add_beside("ACL users", users);
-    written.index = read.place.position.index;
+    let scripts = count(read.aux.scripts.scripts().count());
+    written.losses.add_items("loaded scripts", scripts);
+    let users = count(read.aux.users.iter().count());
+    written.losses.add_items("ACL users", users);
+    written.index = read.position.position.index;
     let file = writer.finish().map_err(write())?;
     file.sync_all().map_err(failed("sync", path))?;
-    written.bytes = file.metadata().map_err(failed("measure", path))?.len();
+    written.bytes = file.metadata().map_err(failed("stat", path))?.len();
     Ok(written)
 }
 
-/// An image that is being written.
-struct Image {
+/// Writes keys in the target's format.
+struct Converter {
     writer: RdbWriter<File>,
     target: ExportTarget,
     database: Option<u64>,
@@ -229,7 +229,7 @@ struct Image {
     error: Option<io::Error>,
 }
 
-impl Image {
+impl Converter {
     fn key(&mut self, database: u64, record: &KeyRecord, mut value: Value) -> io::Result<()> {
         let beyond = saved::beyond_stock(value.as_ref());
         if let Some(beyond) = beyond.filter(|beyond| !keeps(self.target, *beyond)) {
@@ -267,8 +267,8 @@ impl Written {
     }
 }
 
-/// Reads the image back.
-fn verify(path: &Path, encodings: &Encodings, meant: &Written) -> Result<(), InstallError> {
+/// Reads the file back and compares it with what was written.
+fn verify(path: &Path, encodings: &Encodings, expected: &Written) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     let mut reader = RdbReader::new(file, Some(size))?;
@@ -290,15 +290,15 @@ fn verify(path: &Path, encodings: &Encodings, meant: &Written) -> Result<(), Ins
     if reader.checksum() != Some(Checksum::Verified) {
         return Err(InstallError::NoChecksum);
     }
-    if found.keys_count != meant.keys_count {
+    if found.keys_count != expected.keys_count {
         return Err(InstallError::Count {
-            expected: meant.keys_count,
+            expected: expected.keys_count,
             found: found.keys_count,
         });
     }
-    if found.digest != meant.digest {
+    if found.digest != expected.digest {
         return Err(InstallError::Differs {
-            expected: meant.digest.to_string(),
+            expected: expected.digest.to_string(),
             found: found.digest.to_string(),
         });
     }

@@ -1,7 +1,7 @@
-//! What other servers lack of what is kept here (RULES.md 22). Snapshots count it for stock Redis, which
-//! they are written for; exports for the server that they are for.
+//! Counts the data that another server could not store. Snapshots count it for Redis 7.0, and
+//! exports for their target. See "Redis-readable snapshots" in `docs/internals/invariants.md`.
 //!
-//! Always holds: each loss is counted, and the first few keys that it concerns are named.
+//! Every loss is counted, and the first few affected keys are named.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use holdfast_config::ExportTarget;
 use holdfast_engine::saved::Beyond;
 use holdfast_formats::rdb::FileVersion;
 
-/// So many keys of one loss are named.
+/// How many keys are named for each kind of loss.
 const NAMED_KEYS_MAX: usize = 10;
-/// A longer name of a key is cut.
+/// Longer key names are truncated.
 const NAME_BYTES_MAX: usize = 100;
 
 /// The RDB version that the target loads.
@@ -38,26 +38,26 @@ pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
 pub struct Loss {
     /// What is lost.
     pub name: &'static str,
-    /// How many keys, or other things, it concerns.
+    /// The number of affected keys, scripts or users.
     pub count: u64,
-    /// The first keys, readable.
+    /// The first affected keys, escaped.
     pub keys: Vec<String>,
 }
 
 impl Loss {
-    /// The keys that are named, in one line.
+    /// The named keys, separated by spaces.
     #[must_use]
     pub fn named(&self) -> String {
         self.keys.join(" ")
     }
 }
 
-/// All that is lost.
+/// The losses, by kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Losses(BTreeMap<&'static str, Loss>);
 
 impl Losses {
-    /// Counts a key.
+    /// Counts an affected key.
     pub(crate) fn add(&mut self, beyond: Beyond, key: &[u8]) {
         let loss = self.entry(name_of(beyond));
         loss.count += 1;
@@ -67,8 +67,8 @@ impl Losses {
         }
     }
 
-    /// Counts what stands beside the keys.
-    pub(crate) fn add_beside(&mut self, name: &'static str, count: u64) {
+    /// Counts lost items that are not keys.
+    pub(crate) fn add_items(&mut self, name: &'static str, count: u64) {
         if count > 0 {
             self.entry(name).count += count;
         }
@@ -82,18 +82,18 @@ impl Losses {
         })
     }
 
-    /// Each kind.
+    /// The losses, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = &Loss> {
         self.0.values()
     }
 
-    /// How many keys, or other things, are concerned.
+    /// The total number of affected keys, scripts and users.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.iter().map(|loss| loss.count).sum()
     }
 
-    /// All of it in one line, for INFO.
+    /// All losses on one line, for INFO.
     #[must_use]
     pub fn in_one_line(&self) -> String {
         let parts = self.iter().map(|loss| {
@@ -123,7 +123,7 @@ mod tests {
             losses.add(Beyond::Bloom, format!("key {number}\n").as_bytes());
         }
         losses.add(Beyond::FieldDeadlines, b"hash");
-        losses.add_beside("ACL users", 0);
+        losses.add_items("ACL users", 0);
         let named: Vec<String> = (0..10).map(|number| format!("key {number}\\n")).collect();
         let expected = format!(
             "Bloom filters=12 {}; deadlines of hash fields=1 hash",
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn each_target_keeps_what_it_has() {
+    fn each_target_keeps_the_types_that_it_supports() {
         let kept = |name: &[u8]| {
             let target = ExportTarget::of_name(name).expect("a target");
             [Beyond::FieldDeadlines, Beyond::Bloom, Beyond::TimeSeries].map(|it| keeps(target, it))

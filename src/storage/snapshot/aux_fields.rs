@@ -1,5 +1,5 @@
-//! What a snapshot holds beside keys: scripts, function libraries and ACL users. Redis reads the first
-//! two; users stand in fields that it passes over (RULES.md 22).
+//! The contents of a snapshot other than keys: scripts, function libraries and ACL users. Redis
+//! reads the first two, and skips the auxiliary fields that hold users.
 
 use std::io::{self, Write};
 
@@ -13,12 +13,12 @@ use super::InstallError;
 
 /// The field that holds a loaded script, as Redis names it.
 pub(crate) const SCRIPT_FIELD: &[u8] = b"lua";
-/// The field that holds a user: its name, a blank, its rules.
+/// The field that holds a user: the name, a space and the rules.
 pub(crate) const USER_FIELD: &[u8] = b"hf-acl-user";
-/// The field that holds the digest of a definition of users that was taken over.
+/// The field that holds the digest of a user configuration that has been imported.
 const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
 
-/// What stands beside the keys. A copy shares the texts.
+/// Scripts, libraries and users. Cloning shares their text.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
@@ -26,7 +26,7 @@ pub(crate) struct AuxFields {
 }
 
 impl AuxFields {
-    /// What stands beside the keys of this keyspace.
+    /// The scripts, libraries and users of a keyspace.
     pub(crate) fn of(keyspace: &Keyspace) -> Self {
         Self {
             scripts: keyspace.scripts.clone(),
@@ -34,10 +34,10 @@ impl AuxFields {
         }
     }
 
-    /// Writes all of it.
+    /// Writes the fields.
     ///
     /// # Errors
-    /// What the stream says.
+    /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         for (_, body) in self.scripts.scripts() {
             writer.aux(SCRIPT_FIELD, body)?;
@@ -54,10 +54,10 @@ impl AuxFields {
         Ok(())
     }
 
-    /// Takes a record, if it is about what stands beside keys; gives it back otherwise.
+    /// Consumes a record that holds a script, library or user, and returns any other.
     ///
     /// # Errors
-    /// It is about that, and wrong.
+    /// The record is malformed.
     pub(crate) fn take(&mut self, record: Record) -> Result<Option<Record>, InstallError> {
         match record {
             Record::Aux { name, value } if name == SCRIPT_FIELD => {
@@ -80,7 +80,7 @@ impl AuxFields {
         Ok(None)
     }
 
-    /// Whether another one holds the same.
+    /// Checks that `other` has the same contents.
     pub(crate) fn check_same(&self, other: &Self) -> Result<(), InstallError> {
         if !self.scripts.holds_the_same(&other.scripts) {
             return Err(InstallError::Field("lua"));
@@ -91,14 +91,14 @@ impl AuxFields {
         Ok(())
     }
 
-    /// Puts all of it into what will take the keyspace's place.
+    /// Moves the contents into a replacement keyspace.
     pub(crate) fn put(self, into: &mut Replacement) {
         into.put_scripts(self.scripts);
         into.put_users(self.users);
     }
 }
 
-/// The name and the rules in a field that holds a user.
+/// Splits a user field into the name and the rules.
 pub(crate) fn split_user(value: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = value.splitn(2, |&byte| byte == b' ');
     Some((parts.next()?, parts.next()?))

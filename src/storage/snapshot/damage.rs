@@ -1,18 +1,16 @@
-//! Where in a snapshot the damage is: compares each block with its mark, so that a refusal names the
-//! place rather than the checksum at the end of the file.
-//!
-//! What always holds: nothing is changed, and no more than a block and some is in memory.
+//! Locates the corruption in a snapshot by comparing each block with its mark, so that an error can
+//! name a byte range. It changes nothing and holds about one block in memory.
 
 use std::io::{self, Read};
 use std::ops::Range;
 
 use holdfast_formats::rdb::BlockScan;
 
-/// The first block that is not what its mark says; up to the next mark that can be believed where it
-/// is the mark that is damaged. What follows the last mark is the last block.
+/// The first block that does not match its mark. If a mark itself is corrupt, the range extends to
+/// the next valid mark. The bytes after the last mark count as one block.
 ///
 /// # Errors
-/// What the stream says.
+/// The stream fails.
 pub(crate) fn first_damage<R: Read>(stream: R) -> io::Result<Range<u64>> {
     let mut blocks = BlockScan::new(stream);
     while let Some(block) = blocks.next_block()? {
@@ -52,7 +50,7 @@ mod tests {
             let mut changed = file.clone();
             changed[at] ^= 8;
             let found = first_damage(changed.as_slice()).expect("memory");
-            // In a mark, the block before it is what cannot be compared any more.
+            // A corrupt mark is attributed to the block before it.
             let near = found.start..found.end + BlockMark::FIELD_BYTES as u64 + 1;
             assert!(near.contains(&(at as u64)), "{at} is not in {found:?}");
             assert!(found.end - found.start < 2 * 66_000, "{found:?} for {at}");

@@ -1,11 +1,12 @@
-//! The snapshots of a data directory by name, and the steps by which one gets its name.
+//! Names, lists and removes the snapshot files of a data directory.
 //!
-//! `snapshot-<index of its last entry, 20 digits>.rdb` is a snapshot that was read back completely;
-//! `snapshot.tmp` is being written and means nothing after a crash. `dbfilename` is a second name of
-//! the newest one, for those who look for a dump.
+//! | name | contents |
+//! |---|---|
+//! | `snapshot-<last index, 20 digits>.rdb` | a verified snapshot |
+//! | `snapshot.tmp` | a snapshot being written; removed after a crash |
+//! | `dbfilename` | a hard link to the newest snapshot, for backup tools |
 //!
-//! Always holds: create = write, sync the file, rename, sync the directory; each step is a line of
-//! its own.
+//! Every file is written, synced and renamed, and then the directory is synced.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -27,15 +28,15 @@ const LINK: &str = "snapshot-link.tmp";
 const IMAGE: &str = "image.tmp";
 /// The image of a Redis primary that is being loaded.
 pub(crate) const PRIMARY_IMAGE: &str = "primary-image";
-/// How the names of images begin that a primary sends.
+/// The prefix of the files that a Redis primary's image is downloaded to.
 pub(crate) const PRIMARY_IMAGE_PREFIX: &str = "primary-image.tmp-";
 
 /// One snapshot of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation {
-    /// The last entry that it contains, by its name.
+    /// The index of the snapshot's last entry, taken from the file name.
     pub index: u64,
-    /// Its file.
+    /// The snapshot's file.
     pub path: PathBuf,
 }
 
@@ -66,14 +67,16 @@ pub fn list(dir: &Path) -> io::Result<Vec<Generation>> {
     Ok(found)
 }
 
-/// The index in a snapshot's name. Only the spelling of `path_of` counts: `snapshot-20250101.rdb` is somebody's backup.
+/// The index in a snapshot's name. Only the exact spelling of `path_of` matches:
+/// `snapshot-20250101.rdb` is an operator's backup.
 fn index_of(name: &str) -> Option<u64> {
     let digits = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
     let index = digits.parse().ok()?;
     (format!("{index:020}") == digits).then_some(index)
 }
 
-/// Whether a file in the data directory is a snapshot or an image, finished or not, judged by its name.
+/// Whether a file in the data directory is a snapshot or an image, finished or not, judged by its
+/// name.
 pub(crate) fn is_own_name(name: &str) -> bool {
     [TEMPORARY, LINK, IMAGE, PRIMARY_IMAGE].contains(&name)
         || name.starts_with(PRIMARY_IMAGE_PREFIX)
@@ -86,39 +89,39 @@ pub(crate) fn is_own_dump(dir: &Path, name: &str) -> bool {
     let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
     let is_linked = |snapshot: &Generation| inode(&snapshot.path) == inode(&dump);
     dump.is_file()
-        && (read_place(&dump).is_ok()
+        && (read_position(&dump).is_ok()
             || LogPosition::is_image(&dump)
             || list(dir).is_ok_and(|snapshots| snapshots.iter().any(is_linked)))
 }
 
-/// Removes what a crash left half written.
+/// Removes partly written files.
 ///
 /// # Errors
-/// A file is there and cannot be removed.
+/// A file cannot be removed.
 pub fn remove_temporaries(dir: &Path) -> io::Result<()> {
     for name in [TEMPORARY, LINK, IMAGE] {
-        remove_if_there(&dir.join(name))?;
+        remove_if_exists(&dir.join(name))?;
     }
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();
         if name.to_string_lossy().starts_with(PRIMARY_IMAGE_PREFIX) {
-            remove_if_there(&dir.join(name))?;
+            remove_if_exists(&dir.join(name))?;
         }
     }
     Ok(())
 }
 
-fn remove_if_there(path: &Path) -> io::Result<()> {
+fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Gives a synced and verified file its name.
+/// Renames the synced and verified temporary file to its final name.
 ///
 /// # Errors
-/// What the operating system says; the file may have its name already, but nobody relies on it.
+/// An I/O error. The file may have been renamed, but nothing depends on it yet.
 pub(crate) fn publish(dir: &Path, index: u64) -> io::Result<Generation> {
     let path = path_of(dir, index);
     fs::rename(temporary(dir), &path)?;
@@ -126,29 +129,29 @@ pub(crate) fn publish(dir: &Path, index: u64) -> io::Result<Generation> {
     Ok(Generation { index, path })
 }
 
-/// Whether a file says that it stands for a cluster's log up to a position, as one must that goes from node to node.
+/// Checks that a file is this cluster's snapshot at `position`, as a transferred snapshot must be.
 ///
 /// # Errors
-/// It does not, or cannot be read.
-pub(crate) fn check_place(
+/// The file belongs to another cluster or position, or cannot be read.
+pub(crate) fn check_position(
     path: &Path,
     cluster: ClusterId,
     position: &SnapshotPosition,
 ) -> Result<(), InstallError> {
-    let place = read_place(path)?;
-    if (place.log_id, place.hash_seed) != (cluster.id, cluster.seed) {
+    let stored = read_position(path)?;
+    if (stored.log_id, stored.hash_seed) != (cluster.id, cluster.seed) {
         return Err(InstallError::OtherLog);
     }
-    if (place.position.term, place.position.index) != (position.term, position.index) {
+    if (stored.position.term, stored.position.index) != (position.term, position.index) {
         return Err(InstallError::Field("hf-position"));
     }
     Ok(())
 }
 
-/// Gives a file that another node sent, and that was read completely, its name.
+/// Renames a snapshot that was received from the leader and read completely.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub fn adopt(dir: &Path, received: &Path, index: u64) -> io::Result<Generation> {
     let path = path_of(dir, index);
     fs::rename(received, &path)?;
@@ -156,110 +159,112 @@ pub fn adopt(dir: &Path, received: &Path, index: u64) -> io::Result<Generation> 
     Ok(Generation { index, path })
 }
 
-/// Makes `name` another name of a snapshot. A file of that name which this log did not write is kept beside: somebody has put
-/// it there, maybe as the only copy of something.
+/// Makes `name` a hard link to a snapshot. An existing file that this log did not write is set
+/// aside, because it may be an operator's only copy of something.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub(crate) fn link(dir: &Path, generation: &Generation, name: &str) -> io::Result<()> {
-    make_way(dir, name, Some(&generation.path))?;
+    set_aside_if_foreign(dir, name, Some(&generation.path))?;
     let link = dir.join(LINK);
-    remove_if_there(&link)?;
+    remove_if_exists(&link)?;
     fs::hard_link(&generation.path, &link)?;
     fs::rename(&link, dir.join(name))?;
-    // Nothing happens to two names of one file: then the first one is still there.
-    remove_if_there(&link)?;
+    // Renaming does nothing if both names link to the same file, which leaves the temporary link
+    // behind.
+    remove_if_exists(&link)?;
     sync_directory(dir)
 }
 
-/// Gives this node's newest snapshot its first name again, where only the second one is left.
+/// Restores the newest snapshot's indexed name if only its `dbfilename` link is left.
 ///
 /// # Errors
-/// What the operating system says.
-pub fn restore_from_dump(dir: &Path, second: &str, owner: Owner) -> io::Result<()> {
-    let second = dir.join(second);
-    let Ok(place) = read_place(&second) else {
-        return Ok(()); // no snapshot, or none at all
+/// An I/O error.
+pub fn restore_from_dump(dir: &Path, dump: &str, owner: Owner) -> io::Result<()> {
+    let dump = dir.join(dump);
+    let Ok(stored) = read_position(&dump) else {
+        return Ok(()); // The file is missing, or is not a snapshot.
     };
-    let index = place.position.index;
-    let is_there = list(dir)?
+    let index = stored.position.index;
+    let is_present = list(dir)?
         .first()
         .is_some_and(|newest| newest.index >= index);
-    if is_there || !owner.has_name(place.log_id) {
+    if is_present || !owner.has_name(stored.log_id) {
         return Ok(());
     }
-    let first = path_of(dir, index);
-    warn!(missing = %first.display(), found = %second.display(), "a snapshot is there by its second name only, and gets the first one again");
-    fs::hard_link(&second, &first)?;
+    let indexed = path_of(dir, index);
+    warn!(missing = %indexed.display(), found = %dump.display(), "restoring the newest snapshot from its `dbfilename` link");
+    fs::hard_link(&dump, &indexed)?;
     sync_directory(dir)
 }
 
-/// Keeps the snapshots that are newer than this one beside, as `*.lost`, under their second name too: a log that is begun anew
-/// behind it contradicts them.
+/// Renames the snapshots newer than `kept`, and their `dbfilename` link, to `*.lost-N`. A new log
+/// that starts after `kept` would contradict them.
 ///
 /// # Errors
-/// What the operating system says.
-pub(crate) fn set_aside_newer(dir: &Path, kept: &Generation, second: &str) -> io::Result<()> {
-    let second = dir.join(second);
-    let is_newer = read_place(&second).is_ok_and(|place| place.position.index > kept.index);
+/// An I/O error.
+pub(crate) fn set_aside_newer(dir: &Path, kept: &Generation, dump: &str) -> io::Result<()> {
+    let dump = dir.join(dump);
+    let is_newer = read_position(&dump).is_ok_and(|stored| stored.position.index > kept.index);
     let newer = list(dir)?.into_iter().filter(|one| one.index > kept.index);
     for path in is_newer
-        .then_some(second)
+        .then_some(dump)
         .into_iter()
         .chain(newer.map(|one| one.path))
     {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let aside = free_name(dir, &format!("{name}.lost"));
-        warn!(kept = %aside.display(), "a damaged snapshot is given up");
+        let aside = unused_path(dir, &format!("{name}.lost"));
+        warn!(kept = %aside.display(), "a damaged snapshot was set aside");
         fs::rename(&path, aside)?;
     }
     sync_directory(dir)
 }
 
-/// Puts a file of this name aside, unless it is an image, or of the same log as this snapshot.
-fn make_way(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
+/// Sets the file `name` aside, unless it is a DEBUG RELOAD image or belongs to the same log as
+/// `snapshot`.
+fn set_aside_if_foreign(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
     let named = dir.join(name);
     let is_ours = || match snapshot {
         Some(snapshot) => is_of_same_log(&named, snapshot),
         None => LogPosition::is_image(&named),
     };
     if named.exists() && !is_ours() {
-        let aside = free_name(dir, &format!("{name}.kept"));
+        let aside = unused_path(dir, &format!("{name}.kept"));
         fs::rename(&named, &aside)?;
         warn!(
             found = %named.display(), kept = %aside.display(),
-            "a file that this server did not write stood where snapshots get their second name: it is kept beside"
+            "`dbfilename` names a file that this node did not write; the file was set aside"
         );
     }
     Ok(())
 }
 
-/// Whether both files say that they belong to the same log, or the first is an image of DEBUG RELOAD.
+/// Whether both files belong to the same log, or the first is a DEBUG RELOAD image.
 fn is_of_same_log(one: &Path, other: &Path) -> bool {
-    match (read_place(one), read_place(other)) {
+    match (read_position(one), read_position(other)) {
         (Ok(one), Ok(other)) => one.log_id == other.log_id,
         _ => LogPosition::is_image(one),
     }
 }
 
-/// This name with the first number behind it that makes it a free one.
-fn free_name(dir: &Path, name: &str) -> PathBuf {
+/// The path `name-N` with the lowest N that is unused.
+fn unused_path(dir: &Path, name: &str) -> PathBuf {
     let names = (1_u32..).map(|number| dir.join(format!("{name}-{number}")));
     let mut free = names.filter(|path| !path.exists());
     free.next().expect("a directory has fewer than 2^32 files")
 }
 
-/// Writes an image of the data that is no snapshot, as it has no place in the log, under this name.
+/// Writes an RDB image that has no log position, and is therefore not a snapshot.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub(crate) fn write_image(dir: &Path, name: &str, image: &[u8]) -> io::Result<()> {
     let unfinished = dir.join(IMAGE);
     let mut file = File::create(&unfinished)?;
     file.write_all(image)?;
     file.sync_all()?;
     let newest = list(dir)?.into_iter().next();
-    make_way(
+    set_aside_if_foreign(
         dir,
         name,
         newest.as_ref().map(|newest| newest.path.as_path()),
@@ -268,10 +273,10 @@ pub(crate) fn write_image(dir: &Path, name: &str, image: &[u8]) -> io::Result<()
     sync_directory(dir)
 }
 
-/// Removes the snapshots that are older than this entry; somebody else may be doing the same.
+/// Removes the snapshots older than `index`. Another thread may be removing the same files.
 ///
 /// # Errors
-/// What the operating system says.
+/// An I/O error.
 pub(crate) fn remove_before(dir: &Path, index: u64) -> io::Result<()> {
     let old = list(dir)?.into_iter().filter(|it| it.index < index);
     let removed: Vec<RemovedFile> = old
@@ -288,20 +293,20 @@ fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// What a snapshot says of its place in the log.
+/// Reads a snapshot's log position.
 ///
 /// # Errors
-/// It does not begin as a snapshot, or belongs to another entry than its name says.
+/// The file is not a snapshot, or its position contradicts its name.
 pub fn position_of(generation: &Generation) -> Result<LogPosition, InstallError> {
-    let place = read_place(&generation.path)?;
-    if place.position.index == generation.index {
-        Ok(place)
+    let stored = read_position(&generation.path)?;
+    if stored.position.index == generation.index {
+        Ok(stored)
     } else {
         Err(InstallError::Field("hf-position"))
     }
 }
 
-fn read_place(path: &Path) -> Result<LogPosition, InstallError> {
+fn read_position(path: &Path) -> Result<LogPosition, InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     LogPosition::read(file, size)
@@ -312,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshots_are_found_newest_first_and_old_ones_go() {
+    fn snapshots_are_listed_newest_first_and_old_ones_are_removed() {
         let dir = tempfile::tempdir().expect("a directory");
         let dir = dir.path();
         for index in [7, 1000, 30] {
@@ -343,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dump_that_somebody_put_there_is_kept_beside() {
+    fn a_foreign_dump_is_set_aside() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let dir = dir.path();
         fs::write(path_of(dir, 7), b"ours").expect("written");

@@ -11,19 +11,20 @@ use holdfast_formats::rdb::Compression;
 
 use super::{InstallError, files};
 
-/// Writes an image of the data to memory, reads it back, and installs it if it is equal; returns the image.
+/// Writes an image of the keyspace to memory, reads it back, and installs the copy if it is equal.
+/// Returns the image.
 ///
 /// # Errors
-/// What came back is not what was written; the data are as they were.
+/// The copy differs. The keyspace is unchanged.
 pub fn round_trip(
     keyspace: &mut Keyspace,
     compression: Compression,
 ) -> Result<Vec<u8>, InstallError> {
-    let bytes = crate::storage::snapshot::write(keyspace, Vec::new(), compression)
+    let bytes = super::write(keyspace, Vec::new(), compression)
         .map_err(|source| FormatError::Io { at: 0, source })?;
     let mut replacement = keyspace.replacement();
     let size = bytes.len() as u64;
-    crate::storage::snapshot::read(
+    super::read(
         bytes.as_slice(),
         Some(size),
         &keyspace.encodings,
@@ -40,24 +41,24 @@ pub fn round_trip(
     Ok(bytes)
 }
 
-/// Leaves an image where DEBUG RELOAD NOSAVE finds it.
+/// Stores an image where DEBUG RELOAD NOSAVE will find it.
 ///
 /// # Errors
-/// It cannot be written.
+/// The file cannot be written.
 pub fn keep(dir: &Path, name: &str, image: &[u8]) -> Result<(), InstallError> {
     let kept = files::write_image(dir, name, image);
     kept.map_err(|source| FormatError::Io { at: 0, source }.into())
 }
 
-/// Reads a file into a replacement that nobody sees.
+/// Reads a file into a replacement keyspace without installing it.
 ///
 /// # Errors
-/// The file cannot be read, or is damaged.
+/// The file cannot be read, or is corrupt.
 pub fn open(keyspace: &Keyspace, path: &Path) -> Result<Replacement, InstallError> {
     let file = File::open(path).map_err(|source| FormatError::Io { at: 0, source })?;
     let size = file.metadata().ok().map(|metadata| metadata.len());
     let mut replacement = keyspace.replacement();
     let stream = BufReader::with_capacity(1 << 16, file);
-    crate::storage::snapshot::read(stream, size, &keyspace.encodings, &mut replacement)?;
+    super::read(stream, size, &keyspace.encodings, &mut replacement)?;
     Ok(replacement)
 }

@@ -1,8 +1,8 @@
-//! What a snapshot says of itself in fields that Redis passes over: its place in the log before the
-//! keys, what it should hold behind them.
+//! A snapshot's metadata, in auxiliary fields that Redis skips: the log position before the keys,
+//! and their count and digest after them.
 //!
-//! Always holds: a file without all of these fields is no snapshot of this node; it can be imported,
-//! but never stands for the log.
+//! A file that lacks any of these fields is not a snapshot. It can be imported, but never replaces
+//! a part of the log.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -17,50 +17,50 @@ use holdfast_raft::SnapshotPosition;
 use super::InstallError;
 
 const FORMAT: &str = "1";
-/// Every name of a field begins so.
+/// The prefix of Holdfast's field names.
 const PREFIX: &[u8] = b"hf-";
-/// The field of an image that DEBUG RELOAD leaves.
+/// The field that marks an image written by DEBUG RELOAD.
 pub(crate) const IMAGE: &str = "hf-image";
-/// How many fields may stand before the first key: more are not ours.
+/// The number of leading fields that are searched for the position.
 const HEAD_FIELDS_MAX: usize = 64;
 
-/// Where a snapshot stands in the log, and whose log that is.
+/// A snapshot's position in the log, and the identity of that log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPosition {
     /// The log's identity.
     pub log_id: [u8; 16],
-    /// The last entry that the snapshot contains, and the members as of it.
+    /// The snapshot's last entry, and the membership at that entry.
     pub position: SnapshotPosition,
-    /// The last valid batch that it contains.
+    /// The last valid batch in the snapshot.
     pub(crate) batch: BatchId,
-    /// The newest time in the log as of it.
+    /// The log's time at that entry.
     pub log_time_ms: i64,
     /// The seed of the keyspace's hash.
     pub hash_seed: u64,
 }
 
-/// What the keys of a snapshot come to.
+/// The count and digest of a snapshot's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sum {
-    /// How many there are.
+pub struct Summary {
+    /// The number of keys.
     pub keys_count: u64,
-    /// Their digest.
+    /// The digest of the keys and their values.
     pub digest: String,
 }
 
-/// Fields by name.
+/// Holdfast's auxiliary fields, by name.
 #[derive(Debug, Default)]
 pub(crate) struct Fields(HashMap<Vec<u8>, Vec<u8>>);
 
 impl Fields {
-    /// Takes a field, if it is one of ours.
+    /// Stores a field if it is one of Holdfast's.
     pub(crate) fn take(&mut self, name: Vec<u8>, value: Vec<u8>) {
         if name.starts_with(PREFIX) {
             self.0.insert(name, value);
         }
     }
 
-    /// [`LogPosition::log_time_ms`], which stands before the keys.
+    /// [`LogPosition::log_time_ms`], which is available before the first key is read.
     pub(crate) fn log_time_ms(&self) -> Result<i64, InstallError> {
         self.number("hf-log-time")
     }
@@ -84,10 +84,10 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 impl LogPosition {
-    /// Writes the fields that stand before the keys.
+    /// Writes the fields that precede the keys.
     ///
     /// # Errors
-    /// What the stream says.
+    /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         let batch = self.batch.to_string();
         let seed = format!("{:016x}", self.hash_seed);
@@ -120,7 +120,7 @@ impl LogPosition {
         })
     }
 
-    /// Whether a file says that it is an image of the data, without a place in a log.
+    /// Whether a file is a DEBUG RELOAD image, which has no log position.
     pub(crate) fn is_image(path: &Path) -> bool {
         let fields = File::open(path)
             .map_err(InstallError::from)
@@ -128,10 +128,10 @@ impl LogPosition {
         fields.is_ok_and(|fields| fields.text(IMAGE).is_ok())
     }
 
-    /// Reads the fields at the beginning of a file, and no further.
+    /// Reads only the fields at the start of a file.
     ///
     /// # Errors
-    /// The file does not begin as a snapshot.
+    /// The file does not start like a snapshot.
     pub(crate) fn read<R: Read>(stream: R, size: u64) -> Result<Self, InstallError> {
         Self::of(&read_fields(stream, Some(size))?)
     }
@@ -143,7 +143,7 @@ fn read_fields<R: Read>(stream: R, size: Option<u64>) -> Result<Fields, InstallE
     let mut fields = Fields::default();
     for _ in 0..HEAD_FIELDS_MAX {
         match reader.next_record()? {
-            // What belongs to the first key ends the head.
+            // This field belongs to the first key.
             Some(Record::Aux { name, .. }) if name == FIELD_DEADLINES => break,
             Some(Record::Aux { name, value }) => fields.take(name, value),
             _ => break,
@@ -152,11 +152,11 @@ fn read_fields<R: Read>(stream: R, size: Option<u64>) -> Result<Fields, InstallE
     Ok(fields)
 }
 
-impl Sum {
-    /// Writes the fields that stand behind the keys.
+impl Summary {
+    /// Writes the fields that follow the keys.
     ///
     /// # Errors
-    /// What the stream says.
+    /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         writer.aux(b"hf-keys", self.keys_count.to_string().as_bytes())?;
         writer.aux(b"hf-digest", self.digest.as_bytes())

@@ -1,7 +1,7 @@
-//! Reads snapshots: at start, for a roll-back, and to see whether one that was written counts.
+//! Reads snapshots: at startup, in a rollback, after a transfer, and to verify a new one.
 //!
-//! What always holds: a snapshot is taken as a whole or not at all; anything in it that this version
-//! does not keep is a reason to refuse it, for it stands for the log.
+//! A snapshot is loaded completely or not at all. It replaces a part of the log, so any record that
+//! this version does not support is an error.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -19,19 +19,19 @@ use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, RdbReader, 
 use holdfast_wal::uncached::ReadOnce;
 
 use super::aux_fields::AuxFields;
-use super::position::{Fields, LogPosition, Sum};
+use super::position::{Fields, LogPosition, Summary};
 use super::{InstallError, damage};
 use crate::storage::identity::Owner;
 
-/// Keys that go from the thread that reads to the one that inserts at once.
+/// The keys that the decoding thread sends to the inserting thread at a time.
 const KEYS_PER_BATCH: usize = 512;
-/// So many batches wait between them at most.
+/// The capacity of the queue between the two threads.
 const BATCHES_WAITING_MAX: usize = 8;
 
-/// How far a load is, for INFO and the log.
+/// The progress of a load, for INFO and the server log.
 #[derive(Debug, Default)]
 pub struct LoadProgress {
-    /// Size of the file; 0 while none is read.
+    /// The size of the file; 0 while nothing is being loaded.
     pub total_bytes: AtomicU64,
     /// Bytes read.
     pub read_bytes: AtomicU64,
@@ -39,13 +39,13 @@ pub struct LoadProgress {
     pub keys_count: AtomicU64,
 }
 
-/// A stream whose position others can see.
-struct Watched<'p, R> {
+/// A stream that reports its progress.
+struct ProgressReader<'p, R> {
     stream: R,
     progress: &'p LoadProgress,
 }
 
-impl<R: Read> Read for Watched<'_, R> {
+impl<R: Read> Read for ProgressReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.stream.read(into)?;
         self.progress
@@ -55,22 +55,24 @@ impl<R: Read> Read for Watched<'_, R> {
     }
 }
 
-/// Why a snapshot is read.
+/// The priority with which a snapshot is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
-    /// Clients wait for it.
+    /// At full speed, because clients are waiting.
     Start,
-    /// A leader has sent it, and serves meanwhile, maybe on this machine: the reading gives way, and fills no page cache.
+    /// At low priority and bypassing the page cache. The leader that sent the snapshot is serving
+    /// clients, possibly on this machine.
     Transfer,
 }
 
-/// Reads the snapshot at `path` into `into`. After a transfer, the calling thread keeps its lower priority.
+/// Reads the snapshot at `path` into `into`. After [`ReadMode::Transfer`], the calling thread keeps
+/// its lower priority.
 ///
 /// # Errors
-/// It is damaged, incomplete, or of another log; `into` is of no further use then.
+/// The snapshot is corrupt, incomplete, or belongs to another log.
 pub fn load(
     path: &Path,
-    occasion: ReadMode,
+    mode: ReadMode,
     encodings: &Encodings,
     owner: Owner,
     progress: &Arc<LoadProgress>,
@@ -81,50 +83,51 @@ pub fn load(
     progress.total_bytes.store(size, Ordering::Relaxed);
     progress.read_bytes.store(0, Ordering::Relaxed);
     progress.keys_count.store(0, Ordering::Relaxed);
-    let watched = Watched {
-        stream: stream_for(occasion, file),
+    let stream = ProgressReader {
+        stream: stream_for(mode, file),
         progress,
     };
     let mut access = into.keyspace().access.clone();
     let read = |put: &mut PutKey<'_>| {
         read_all(
-            watched,
+            stream,
             size,
             encodings,
             |database, record, value, time_ms| {
-                // How keys were used is counted from the snapshot's time, as the log goes on from there.
+                // Idle times count from the snapshot's time, where the log continues.
                 access.set_now_ms(time_ms);
-                put(super::arriving(&access, database, record, value)?)
+                put(super::decode_key(&access, database, record, value)?)
             },
         )
     };
     let (read, mut into) =
-        insert_beside(into, progress, read).map_err(|error| located(path, error))?;
-    if !owner.has_name(read.place.log_id) {
+        insert_in_parallel(into, progress, read).map_err(|error| locate_damage(path, error))?;
+    if !owner.has_name(read.position.log_id) {
         return Err(InstallError::Field("hf-log-id"));
     }
-    if read.place.hash_seed != encodings.seed.0 {
+    if read.position.hash_seed != encodings.seed.0 {
         return Err(InstallError::Field("hf-hash-seed"));
     }
-    read.beside.put(&mut into);
-    Ok((into, read.place))
+    read.aux.put(&mut into);
+    Ok((into, read.position))
 }
 
-fn stream_for(occasion: ReadMode, file: File) -> Box<dyn Read> {
-    match occasion {
+fn stream_for(mode: ReadMode, file: File) -> Box<dyn Read> {
+    match mode {
         ReadMode::Start => Box::new(file),
         ReadMode::Transfer => {
-            super::give_way();
+            super::lower_priority();
             Box::new(ReadOnce::new(file))
         }
     }
 }
 
-/// Takes a key that was read.
+/// Receives a decoded key.
 type PutKey<'a> = dyn FnMut(ArrivingKey) -> Result<(), InstallError> + 'a;
 
-/// Puts what `read` finds into `into` on another thread: one finds its place in the keyspace while the other decodes the next.
-fn insert_beside<T>(
+/// Inserts the keys that `read` decodes into `into` on a second thread, so that decoding and
+/// inserting overlap.
+fn insert_in_parallel<T>(
     mut into: Replacement,
     progress: &LoadProgress,
     read: impl FnOnce(&mut PutKey<'_>) -> Result<T, InstallError>,
@@ -142,7 +145,7 @@ fn insert_beside<T>(
             }
             Ok(into)
         })?;
-        let gone = |_| InstallError::Io(io::ErrorKind::BrokenPipe.into());
+        let disconnected = |_| InstallError::Io(io::ErrorKind::BrokenPipe.into());
         let mut batch = Vec::with_capacity(KEYS_PER_BATCH);
         let read = read(&mut |key| {
             batch.push(key);
@@ -150,21 +153,21 @@ fn insert_beside<T>(
                 return Ok(());
             }
             let full = std::mem::replace(&mut batch, Vec::with_capacity(KEYS_PER_BATCH));
-            sender.send(full).map_err(gone)
+            sender.send(full).map_err(disconnected)
         });
-        let read = read.and_then(|read| sender.send(batch).map(|()| read).map_err(gone));
+        let read = read.and_then(|read| sender.send(batch).map(|()| read).map_err(disconnected));
         drop(sender);
         let inserted: Result<Replacement, InstallError> = inserting
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        // If no more keys were taken, this says why.
+        // An insertion error comes first: it is why the reader's queue broke.
         let into = inserted?;
         Ok((read?, into))
     })
 }
 
-/// The error with the place of the damage, where the file's marks show it.
-fn located(path: &Path, error: InstallError) -> InstallError {
+/// Adds the location of the corruption to an error, if the block marks reveal it.
+fn locate_damage(path: &Path, error: InstallError) -> InstallError {
     let is_damage = matches!(
         error,
         InstallError::Format(_)
@@ -185,16 +188,16 @@ fn located(path: &Path, error: InstallError) -> InstallError {
     }
 }
 
-/// Reads a file back that was just written, and compares it with what was meant.
+/// Reads back a file that was just written, and compares it with what was captured.
 ///
 /// # Errors
-/// It is not that.
+/// The file is corrupt or differs.
 pub(crate) fn verify(
     path: &Path,
     encodings: &Encodings,
-    place: &LogPosition,
-    sum: &Sum,
-    beside: &AuxFields,
+    position: &LogPosition,
+    summary: &Summary,
+    aux: &AuxFields,
 ) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
@@ -207,62 +210,63 @@ pub(crate) fn verify(
         digest = digest.plus(key);
         Ok(())
     })?;
-    if digest.to_string() != sum.digest {
+    if digest.to_string() != summary.digest {
         return Err(InstallError::Differs {
-            expected: sum.digest.clone(),
+            expected: summary.digest.clone(),
             found: digest.to_string(),
         });
     }
-    if read.place != *place {
+    if read.position != *position {
         return Err(InstallError::Field("hf-position"));
     }
-    if read.sum != *sum {
+    if read.summary != *summary {
         return Err(InstallError::Field("hf-digest"));
     }
-    read.beside.check_same(beside)
+    read.aux.check_same(aux)
 }
 
-/// Reads a snapshot to its end and keeps nothing of it.
+/// Reads a whole snapshot without keeping its data.
 ///
 /// # Errors
-/// It is damaged or incomplete.
-pub(crate) fn check(path: &Path, occasion: ReadMode) -> Result<(), InstallError> {
+/// The snapshot is corrupt or incomplete.
+pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     let read = || {
-        let stream = stream_for(occasion, file);
+        let stream = stream_for(mode, file);
         read_all(stream, size, &Encodings::default(), |_, _, _, _| Ok(())).map(drop)
     };
-    // A thread that has given way cannot take that back.
+    // Use a new thread, because an unprivileged thread cannot raise its priority again.
     let read = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("checker".to_owned());
         let joined = thread.spawn_scoped(scope, read)?.join();
         joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     });
-    read.map_err(|error| located(path, error))
+    read.map_err(|error| locate_damage(path, error))
 }
 
-/// What a whole file says of itself.
-pub(crate) struct ReadFile {
-    pub(crate) place: LogPosition,
-    sum: Sum,
-    pub(crate) beside: AuxFields,
+/// Everything in a snapshot apart from its keys.
+pub(crate) struct Metadata {
+    pub(crate) position: LogPosition,
+    summary: Summary,
+    pub(crate) aux: AuxFields,
 }
 
-/// Reads a whole snapshot, key by key: `each` gets its database, name and value, and the log's time in milliseconds.
+/// Reads a whole snapshot. `each` receives every key's database, record and value, and the log's
+/// time in milliseconds.
 ///
 /// # Errors
-/// It is damaged or incomplete, or `each` says so.
+/// The snapshot is corrupt or incomplete, or `each` fails.
 pub(crate) fn read_all<R: Read>(
     stream: R,
     size: u64,
     encodings: &Encodings,
     mut each: impl FnMut(u64, &KeyRecord, Value, i64) -> Result<(), InstallError>,
-) -> Result<ReadFile, InstallError> {
+) -> Result<Metadata, InstallError> {
     let mut reader = RdbReader::new(stream, Some(size))?;
     let mut fields = Fields::default();
-    let mut blocks = Blocks::default();
-    let mut beside = AuxFields::default();
+    let mut blocks = BlockChecker::default();
+    let mut aux = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
     let (mut database, mut keys_count, mut time_ms) = (0, 0, 0);
     loop {
@@ -270,7 +274,7 @@ pub(crate) fn read_all<R: Read>(
         let Some(record) = reader.next_record()? else {
             break;
         };
-        let Some(record) = beside.take(record)? else {
+        let Some(record) = aux.take(record)? else {
             continue;
         };
         match record {
@@ -313,28 +317,28 @@ pub(crate) fn read_all<R: Read>(
             size,
         });
     }
-    let read = ReadFile {
-        place: LogPosition::of(&fields)?,
-        sum: Sum::of(&fields)?,
-        beside,
+    let read = Metadata {
+        position: LogPosition::of(&fields)?,
+        summary: Summary::of(&fields)?,
+        aux,
     };
-    if read.sum.keys_count != keys_count {
+    if read.summary.keys_count != keys_count {
         return Err(InstallError::Count {
-            expected: read.sum.keys_count,
+            expected: read.summary.keys_count,
             found: keys_count,
         });
     }
     Ok(read)
 }
 
-/// Whether the marks of a file say what is there.
+/// Checks each block mark against the offsets and keys that were read.
 #[derive(Debug, Default)]
-struct Blocks {
+struct BlockChecker {
     start: u64,
     keys_count: u64,
 }
 
-impl Blocks {
+impl BlockChecker {
     fn check(
         &mut self,
         value: &[u8],
@@ -342,7 +346,7 @@ impl Blocks {
         keys_count: u64,
         end: u64,
     ) -> Result<(), InstallError> {
-        let right = BlockMark::decode(value).is_some_and(|mark| {
+        let matches = BlockMark::decode(value).is_some_and(|mark| {
             mark.start == self.start
                 && mark.start.checked_add(mark.length) == Some(at)
                 && self.keys_count.checked_add(mark.keys) == Some(keys_count)
@@ -351,6 +355,6 @@ impl Blocks {
             start: end,
             keys_count,
         };
-        right.then_some(()).ok_or(InstallError::Mark { at })
+        matches.then_some(()).ok_or(InstallError::Mark { at })
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots cut or changed at every byte, and the way there and back.
+//! Round trips of RDB images, and images that are truncated or corrupted at every byte.
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
@@ -9,9 +9,9 @@ use holdfast_resp::{Protocol, Reply};
 use super::*;
 
 fn run(keyspace: &mut Keyspace, database: u32, line: &str) {
-    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let (handler, name_words) = CommandTable::default()
-        .find(&words)
+    let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    let (handler, name_length) = CommandTable::default()
+        .find(&arguments)
         .expect("a command of the engine");
     let mut engine = Engine {
         keyspace,
@@ -19,8 +19,8 @@ fn run(keyspace: &mut Keyspace, database: u32, line: &str) {
     };
     let outcome = engine.execute(
         handler,
-        &words,
-        name_words,
+        &arguments,
+        name_length,
         DatabaseIndex(database),
         Caller::default(),
         &mut Reply::new(Protocol::Resp2),
@@ -84,7 +84,7 @@ fn read_back(keyspace: &Keyspace, bytes: &[u8]) -> Result<Replacement, InstallEr
 }
 
 #[test]
-fn what_is_read_back_is_equal_encodings_and_deadlines_included() {
+fn a_reload_preserves_values_encodings_and_expiry_times() {
     let keyspace = keyspace();
     let copy = read_back(&keyspace, &image(&keyspace)).expect("own bytes");
     assert_eq!(copy.digest(), digest::of_keyspace(&keyspace));
@@ -94,7 +94,7 @@ fn what_is_read_back_is_equal_encodings_and_deadlines_included() {
         for entry in keyspace.iter(database) {
             let key = copy.keyspace().key(entry.key());
             let found = copy.keyspace().stored(database, key).expect("same digest");
-            // How a string came to be what it is does not outlive it, in Redis neither.
+            // As in Redis, a modified string does not keep its raw encoding across a reload.
             if entry.key() != b"edited" {
                 let encodings = (found.value(), entry.value());
                 assert_eq!(
@@ -109,7 +109,7 @@ fn what_is_read_back_is_equal_encodings_and_deadlines_included() {
 }
 
 #[test]
-fn a_round_trip_changes_nothing_and_keeps_what_is_dirty() {
+fn a_round_trip_preserves_the_data_and_the_dirty_table() {
     let mut keyspace = keyspace();
     let before = (
         digest::of_keyspace(&keyspace),
@@ -127,7 +127,7 @@ fn a_round_trip_changes_nothing_and_keeps_what_is_dirty() {
 }
 
 #[test]
-fn a_snapshot_that_was_cut_or_changed_is_refused_wherever_that_is() {
+fn a_snapshot_truncated_or_corrupted_at_any_byte_is_refused() {
     let keyspace = keyspace();
     let bytes = image(&keyspace);
     for end in 0..bytes.len() {
@@ -139,7 +139,7 @@ fn a_snapshot_that_was_cut_or_changed_is_refused_wherever_that_is() {
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        // In the version a change may give another one that is known, which the checksum covers.
+        // A changed version may be another valid one, but the checksum covers it.
         assert!(
             read_back(&keyspace, &changed).is_err(),
             "changed at byte {at}"
@@ -159,7 +159,7 @@ fn keys_of_a_database_that_does_not_exist_are_refused() {
 }
 
 #[test]
-fn ages_are_written_under_the_policies_that_look_at_them() {
+fn idle_times_are_written_under_an_lru_policy() {
     let mut keyspace = keyspace();
     keyspace.access.policy = EvictionPolicy::AllKeysLru;
     keyspace.set_now_ms(1_100_000);
@@ -171,7 +171,7 @@ fn ages_are_written_under_the_policies_that_look_at_them() {
 }
 
 #[test]
-fn an_expired_key_that_nobody_has_removed_is_kept() {
+fn an_expired_key_is_kept_until_it_is_removed() {
     let mut keyspace = keyspace();
     keyspace.set_now_ms(6_000_000);
     let copy = read_back(&keyspace, &image(&keyspace)).expect("own bytes");

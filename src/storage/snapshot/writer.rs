@@ -1,9 +1,8 @@
-//! Writes a snapshot, on a thread of its own: takes captured keys as they come, encodes them, syncs,
-//! reads the file back, and gives it its name.
+//! The snapshot writer thread: encodes captured keys as they arrive, syncs the file, verifies it
+//! and publishes it.
 //!
-//! What always holds: nothing is written before the place in the log is known, which it is once the
-//! last batch of the snapshot is committed (invariant I6); no file gets its name before it was read
-//! back and found to hold what was captured.
+//! Nothing is written until the snapshot's log position is known, which means that its last batch
+//! has committed. No file is published until it has been read back and matches the capture.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,126 +22,127 @@ use tracing::{info, warn};
 
 use super::aux_fields::AuxFields;
 use super::files::{self, Generation};
-use super::position::{LogPosition, Sum};
+use super::position::{LogPosition, Summary};
 use super::{InstallError, reader};
 use crate::storage::export::losses::Losses;
 
-/// The file is synced after so many bytes: a sync of the log waits for what is on its way to the disk.
+/// The file is synced at this interval, because a sync of the log waits behind pending writes to
+/// the same disk.
 const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
-/// How often the log tells how far a snapshot is.
+/// How often progress is logged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What the core sends.
+/// A message from the command thread.
 #[derive(Debug)]
 pub(crate) enum Message {
-    /// The last batch is committed: here is where the snapshot stands. Comes first.
+    /// The first message: the snapshot's last batch has committed at this position.
     Begin(LogPosition),
     /// More keys.
     Keys(CapturedKeys),
-    /// There are no more. Without it, what was written is worth nothing.
+    /// The capture is complete. Without this message the snapshot is discarded.
     End {
-        /// How many keys there should be.
+        /// The number of keys that the snapshot must contain.
         keys_count: u64,
     },
 }
 
-/// How far the writing is, for both sides to see.
+/// State shared by the command thread and the writer.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// Bytes that were sent and not written yet.
+    /// Bytes that have been sent but not yet written.
     pub(crate) backlog_bytes: AtomicUsize,
     pub(crate) keys_written: AtomicU64,
     pub(crate) bytes_written: AtomicU64,
-    /// Bytes a second at most; 0 for as many as possible.
+    /// The rate limit in bytes per second; 0 for none.
     pub(crate) rate_bytes_max: AtomicU64,
 }
 
-/// What the thread needs to know at the beginning.
+/// The parameters of one snapshot.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) dir: PathBuf,
-    /// The second name of the newest snapshot; empty for none.
+    /// The name of the hard link to the newest snapshot; empty for none.
     pub(crate) dump_file: String,
     pub(crate) compression: Compression,
     pub(crate) encodings: Encodings,
-    pub(crate) beside: AuxFields,
-    /// Keys, and keys with a deadline, by database.
+    pub(crate) aux: AuxFields,
+    /// For each database, the number of keys and of keys with a TTL.
     pub(crate) sizes: Vec<(usize, usize)>,
     pub(crate) progress: Arc<Progress>,
-    /// Takes what was written back to the core, emptied, to be filled again.
+    /// Returns emptied buffers to the command thread for reuse.
     pub(crate) written: SyncSender<CapturedKeys>,
 }
 
-/// A snapshot that counts.
+/// A snapshot that has been verified and published.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// Which it is.
+    /// The snapshot's index and file.
     pub generation: Generation,
-    /// How many keys it holds.
+    /// The number of keys.
     pub keys_count: u64,
-    /// Its size.
+    /// The size of the file.
     pub bytes: u64,
-    /// What Redis 7.0 would not have of it.
+    /// The data in the snapshot that Redis 7.0 could not load.
     pub losses: Losses,
     /// How long writing and syncing took.
     pub wrote_in: Duration,
-    /// How long reading it back took.
+    /// How long the verification took.
     pub verified_in: Duration,
 }
 
-/// Why a snapshot came to nothing. The log is kept as it is then.
+/// Why a snapshot failed. The log is not purged then.
 #[derive(Debug, Error)]
 pub enum SaveError {
-    /// The operating system refused.
+    /// An I/O error.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// To which file.
+        /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The cause.
         source: io::Error,
     },
-    /// The file is not what was written.
+    /// Verification of the written file failed.
     #[error("{} was read back and is not what was written: {source}", path.display())]
     Unverified {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The difference that was found.
         source: InstallError,
     },
-    /// The walk ended with another number of keys than it began with.
-    #[error("{0} keys were there and were not captured: this is a bug, please report it")]
+    /// The capture missed this many keys.
+    #[error("the snapshot missed {0} keys: this is a bug, please report it")]
     Missed(usize),
-    /// The core gave it up.
-    #[error("the leadership ended before all of it was committed, or the node stops")]
+    /// The command thread aborted the snapshot.
+    #[error("aborted: this node lost leadership before the data committed, or is shutting down")]
     GivenUp,
 }
 
 impl SaveError {
-    /// Whether the disk, or what this user may have of it, is full.
+    /// Whether the disk is full or the quota is exhausted.
     pub(crate) fn is_disk_full(&self) -> bool {
         let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
         matches!(self, Self::Io { source, .. } if full.contains(&source.kind()))
     }
 }
 
-/// Runs a job to its end.
+/// Writes and publishes a snapshot at low priority.
 ///
 /// # Errors
-/// See [`SaveError`]; the half-written file is removed.
+/// See [`SaveError`]. The partial file is removed.
 pub(crate) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, SaveError> {
-    super::give_way();
+    super::lower_priority();
     let result = write_and_publish(job, messages);
     if result.is_err()
         && let Err(error) = files::remove_temporaries(&job.dir)
     {
-        warn!(%error, "a half-written snapshot cannot be removed");
+        warn!(%error, "cannot remove a partial snapshot");
     }
     result
 }
 
-/// Without giving way, and without removing what is half written.
+/// Like [`run`], but keeps the thread's priority and leaves a partial file behind.
 pub(crate) fn write_and_publish(
     job: &Job,
     messages: &Receiver<Message>,
@@ -156,22 +156,23 @@ pub(crate) fn write_and_publish(
             source,
         }
     };
-    let Ok(Message::Begin(place)) = messages.recv() else {
+    let Ok(Message::Begin(position)) = messages.recv() else {
         return Err(SaveError::GivenUp);
     };
     let started = Instant::now();
     let file = File::create(&path).map_err(failed("create"))?;
-    let paced = Paced::new(file, Arc::clone(&job.progress));
-    let mut writing = Writing::begin(job, &place, paced).map_err(failed("write"))?;
+    let throttled = ThrottledFile::new(file, Arc::clone(&job.progress));
+    let mut encoder = Encoder::begin(job, &position, throttled).map_err(failed("write"))?;
     loop {
         match messages.recv() {
             Ok(Message::Keys(keys)) => {
-                writing.keys(&keys).map_err(failed("write"))?;
-                // The core does not look any more once it has sent all, and needs one at a time.
+                encoder.keys(&keys).map_err(failed("write"))?;
+                // The command thread needs only one spare buffer, and none after the capture has
+                // ended.
                 drop(job.written.try_send(keys.emptied()));
             }
             Ok(Message::End { keys_count }) => {
-                let missed = keys_count.abs_diff(writing.keys_count);
+                let missed = keys_count.abs_diff(encoder.keys_count);
                 if missed != 0 {
                     return Err(SaveError::Missed(usize::try_from(missed).unwrap_or(0)));
                 }
@@ -180,21 +181,21 @@ pub(crate) fn write_and_publish(
             Ok(Message::Begin(_)) | Err(_) => return Err(SaveError::GivenUp),
         }
     }
-    let sum = writing.sum();
-    let losses = std::mem::take(&mut writing.losses);
-    let paced = writing.finish(&sum).map_err(failed("write"))?;
-    let bytes = paced.written;
-    let file = paced.file;
+    let summary = encoder.summary();
+    let losses = std::mem::take(&mut encoder.losses);
+    let throttled = encoder.finish(&summary).map_err(failed("write"))?;
+    let bytes = throttled.written;
+    let file = throttled.file;
     file.sync_all().map_err(failed("sync"))?;
     let wrote_in = started.elapsed();
 
-    // What is read back is to come from the disk, not from memory.
+    // Verify what is on the disk, not what is in the page cache.
     if let Err(error) = uncached::forget(&file, 0, bytes) {
-        warn!(%error, "the snapshot is read back from the page cache");
+        warn!(%error, "cannot evict the snapshot from the page cache; verifying the cached copy");
     }
     drop(file);
     let started = Instant::now();
-    reader::verify(&path, &job.encodings, &place, &sum, &job.beside).map_err(|source| {
+    reader::verify(&path, &job.encodings, &position, &summary, &job.aux).map_err(|source| {
         SaveError::Unverified {
             path: path.clone(),
             source,
@@ -202,13 +203,13 @@ pub(crate) fn write_and_publish(
     })?;
     let verified_in = started.elapsed();
 
-    let generation = files::publish(&job.dir, place.position.index).map_err(failed("rename"))?;
+    let generation = files::publish(&job.dir, position.position.index).map_err(failed("rename"))?;
     if !job.dump_file.is_empty() {
         files::link(&job.dir, &generation, &job.dump_file).map_err(failed("link"))?;
     }
     Ok(Published {
         generation,
-        keys_count: sum.keys_count,
+        keys_count: summary.keys_count,
         bytes,
         losses,
         wrote_in,
@@ -216,10 +217,10 @@ pub(crate) fn write_and_publish(
     })
 }
 
-/// A file that is being written.
-struct Writing<'j> {
+/// Encodes keys into the snapshot file, and accumulates their digest.
+struct Encoder<'j> {
     job: &'j Job,
-    writer: RdbWriter<Paced>,
+    writer: RdbWriter<ThrottledFile>,
     /// The database of the last key.
     database: Option<u32>,
     /// Whether a database's sizes were written.
@@ -230,12 +231,12 @@ struct Writing<'j> {
     reported: Instant,
 }
 
-impl<'j> Writing<'j> {
-    fn begin(job: &'j Job, place: &LogPosition, paced: Paced) -> io::Result<Self> {
-        let mut writer = RdbWriter::with_block_marks(paced, job.compression)?;
+impl<'j> Encoder<'j> {
+    fn begin(job: &'j Job, position: &LogPosition, throttled: ThrottledFile) -> io::Result<Self> {
+        let mut writer = RdbWriter::with_block_marks(throttled, job.compression)?;
         super::write_head(&mut writer, false)?;
-        place.write(&mut writer)?;
-        job.beside.write(&mut writer)?;
+        position.write(&mut writer)?;
+        job.aux.write(&mut writer)?;
         Ok(Self {
             job,
             writer,
@@ -264,7 +265,7 @@ impl<'j> Writing<'j> {
                 keys = self.keys_count,
                 total,
                 bytes = self.writer.position(),
-                "snapshot under way"
+                "snapshot in progress"
             );
         }
         Ok(())
@@ -306,24 +307,24 @@ impl<'j> Writing<'j> {
         Ok(())
     }
 
-    fn sum(&self) -> Sum {
-        Sum {
+    fn summary(&self) -> Summary {
+        Summary {
             keys_count: self.keys_count,
             digest: self.digest.to_string(),
         }
     }
 
-    fn finish(mut self, sum: &Sum) -> io::Result<Paced> {
+    fn finish(mut self, summary: &Summary) -> io::Result<ThrottledFile> {
         let database = self.database.unwrap_or(0);
         self.writer.mark_block(database.into())?;
-        sum.write(&mut self.writer)?;
+        summary.write(&mut self.writer)?;
         self.writer.finish()
     }
 }
 
-/// A file that is written no faster than it may be, and synced on the way.
+/// A file that is written at a limited rate and synced incrementally.
 #[derive(Debug)]
-struct Paced {
+struct ThrottledFile {
     file: File,
     written: u64,
     synced: u64,
@@ -331,7 +332,7 @@ struct Paced {
     progress: Arc<Progress>,
 }
 
-impl Paced {
+impl ThrottledFile {
     fn new(file: File, progress: Arc<Progress>) -> Self {
         Self {
             file,
@@ -342,8 +343,8 @@ impl Paced {
         }
     }
 
-    /// Waits until so many bytes may have been written.
-    fn wait_for_turn(&self) {
+    /// Sleeps until the bytes written so far are within the rate limit.
+    fn throttle(&self) {
         let rate = self.progress.rate_bytes_max.load(Ordering::Relaxed);
         if rate == 0 {
             return;
@@ -355,7 +356,7 @@ impl Paced {
     }
 }
 
-impl Write for Paced {
+impl Write for ThrottledFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.file.write(bytes)?;
         self.written += count as u64;
@@ -365,11 +366,11 @@ impl Write for Paced {
             .store(self.written, Ordering::Relaxed);
         if self.written - self.synced >= SYNC_INTERVAL_BYTES {
             self.file.sync_data()?;
-            // If that cannot be, it is told when the file is complete.
+            // A failure is logged once, when the file is complete.
             let _ = uncached::forget(&self.file, self.synced, self.written);
             self.synced = self.written;
         }
-        self.wait_for_turn();
+        self.throttle();
         Ok(count)
     }
 
