@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use holdfast::platform::allocator::{self, Counting};
 use holdfast::platform::logging;
-use holdfast::server::command_line;
+use holdfast::server::{banner, command_line};
 use holdfast_config::start::Start;
 use holdfast_config::{Config, descriptors};
 use tracing::{error, warn};
@@ -53,6 +53,7 @@ fn serve(mut config: Config) -> ExitCode {
         Ok(control) => config.logging.level_control = control,
         Err(error) => return fail_early(&format!("cannot open the log file: {error}")),
     }
+    banner::log(&config);
     config.warn_of_unfollowed();
     if let Err(error) = allocator::start_purging() {
         warn!(%error, "cannot start the purge thread; the command thread returns free memory itself");

@@ -13,6 +13,7 @@
 //! | `simulation` | a node without sockets, for the deterministic simulation |
 
 mod admission;
+pub mod banner;
 pub mod command_line;
 mod cron;
 mod directory;

@@ -51,7 +51,7 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
         return Marker::REJOINED.set(dir).map_err(ServerError::Directory);
     }
     let aside = set_aside(dir, &paths)?;
-    let id = config.node_id.unwrap_or(1);
+    let id = config.node_id.unwrap_or(identity::DEFAULT_NODE_ID);
     warn!(
         aside = %aside.display(),
         "this node's files were set aside; run RAFT REPLACE {id} with this node's address on the leader, or RAFT ADD if the node was removed"

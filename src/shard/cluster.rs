@@ -44,6 +44,12 @@ fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
     listed_peer_port(own)
 }
 
+/// The port on which node `id` would listen for peers, if the options determine one.
+pub(crate) fn peer_port_of(config: &Config, id: u64) -> Option<u16> {
+    let list = parse_members(config, peer_port_offset(config, id)).ok()?;
+    peer_port(config, list.iter().find(|listed| listed.id == id)?)
+}
+
 fn listed_peer_port(listed: &Listed) -> Option<u16> {
     read_port(listed.peer_address.rsplit(':').next()?)
 }

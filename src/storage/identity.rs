@@ -19,6 +19,8 @@ const TEMPORARY: &str = "identity.new";
 const MAGIC: &str = "holdfast-identity";
 const VERSION: &str = "1";
 
+/// The id of a new node without `node-id`.
+pub(crate) const DEFAULT_NODE_ID: u64 = 1;
 /// The prefix of the folders that `--rejoin` moves the node's files to.
 pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
 
@@ -183,7 +185,7 @@ impl Identity {
     pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
         match Self::load(dir, node_id)? {
             Some(identity) => Ok(identity),
-            None => Self::create(dir, node_id.unwrap_or(1)),
+            None => Self::create(dir, node_id.unwrap_or(DEFAULT_NODE_ID)),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The server on an ordinary machine: file modes, a data directory shared with other files, and a low limit on open files.
 
+mod banner;
 mod descriptors;
 mod directory;
 mod modes;

@@ -1,0 +1,47 @@
+//! The first line of the server log: which build runs as which node, on which addresses and data.
+//!
+//! It is written before anything can warn or fail, so it shows the configured addresses. They are
+//! not open yet.
+
+use holdfast_config::Config;
+use tracing::info;
+
+use crate::shard::cluster;
+use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
+
+/// Logs the version, node id, addresses and data directory. Disabled listeners are left out.
+pub fn log(config: &Config) {
+    let node_id = node_id(config);
+    let peer_port = node_id.and_then(|id| cluster::peer_port_of(config, id));
+    let dir = std::path::absolute(&config.dir).unwrap_or_else(|_| config.dir.clone());
+    let unix_socket = config.unix_socket.as_deref();
+    info!(
+        version = env!("CARGO_PKG_VERSION"),
+        pid = std::process::id(),
+        node_id,
+        clients = addresses(&config.bind, config.port),
+        tls_clients = addresses(&config.bind, config.tls.port),
+        unix_socket = unix_socket.map(|path| path.display().to_string()),
+        peers = peer_port.and_then(|port| addresses(&config.bind, port)),
+        dir = dir.display().to_string(),
+        "starting Holdfast"
+    );
+}
+
+/// The configured id, else the stored one. Startup reports an unreadable identity file later.
+fn node_id(config: &Config) -> Option<u64> {
+    if config.node_id.is_some() {
+        return config.node_id;
+    }
+    let stored = Identity::load(&config.dir, None).ok()?;
+    Some(stored.map_or(DEFAULT_NODE_ID, |identity| identity.node_id))
+}
+
+/// The `bind` addresses with a port, or `None` if the port is disabled.
+fn addresses(bind: &[String], port: u16) -> Option<String> {
+    let with_port = |host: &String| match host.strip_prefix('-').unwrap_or(host) {
+        host if host.contains(':') => format!("[{host}]:{port}"),
+        host => format!("{host}:{port}"),
+    };
+    (port != 0).then(|| bind.iter().map(with_port).collect::<Vec<_>>().join(" "))
+}
