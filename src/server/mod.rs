@@ -17,6 +17,7 @@ pub mod banner;
 pub mod command_line;
 mod cron;
 mod directory;
+mod errors;
 mod listeners;
 mod permissions;
 mod recovery;
@@ -25,25 +26,19 @@ mod runtime_files;
 mod shutdown;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod startup;
 mod timed;
 
 use std::cell::RefCell;
-use std::io;
-use std::path::PathBuf;
 use std::rc::Rc;
 
 use holdfast_config::Config;
-use holdfast_engine::Keyspace;
-use holdfast_engine::values::encodings::Encodings;
 use holdfast_net::Port;
-use holdfast_net::bind::BindError;
-use holdfast_net::tls::TlsError;
-use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, RaftError};
-use thiserror::Error;
+use holdfast_raft::{Events, Loss, PeerOptions};
 use tokio::sync::mpsc::unbounded_channel;
-use tracing::{info, warn};
+use tracing::info;
 
-use crate::client::acl::configured::{ConfiguredUsers, UserConfigError};
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::suspended;
@@ -54,123 +49,21 @@ use crate::node::reconfigure;
 use crate::node::tasks::{admin, commit, events, eviction, expiry, snapshot, wait};
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
-use crate::storage::identity::{Identity, IdentityError};
+use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
-use crate::storage::snapshot::{InstallError, reader};
-use crate::storage::{data_files, first_log};
 use crate::transfer::import::{self, primary};
 use crate::transfer::{export, jobs, migration};
 use directory::Claim;
 use listeners::{accept, accept_tcp, listen_unix};
 use permissions::Umasks;
 use runtime_files::RuntimeFiles;
+use startup::{StartPoint, disable_huge_pages, keyspace, raft_options, start_raft};
+
+pub use errors::ServerError;
 
 /// How many ready tasks run before the runtime polls sockets and wake-ups from other threads.
 const TASKS_PER_POLL: u32 = 61;
-
-/// Why the server could not start.
-#[derive(Debug, Error)]
-pub enum ServerError {
-    /// The data directory cannot be used.
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    /// The log cannot be used.
-    #[error(transparent)]
-    Raft(#[from] RaftError),
-    /// The log is damaged.
-    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; restore the data directory from a backup, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin in a cluster", path.display())]
-    Log {
-        /// The log's directory.
-        path: PathBuf,
-        /// The damage.
-        source: RaftError,
-    },
-    /// Even with `--accept-data-loss` there is no intact data to start from.
-    #[error("cannot recover with --accept-data-loss: no intact snapshot or log to start from: {0}")]
-    Beyond(Box<ServerError>),
-    /// A listener cannot be opened.
-    #[error("cannot listen on {address}: {source}")]
-    Listen {
-        /// The address.
-        address: String,
-        /// The cause.
-        source: io::Error,
-    },
-    /// There is no port and no Unix socket.
-    #[error("no client could connect: `port` and `tls-port` are 0, and there is no `unixsocket`")]
-    Nowhere,
-    /// The configured users are invalid.
-    #[error(transparent)]
-    Users(#[from] UserConfigError),
-    /// `--export` was given for a directory that no node has used.
-    #[error("{} holds no Holdfast data: name the data directory with --dir", .0.display())]
-    NothingToExport(PathBuf),
-    /// An earlier import was interrupted.
-    #[error("an import into {} was not finished: start with --import or --replicaof again, or remove the directory", .0.display())]
-    Unfinished(PathBuf),
-    /// A `--rejoin` was interrupted while it moved the node's files.
-    #[error("an earlier --rejoin on {} was interrupted: start with --rejoin again to finish it", .0.display())]
-    UnfinishedRejoin(PathBuf),
-    /// The data directory cannot be changed.
-    #[error("cannot write to the data directory: {0}")]
-    Directory(io::Error),
-    /// The snapshots cannot be listed.
-    #[error("cannot list the snapshots in {}: {source}", path.display())]
-    Snapshots {
-        /// The data directory.
-        path: PathBuf,
-        /// The cause.
-        source: io::Error,
-    },
-    /// The snapshot cannot be used.
-    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or restore the data directory from a backup", path.display(), path.display())]
-    Snapshot {
-        /// The snapshot's file.
-        path: PathBuf,
-        /// The reason.
-        source: InstallError,
-    },
-    /// The snapshot is intact, but has keys in this database, which is beyond `databases`.
-    #[error(
-        "the snapshot has keys in database {0}, which this node does not have: raise `databases`"
-    )]
-    TooFewDatabases(u64),
-    /// TLS is configured but cannot be set up.
-    #[error("TLS: {0}")]
-    Tls(#[from] TlsError),
-    /// The cluster options are invalid, or conflict with other options.
-    #[error("{0}")]
-    Cluster(String),
-    /// The async runtime cannot be created.
-    #[error("cannot start the async runtime: {0}")]
-    Runtime(io::Error),
-}
-
-impl From<BindError> for ServerError {
-    fn from(BindError { address, source }: BindError) -> Self {
-        Self::Listen { address, source }
-    }
-}
-
-impl ServerError {
-    /// The error for a snapshot that failed to load. An unknown database number may itself be
-    /// corruption, so the file is checked before the configuration is blamed.
-    fn of_snapshot(path: PathBuf, source: InstallError) -> Self {
-        match source {
-            InstallError::Database(number) => match reader::check(&path, reader::ReadMode::Start) {
-                Ok(()) => Self::TooFewDatabases(number),
-                Err(source) => Self::Snapshot { path, source },
-            },
-            source => Self::Snapshot { path, source },
-        }
-    }
-
-    /// Whether the stored data is at fault, so that starting from other files may help.
-    const fn is_damage(&self) -> bool {
-        matches!(self, Self::Log { .. } | Self::Snapshot { .. })
-    }
-}
 
 /// Runs a node until it is told to exit. Returns the process's exit code.
 ///
@@ -204,55 +97,6 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
             recovery::accept_loss(error, &config, is_single_node, &generations, &start)
         }
         result => result,
-    }
-}
-
-/// The options of Raft and its log.
-fn raft_options(
-    config: &Config,
-    identity: &Identity,
-    peers: &Option<PeerOptions>,
-    loss: Loss,
-) -> Options {
-    assert!(
-        loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),
-        "only a single node with --accept-data-loss may abandon a part of its log"
-    );
-    let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
-    options.peers = peers.clone();
-    options.force_alone = config.once.force_new_cluster;
-    options.loss = loss;
-    options.lagging_log_bytes_max = config.laggards.lagging_log_bytes_max;
-    options.wal.method = config.log_files.method;
-    options.wal.segment_bytes = config.log_files.segment_bytes;
-    let recycled_count = config.log_files.recycled_bytes / config.log_files.segment_bytes;
-    options.wal.recycled_max = usize::try_from(recycled_count).unwrap_or(usize::MAX);
-    let archive = config.log_archive.dir.as_ref();
-    options.wal.archive = archive.map(|directory| ArchiveOptions {
-        directory: config.dir.join(directory),
-        bytes_max: config.log_archive.bytes_max,
-    });
-    options
-}
-
-/// The stored data that a node starts from.
-#[derive(Clone, Debug, Default)]
-struct StartPoint {
-    /// The snapshot to load. Without one, the keyspace starts empty.
-    generation: Option<Generation>,
-    /// The part of the log that may be abandoned.
-    loss: Loss,
-    /// Why the newest snapshot was skipped, for INFO.
-    fallback_reason: Option<String>,
-}
-
-impl StartPoint {
-    fn with(generation: Option<&Generation>, loss: Loss) -> Self {
-        Self {
-            generation: generation.cloned(),
-            loss,
-            fallback_reason: None,
-        }
     }
 }
 
@@ -329,41 +173,6 @@ fn run_from(
         info!(reason = shutdown.reason, "stopped");
         shutdown.exit_code
     })
-}
-
-fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
-    let started = match options.loss {
-        Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal)),
-        _ => Raft::start(options),
-    };
-    started.map_err(|source| {
-        if source.is_damage() {
-            let path = config.dir.join(data_files::LOG_DIRECTORY);
-            ServerError::Log { path, source }
-        } else {
-            ServerError::Raft(source)
-        }
-    })
-}
-
-/// Disables transparent huge pages. The first touch of a huge page zeroes 2 MiB, which stalls all
-/// commands for milliseconds; small pages cost microseconds (`docs/internals/performance.md`).
-fn disable_huge_pages() {
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        warn!(%error, "cannot disable transparent huge pages; memory growth may stall commands");
-    }
-}
-
-fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
-    let encodings = Encodings {
-        seed: holdfast_engine::hashing::HashSeed(hash_seed),
-        ..config.encodings
-    };
-    Keyspace::new(
-        config.databases_count,
-        encodings,
-        crate::platform::random::random_u64(),
-    )
 }
 
 async fn serve(

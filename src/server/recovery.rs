@@ -8,7 +8,8 @@ use holdfast_config::Config;
 use holdfast_raft::Loss;
 use tracing::error;
 
-use super::{ServerError, StartPoint};
+use super::ServerError;
+use super::startup::StartPoint;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
 

@@ -20,10 +20,15 @@
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
 //! | `errors` | fatal errors, and the replies while the log cannot grow |
 
+mod apply;
 mod batching;
+mod errors;
+mod events;
 mod fencing;
 mod leader;
+mod progress;
 mod rollback;
+mod snapshots;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -32,27 +37,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_config::ReplicationLimits;
 use holdfast_engine::Keyspace;
-use holdfast_engine::batch::{BatchError, BatchHeader, BatchId, Epoch};
+use holdfast_engine::batch::{BatchId, Epoch};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
-use holdfast_engine::hashing::HashSeed;
-use holdfast_engine::lineage::{Body, Lineage, Verdict};
-use holdfast_engine::replay::{ReplayError, replay};
-use holdfast_raft::{
-    Entry, EntryKind, Event, Lease, Node, ProposeError, Raft, RaftError, Rejection, Shortage,
-};
-use holdfast_wal::mutants::{Mutant, has};
-use thiserror::Error;
+use holdfast_engine::lineage::Lineage;
+use holdfast_raft::{Lease, Node, Raft, Shortage};
 use tokio::time::Instant;
-use tracing::{info, warn};
 
 use crate::storage::identity::Owner;
-use crate::storage::snapshot::position::LogPosition;
 use leader::Leader;
 
-/// The low bits of a proposal's token hold the batch's sequence number. The others hold the
-/// attempt.
-const TOKEN_SEQ_BITS: u32 = 40;
+pub(crate) use errors::write_refusal;
+pub use errors::{BatchReadError, ReplicationError};
 
 /// This node's role in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,54 +76,6 @@ pub enum Change {
     /// The uncommitted writes were superseded and have been removed from the keyspace.
     RolledBack,
 }
-
-/// The reply to writes while the log cannot grow.
-pub(crate) const fn write_refusal(shortage: Shortage) -> &'static str {
-    match shortage {
-        Shortage::DiskSpace => {
-            "MISCONF The disk is full: writes are refused until the log has space again. See the server log for details."
-        }
-        Shortage::Descriptors => {
-            "MISCONF Too many open files: writes are refused until the log can open a new segment. Raise the limit on open files."
-        }
-        Shortage::Other => {
-            "MISCONF Cannot create a log segment: writes are refused until that succeeds. See the server log for the cause."
-        }
-    }
-}
-
-/// A fatal replication error: the process must exit.
-#[derive(Debug, Error)]
-pub enum ReplicationError {
-    /// Raft or its log has failed.
-    #[error("the log failed: {0}")]
-    Raft(#[from] RaftError),
-    /// A log entry is not a valid batch.
-    #[error("log entry {index} (term {term}) cannot be read: {source}")]
-    Batch {
-        /// The entry's index.
-        index: u64,
-        /// The entry's term.
-        term: u64,
-        /// The decoding error.
-        source: BatchReadError,
-    },
-    /// An effect cannot be replayed, so this node's state differs from the leader's.
-    #[error("log entry {index} (term {term}) cannot be applied, this node has diverged: {source}")]
-    Diverged {
-        /// The entry's index.
-        index: u64,
-        /// The entry's term.
-        term: u64,
-        /// The replay error.
-        source: ReplayError,
-    },
-}
-
-/// A log entry that is not a batch, or whose format is newer than this build.
-#[derive(Debug, Error)]
-#[error(transparent)]
-pub struct BatchReadError(#[from] BatchError);
 
 /// A batch that has been proposed and not yet applied.
 #[derive(Debug)]
@@ -275,52 +223,9 @@ impl Replication {
         }
     }
 
-    /// The sequence number of the last committed batch. Replies that require no more may be sent.
-    pub fn committed(&self) -> u64 {
-        if has(Mutant::AcknowledgedEarly) {
-            return u64::MAX;
-        }
-        self.committed_seq.max(self.local_commit_seq)
-    }
-
     /// The last term in which this node started to lead.
     pub const fn term(&self) -> u64 {
         self.term
-    }
-
-    /// The latest time in the log, in milliseconds since the Unix epoch.
-    pub const fn log_time_ms(&self) -> i64 {
-        self.log_time_ms
-    }
-
-    /// The index of the last applied entry.
-    pub const fn applied_index(&self) -> Option<u64> {
-        self.applied_index
-    }
-
-    /// The index after the last applied entry.
-    pub(crate) fn applied_end(&self) -> u64 {
-        self.applied_index.map_or(0, |index| index + 1)
-    }
-
-    /// Whether the keyspace contains everything that it may have contained before the restart. A
-    /// follower needs a leader to learn which of its entries are committed, and has truncated the
-    /// others by then.
-    pub(crate) fn has_replayed_log(&self) -> bool {
-        let end = self.applied_end();
-        end > 0 && (end >= self.log_end_at_start || end >= self.raft.log_end())
-    }
-
-    /// The index after the last entry that may have been acknowledged to a client: the read index.
-    /// Also expedites replication, because the caller waits for a follower to get there.
-    pub(crate) fn acknowledged_end(&self) -> u64 {
-        self.raft.hurry();
-        let applied_end = self.applied_end();
-        if self.local_commit_seq > self.committed_seq {
-            // A locally committed batch is in the log, but its index is not known yet.
-            return applied_end.max(self.raft.log_end());
-        }
-        applied_end
     }
 
     /// The node or cluster that this log belongs to.
@@ -328,427 +233,10 @@ impl Replication {
         self.owner
     }
 
-    /// Stops serving while a snapshot from the leader replaces the keyspace.
-    ///
-    /// A former leader that was partitioned for longer than the new leader retains its log may
-    /// still have uncommitted batches. Those that committed are in the snapshot, and the others are
-    /// stale. Their clients have been told that the outcome is unknown.
-    pub(crate) fn begin_install(&mut self) {
-        assert!(
-            self.phase != Phase::Leading,
-            "a leader must not install a snapshot"
-        );
-        self.forget_uncommitted();
-        self.phase = Phase::Loading;
-    }
-
-    /// Resumes following after an install, whether or not it succeeded.
-    pub(crate) fn end_install(&mut self) {
-        self.phase = Phase::Following;
-    }
-
     /// The handle of the Raft node.
     pub const fn raft(&self) -> &Raft {
         &self.raft
     }
-
-    /// Whether the keyspace matches the log up to the end of some batch, so that a snapshot may
-    /// start.
-    pub fn is_at_boundary(&self) -> bool {
-        match self.phase {
-            Phase::Leading => self.effects.is_empty() && self.may_serve(),
-            Phase::Following => !self.has_uncommitted() && self.lineage.is_between_batches(),
-            Phase::Loading | Phase::Frozen => false,
-        }
-    }
-
-    /// Whether a requested snapshot will finish or fail in bounded time. On a leader that has lost
-    /// its quorum, the snapshot ends when the leader is fenced.
-    pub(crate) fn can_save(&self) -> bool {
-        match self.phase {
-            Phase::Leading => true,
-            Phase::Following => {
-                self.has_replayed_log() && (self.is_at_boundary() || self.live_leader().is_some())
-            }
-            Phase::Loading | Phase::Frozen => false,
-        }
-    }
-
-    /// The sequence number of the last sealed batch that the keyspace contains.
-    pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
-        if self.in_flight.is_empty() {
-            self.committed_seq
-        } else {
-            keyspace.dirty.filling() - 1
-        }
-    }
-
-    /// Whether the keyspace contains no write that could still be rolled back.
-    pub fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
-        self.effects.is_empty() && self.executed_seq(keyspace) <= self.committed()
-    }
-
-    /// Whether Raft has delivered all batches up to `seq`, so that their log indexes are known. The
-    /// caller waits for that, so the delivery of locally committed batches is expedited.
-    pub fn is_applied_through(&self, seq: u64) -> bool {
-        let is_applied = self.committed_seq >= seq;
-        if !is_applied && self.local_commit_seq >= seq {
-            self.raft.hurry();
-        }
-        is_applied
-    }
-
-    /// The log position of a snapshot of the applied state.
-    pub(crate) fn log_position(&self, hash_seed: u64) -> Option<LogPosition> {
-        Some(LogPosition {
-            log_id: self.owner.name(),
-            position: self.raft.snapshot_position(self.applied_index?)?,
-            batch: self.lineage.last(),
-            log_time_ms: self.log_time_ms,
-            hash_seed,
-        })
-    }
-
-    /// Continues after the snapshot at `snapshot`, which the keyspace now contains.
-    pub(crate) fn resume_from(&mut self, snapshot: &LogPosition) {
-        assert!(
-            self.in_flight.is_empty(),
-            "a snapshot replaced the keyspace under {} batches in flight",
-            self.in_flight.len()
-        );
-        self.lineage = Lineage::from(snapshot.batch);
-        self.tip = snapshot.batch;
-        self.log_time_ms = self.log_time_ms.max(snapshot.log_time_ms);
-        let index = snapshot.position.index;
-        self.applied_index = Some(index);
-        self.raft.applied(index);
-    }
-
-    /// The size of the open batch and of the batches in flight.
-    pub fn uncommitted_bytes(&self) -> usize {
-        self.in_flight_bytes + self.effects.bytes()
-    }
-
-    /// The size of the batches that have been proposed and not yet applied.
-    pub(crate) const fn in_flight_bytes(&self) -> usize {
-        self.in_flight_bytes
-    }
-
-    /// Whether too much is uncommitted, so that write commands must wait.
-    pub fn is_full(&self) -> bool {
-        self.uncommitted_bytes() >= self.limits.uncommitted_bytes_max
-    }
-
-    /// Whether the last batches were committed by this node's own sync, as on a sole voter.
-    pub(crate) const fn commits_locally(&self) -> bool {
-        self.local_commit_seq > 0 && self.local_commit_seq >= self.committed_seq
-    }
-
-    /// The number of batches in flight that are not known to be committed.
-    fn unconfirmed_count(&self) -> usize {
-        let is_committed = |batch: &&InFlight| batch.id.seq <= self.local_commit_seq;
-        self.in_flight.len() - self.in_flight.iter().take_while(is_committed).count()
-    }
-
-    /// Proposes the batches in flight from position `first` on.
-    fn propose_from(&mut self, first: usize) {
-        for batch in self.in_flight.iter().skip(first) {
-            let token =
-                self.attempt << TOKEN_SEQ_BITS | (batch.id.seq & ((1 << TOKEN_SEQ_BITS) - 1));
-            for entry in &batch.entries {
-                match self.raft.propose(self.term, token, entry.clone()) {
-                    Ok(()) => {}
-                    Err(ProposeError::Full) => {
-                        self.schedule_retry();
-                        return;
-                    }
-                    // The cause arrives as an event.
-                    Err(ProposeError::Stopped) => return,
-                }
-            }
-        }
-    }
-
-    /// Proposes all batches in flight again under the same ids, if a proposal was rejected and this
-    /// node still leads. The batch chain check makes any duplicate stale.
-    pub fn propose_again(&mut self) {
-        if self.must_propose_again && self.may_serve() {
-            self.must_propose_again = false;
-            self.attempt += 1;
-            self.propose_from(0);
-        }
-    }
-
-    /// Applies one Raft event.
-    ///
-    /// # Errors
-    /// This node can neither lead nor follow: the process must exit.
-    pub fn apply_event(
-        &mut self,
-        event: Event,
-        keyspace: &mut Keyspace,
-        table: &CommandTable,
-    ) -> Result<Option<Change>, ReplicationError> {
-        match event {
-            Event::Committed(entry) => self.on_committed(entry, keyspace, table),
-            Event::Decided { payload } => Ok(self.on_local_commit(&payload)),
-            Event::LeaderStarted { term } => Ok(Some(self.start_leading(term, keyspace))),
-            Event::LeaderStopped { term } => Ok(self.stop_leading(term)),
-            Event::LeaseHeld => Ok(None), // The caller releases replies after every event.
-            Event::LeaderKnown { term, leader } => {
-                self.on_leader_known(term, leader);
-                Ok(None)
-            }
-            Event::Joined(cluster) => {
-                self.owner.cluster_id = Some(cluster.id);
-                keyspace.reseed(HashSeed(cluster.seed));
-                Ok(None)
-            }
-            Event::Install { .. } => {
-                unreachable!("the event task installs snapshots itself")
-            }
-            Event::Rejected { token, reason } => {
-                self.on_rejected(token, reason);
-                Ok(None)
-            }
-            Event::Unknown { token } => {
-                warn!(
-                    token,
-                    "the outcome of a proposal is unknown until later entries commit"
-                );
-                Ok(self.freeze())
-            }
-            Event::Failed(error) => Err(error.into()),
-        }
-    }
-
-    fn start_leading(&mut self, term: u64, keyspace: &mut Keyspace) -> Change {
-        self.term = term;
-        self.phase = Phase::Leading;
-        if self.in_flight.is_empty() {
-            self.epoch = Epoch {
-                term,
-                incarnation: 0,
-            };
-            self.tip = self.lineage.last();
-            let first = self.tip.seq.max(keyspace.dirty.filling() - 1) + 1;
-            self.committed_seq = first - 1;
-            keyspace.dirty.fill(first);
-            keyspace.dirty.clear();
-        } else {
-            // Re-elected with no batch of another leader in between, so the batches keep their ids.
-            self.schedule_retry();
-            self.propose_again();
-        }
-        keyspace.set_now_ms(self.log_time_ms);
-        info!(term, "this node leads and serves commands");
-        Change::Leading
-    }
-
-    fn on_leader_known(&mut self, term: u64, leader: Option<(u64, Node)>) {
-        self.leader.update(leader, self.raft.id());
-        self.follow_if_settled();
-        let Some((id, node)) = self.leader.other() else {
-            return;
-        };
-        info!(
-            term,
-            leader = id,
-            address = node.client_address,
-            "following the leader"
-        );
-        if self.phase == Phase::Loading {
-            self.phase = Phase::Following;
-        }
-    }
-
-    /// A former leader becomes a follower once it has nothing uncommitted and another node leads.
-    fn follow_if_settled(&mut self) {
-        if self.phase == Phase::Frozen && !self.has_uncommitted() && self.leader.other().is_some() {
-            self.phase = Phase::Following;
-        }
-    }
-
-    fn stop_leading(&mut self, term: u64) -> Option<Change> {
-        if term != self.term {
-            return None;
-        }
-        self.freeze()
-    }
-
-    fn freeze(&mut self) -> Option<Change> {
-        if self.phase != Phase::Leading {
-            return None;
-        }
-        self.leader.on_step_down();
-        self.phase = if self.has_uncommitted() {
-            Phase::Frozen
-        } else {
-            Phase::Following
-        };
-        info!(term = self.term, phase = ?self.phase, "this node stopped leading");
-        Some(Change::Frozen)
-    }
-
-    fn on_rejected(&mut self, token: u64, reason: Rejection) {
-        if token >> TOKEN_SEQ_BITS != self.attempt {
-            return; // A later attempt has superseded this one.
-        }
-        warn!(
-            ?reason,
-            "a batch was rejected; it will be proposed again if this node still leads"
-        );
-        self.schedule_retry();
-    }
-
-    /// Marks all batches in flight to be proposed again.
-    const fn schedule_retry(&mut self) {
-        self.must_propose_again = true;
-        self.proposed_once_from = self.tip.seq + 1;
-    }
-
-    /// A sole voter has synced a batch. That commits the batch unless an earlier one was rejected,
-    /// which Raft would have reported first.
-    fn on_local_commit(&mut self, payload: &Bytes) -> Option<Change> {
-        let (header, _) = BatchHeader::decode(payload).ok()?;
-        let is_last_part = header.part + 1 == header.parts;
-        let is_valid = self.phase == Phase::Leading
-            && is_last_part
-            && header.id.seq >= self.proposed_once_from
-            && self.in_flight.iter().any(|own| own.id == header.id);
-        if !is_valid || header.id.seq <= self.local_commit_seq {
-            return None;
-        }
-        self.local_commit_seq = header.id.seq;
-        Some(Change::Committed)
-    }
-
-    /// Runs the batch chain check on a committed entry.
-    fn check_chain(
-        &mut self,
-        index: u64,
-        term: u64,
-        payload: &Bytes,
-    ) -> Result<Verdict, ReplicationError> {
-        if has(Mutant::GapsAccepted)
-            && let Ok((header, _)) = BatchHeader::decode(payload)
-            && header.id > self.lineage.last()
-            && header.prev != self.lineage.last()
-        {
-            self.lineage = Lineage::from(header.prev);
-        }
-        self.lineage
-            .judge(payload)
-            .map_err(|source| ReplicationError::Batch {
-                index,
-                term,
-                source: source.into(),
-            })
-    }
-
-    fn on_committed(
-        &mut self,
-        entry: Entry,
-        keyspace: &mut Keyspace,
-        table: &CommandTable,
-    ) -> Result<Option<Change>, ReplicationError> {
-        let (term, index) = (entry.term, entry.index);
-        let change = match entry.kind {
-            EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
-                Verdict::Valid { id, time_ms, body } => {
-                    self.log_time_ms = self.log_time_ms.max(time_ms);
-                    let batch = ValidBatch {
-                        id,
-                        time_ms,
-                        body,
-                        term,
-                        index,
-                    };
-                    self.apply_batch(batch, keyspace, table)?
-                }
-                Verdict::Incomplete | Verdict::Void(_) => None,
-            },
-            EntryKind::Blank { .. } if term > self.term && self.has_uncommitted() => {
-                self.roll_back(keyspace, table, index)?
-            }
-            EntryKind::Blank { .. } | EntryKind::Membership(_) => None,
-        };
-        self.applied_index = Some(index);
-        self.raft.applied(index);
-        Ok(change)
-    }
-
-    fn has_uncommitted(&self) -> bool {
-        !self.in_flight.is_empty() || !self.effects.is_empty()
-    }
-
-    /// Applies a valid batch. This node's own batch has been executed already; another leader's is
-    /// replayed.
-    fn apply_batch(
-        &mut self,
-        batch: ValidBatch,
-        keyspace: &mut Keyspace,
-        table: &CommandTable,
-    ) -> Result<Option<Change>, ReplicationError> {
-        if self
-            .in_flight
-            .front()
-            .is_some_and(|front| front.id == batch.id)
-        {
-            let popped = self
-                .in_flight
-                .pop_front()
-                .expect("the front was just checked");
-            assert_eq!(
-                batch.id.seq,
-                self.committed_seq + 1,
-                "batches must commit without a gap"
-            );
-            self.in_flight_bytes -= popped.bytes;
-            self.committed_seq = batch.id.seq;
-            keyspace.dirty.commit(batch.id.seq);
-            self.follow_if_settled();
-            return Ok(Some(Change::Committed));
-        }
-        assert!(
-            !self.in_flight.iter().any(|own| own.id == batch.id),
-            "own batch {:?} was committed before the oldest batch in flight {:?}",
-            batch.id,
-            self.in_flight.front().map(|front| front.id)
-        );
-        if self.has_uncommitted() {
-            // The rollback replays the log through this batch.
-            return self.roll_back(keyspace, table, batch.index);
-        }
-        self.replay_batch(&batch, keyspace, table)?;
-        self.tip = batch.id;
-        Ok(None)
-    }
-
-    fn replay_batch(
-        &self,
-        batch: &ValidBatch,
-        keyspace: &mut Keyspace,
-        table: &CommandTable,
-    ) -> Result<(), ReplicationError> {
-        let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
-        replayed
-            .map(drop)
-            .map_err(|source| ReplicationError::Diverged {
-                index: batch.index,
-                term: batch.term,
-                source,
-            })
-    }
-}
-
-/// A valid batch from the committed log.
-struct ValidBatch {
-    id: BatchId,
-    time_ms: i64,
-    body: Body,
-    term: u64,
-    index: u64,
 }
 
 #[cfg(test)]

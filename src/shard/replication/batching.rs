@@ -2,8 +2,14 @@
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchHeader, BatchId};
+use holdfast_raft::{ProposeError, Rejection};
+use tracing::warn;
 
 use super::{InFlight, Phase, Replication};
+
+/// The low bits of a proposal's token hold the batch's sequence number. The others hold the
+/// attempt.
+const TOKEN_SEQ_BITS: u32 = 40;
 
 impl Replication {
     /// Whether the open batch is large enough to be sealed before the event-loop iteration ends.
@@ -93,6 +99,58 @@ impl Replication {
             1
         } else {
             self.limits.batches_in_flight_max
+        }
+    }
+
+    /// The number of batches in flight that are not known to be committed.
+    fn unconfirmed_count(&self) -> usize {
+        let is_committed = |batch: &&InFlight| batch.id.seq <= self.local_commit_seq;
+        self.in_flight.len() - self.in_flight.iter().take_while(is_committed).count()
+    }
+
+    pub(super) fn on_rejected(&mut self, token: u64, reason: Rejection) {
+        if token >> TOKEN_SEQ_BITS != self.attempt {
+            return; // A later attempt has superseded this one.
+        }
+        warn!(
+            ?reason,
+            "a batch was rejected; it will be proposed again if this node still leads"
+        );
+        self.schedule_retry();
+    }
+
+    /// Marks all batches in flight to be proposed again.
+    pub(super) const fn schedule_retry(&mut self) {
+        self.must_propose_again = true;
+        self.proposed_once_from = self.tip.seq + 1;
+    }
+
+    /// Proposes all batches in flight again under the same ids, if a proposal was rejected and this
+    /// node still leads. The batch chain check makes any duplicate stale.
+    pub fn propose_again(&mut self) {
+        if self.must_propose_again && self.may_serve() {
+            self.must_propose_again = false;
+            self.attempt += 1;
+            self.propose_from(0);
+        }
+    }
+
+    /// Proposes the batches in flight from position `first` on.
+    fn propose_from(&mut self, first: usize) {
+        for batch in self.in_flight.iter().skip(first) {
+            let token =
+                self.attempt << TOKEN_SEQ_BITS | (batch.id.seq & ((1 << TOKEN_SEQ_BITS) - 1));
+            for entry in &batch.entries {
+                match self.raft.propose(self.term, token, entry.clone()) {
+                    Ok(()) => {}
+                    Err(ProposeError::Full) => {
+                        self.schedule_retry();
+                        return;
+                    }
+                    // The cause arrives as an event.
+                    Err(ProposeError::Stopped) => return,
+                }
+            }
         }
     }
 }

@@ -9,7 +9,8 @@ use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_raft::EntryKind;
 use tracing::{error, warn};
 
-use super::{Change, Phase, Replication, ReplicationError, ValidBatch};
+use super::apply::ValidBatch;
+use super::{Change, Phase, Replication, ReplicationError};
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, LoadProgress};
 

@@ -1,10 +1,17 @@
 //! When a sole voter's batch counts as committed before Raft delivers it.
 
+use std::time::Duration;
+
+use holdfast_config::ReplicationLimits;
+use holdfast_engine::Keyspace;
+use holdfast_engine::commands::CommandTable;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_raft::{Events, Options};
+use holdfast_raft::{Event, Events, Options, Raft, Rejection};
+use tokio::time::Instant;
 
-use super::*;
+use super::{Change, Phase, Replication};
+use crate::storage::identity::Owner;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

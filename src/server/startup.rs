@@ -1,0 +1,97 @@
+//! The steps between claiming the data directory and serving: opening the log, and building the
+//! node's state.
+
+use holdfast_config::Config;
+use holdfast_engine::Keyspace;
+use holdfast_engine::values::encodings::Encodings;
+use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft};
+use tracing::warn;
+
+use super::ServerError;
+use crate::storage::identity::Identity;
+use crate::storage::snapshot::files::Generation;
+use crate::storage::{data_files, first_log};
+
+/// The stored data that a node starts from.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StartPoint {
+    /// The snapshot to load. Without one, the keyspace starts empty.
+    pub(super) generation: Option<Generation>,
+    /// The part of the log that may be abandoned.
+    pub(super) loss: Loss,
+    /// Why the newest snapshot was skipped, for INFO.
+    pub(super) fallback_reason: Option<String>,
+}
+
+impl StartPoint {
+    pub(super) fn with(generation: Option<&Generation>, loss: Loss) -> Self {
+        Self {
+            generation: generation.cloned(),
+            loss,
+            fallback_reason: None,
+        }
+    }
+}
+
+pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
+    let started = match options.loss {
+        Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal)),
+        _ => Raft::start(options),
+    };
+    started.map_err(|source| {
+        if source.is_damage() {
+            let path = config.dir.join(data_files::LOG_DIRECTORY);
+            ServerError::Log { path, source }
+        } else {
+            ServerError::Raft(source)
+        }
+    })
+}
+
+/// The options of Raft and its log.
+pub(super) fn raft_options(
+    config: &Config,
+    identity: &Identity,
+    peers: &Option<PeerOptions>,
+    loss: Loss,
+) -> Options {
+    assert!(
+        loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),
+        "only a single node with --accept-data-loss may abandon a part of its log"
+    );
+    let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
+    options.peers = peers.clone();
+    options.force_alone = config.once.force_new_cluster;
+    options.loss = loss;
+    options.lagging_log_bytes_max = config.laggards.lagging_log_bytes_max;
+    options.wal.method = config.log_files.method;
+    options.wal.segment_bytes = config.log_files.segment_bytes;
+    let recycled_count = config.log_files.recycled_bytes / config.log_files.segment_bytes;
+    options.wal.recycled_max = usize::try_from(recycled_count).unwrap_or(usize::MAX);
+    let archive = config.log_archive.dir.as_ref();
+    options.wal.archive = archive.map(|directory| ArchiveOptions {
+        directory: config.dir.join(directory),
+        bytes_max: config.log_archive.bytes_max,
+    });
+    options
+}
+
+pub(super) fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
+    let encodings = Encodings {
+        seed: holdfast_engine::hashing::HashSeed(hash_seed),
+        ..config.encodings
+    };
+    Keyspace::new(
+        config.databases_count,
+        encodings,
+        crate::platform::random::random_u64(),
+    )
+}
+
+/// Disables transparent huge pages. The first touch of a huge page zeroes 2 MiB, which stalls all
+/// commands for milliseconds; small pages cost microseconds (`docs/internals/performance.md`).
+pub(super) fn disable_huge_pages() {
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        warn!(%error, "cannot disable transparent huge pages; memory growth may stall commands");
+    }
+}

@@ -1,0 +1,154 @@
+//! Applies committed log entries: commits this node's own batches, and replays those of other
+//! leaders. A sole voter also commits a batch as soon as it is synced, before Raft delivers it.
+
+use bytes::Bytes;
+use holdfast_engine::Keyspace;
+use holdfast_engine::batch::{BatchHeader, BatchId};
+use holdfast_engine::commands::CommandTable;
+use holdfast_engine::lineage::{Body, Lineage, Verdict};
+use holdfast_engine::replay::replay;
+use holdfast_raft::{Entry, EntryKind};
+use holdfast_wal::mutants::{Mutant, has};
+
+use super::{Change, Phase, Replication, ReplicationError};
+
+/// A valid batch from the committed log.
+pub(super) struct ValidBatch {
+    pub(super) id: BatchId,
+    pub(super) time_ms: i64,
+    pub(super) body: Body,
+    pub(super) term: u64,
+    pub(super) index: u64,
+}
+
+impl Replication {
+    /// A sole voter has synced a batch. That commits the batch unless an earlier one was rejected,
+    /// which Raft would have reported first.
+    pub(super) fn on_local_commit(&mut self, payload: &Bytes) -> Option<Change> {
+        let (header, _) = BatchHeader::decode(payload).ok()?;
+        let is_last_part = header.part + 1 == header.parts;
+        let is_valid = self.phase == Phase::Leading
+            && is_last_part
+            && header.id.seq >= self.proposed_once_from
+            && self.in_flight.iter().any(|own| own.id == header.id);
+        if !is_valid || header.id.seq <= self.local_commit_seq {
+            return None;
+        }
+        self.local_commit_seq = header.id.seq;
+        Some(Change::Committed)
+    }
+
+    pub(super) fn on_committed(
+        &mut self,
+        entry: Entry,
+        keyspace: &mut Keyspace,
+        table: &CommandTable,
+    ) -> Result<Option<Change>, ReplicationError> {
+        let (term, index) = (entry.term, entry.index);
+        let change = match entry.kind {
+            EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
+                Verdict::Valid { id, time_ms, body } => {
+                    self.log_time_ms = self.log_time_ms.max(time_ms);
+                    let batch = ValidBatch {
+                        id,
+                        time_ms,
+                        body,
+                        term,
+                        index,
+                    };
+                    self.apply_batch(batch, keyspace, table)?
+                }
+                Verdict::Incomplete | Verdict::Void(_) => None,
+            },
+            EntryKind::Blank { .. } if term > self.term && self.has_uncommitted() => {
+                self.roll_back(keyspace, table, index)?
+            }
+            EntryKind::Blank { .. } | EntryKind::Membership(_) => None,
+        };
+        self.applied_index = Some(index);
+        self.raft.applied(index);
+        Ok(change)
+    }
+
+    /// Runs the batch chain check on a committed entry.
+    pub(super) fn check_chain(
+        &mut self,
+        index: u64,
+        term: u64,
+        payload: &Bytes,
+    ) -> Result<Verdict, ReplicationError> {
+        if has(Mutant::GapsAccepted)
+            && let Ok((header, _)) = BatchHeader::decode(payload)
+            && header.id > self.lineage.last()
+            && header.prev != self.lineage.last()
+        {
+            self.lineage = Lineage::from(header.prev);
+        }
+        self.lineage
+            .judge(payload)
+            .map_err(|source| ReplicationError::Batch {
+                index,
+                term,
+                source: source.into(),
+            })
+    }
+
+    /// Applies a valid batch. This node's own batch has been executed already; another leader's is
+    /// replayed.
+    fn apply_batch(
+        &mut self,
+        batch: ValidBatch,
+        keyspace: &mut Keyspace,
+        table: &CommandTable,
+    ) -> Result<Option<Change>, ReplicationError> {
+        if self
+            .in_flight
+            .front()
+            .is_some_and(|front| front.id == batch.id)
+        {
+            let popped = self
+                .in_flight
+                .pop_front()
+                .expect("the front was just checked");
+            assert_eq!(
+                batch.id.seq,
+                self.committed_seq + 1,
+                "batches must commit without a gap"
+            );
+            self.in_flight_bytes -= popped.bytes;
+            self.committed_seq = batch.id.seq;
+            keyspace.dirty.commit(batch.id.seq);
+            self.follow_if_settled();
+            return Ok(Some(Change::Committed));
+        }
+        assert!(
+            !self.in_flight.iter().any(|own| own.id == batch.id),
+            "own batch {:?} was committed before the oldest batch in flight {:?}",
+            batch.id,
+            self.in_flight.front().map(|front| front.id)
+        );
+        if self.has_uncommitted() {
+            // The rollback replays the log through this batch.
+            return self.roll_back(keyspace, table, batch.index);
+        }
+        self.replay_batch(&batch, keyspace, table)?;
+        self.tip = batch.id;
+        Ok(None)
+    }
+
+    pub(super) fn replay_batch(
+        &self,
+        batch: &ValidBatch,
+        keyspace: &mut Keyspace,
+        table: &CommandTable,
+    ) -> Result<(), ReplicationError> {
+        let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
+        replayed
+            .map(drop)
+            .map_err(|source| ReplicationError::Diverged {
+                index: batch.index,
+                term: batch.term,
+                source,
+            })
+    }
+}

@@ -1,0 +1,100 @@
+//! How far execution, commit and apply have come. Batches are counted by sequence number (`seq`),
+//! and log entries by index.
+
+use holdfast_engine::Keyspace;
+use holdfast_wal::mutants::{Mutant, has};
+
+use super::Replication;
+
+impl Replication {
+    /// The sequence number of the last committed batch. Replies that require no more may be sent.
+    pub fn committed(&self) -> u64 {
+        if has(Mutant::AcknowledgedEarly) {
+            return u64::MAX;
+        }
+        self.committed_seq.max(self.local_commit_seq)
+    }
+
+    /// The sequence number of the last sealed batch that the keyspace contains.
+    pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
+        if self.in_flight.is_empty() {
+            self.committed_seq
+        } else {
+            keyspace.dirty.filling() - 1
+        }
+    }
+
+    /// Whether the keyspace contains no write that could still be rolled back.
+    pub fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
+        self.effects.is_empty() && self.executed_seq(keyspace) <= self.committed()
+    }
+
+    /// Whether Raft has delivered all batches up to `seq`, so that their log indexes are known. The
+    /// caller waits for that, so the delivery of locally committed batches is expedited.
+    pub fn is_applied_through(&self, seq: u64) -> bool {
+        let is_applied = self.committed_seq >= seq;
+        if !is_applied && self.local_commit_seq >= seq {
+            self.raft.hurry();
+        }
+        is_applied
+    }
+
+    /// Whether the last batches were committed by this node's own sync, as on a sole voter.
+    pub(crate) const fn commits_locally(&self) -> bool {
+        self.local_commit_seq > 0 && self.local_commit_seq >= self.committed_seq
+    }
+
+    pub(super) fn has_uncommitted(&self) -> bool {
+        !self.in_flight.is_empty() || !self.effects.is_empty()
+    }
+
+    /// The size of the open batch and of the batches in flight.
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.in_flight_bytes + self.effects.bytes()
+    }
+
+    /// The size of the batches that have been proposed and not yet applied.
+    pub(crate) const fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes
+    }
+
+    /// Whether too much is uncommitted, so that write commands must wait.
+    pub fn is_full(&self) -> bool {
+        self.uncommitted_bytes() >= self.limits.uncommitted_bytes_max
+    }
+
+    /// The latest time in the log, in milliseconds since the Unix epoch.
+    pub const fn log_time_ms(&self) -> i64 {
+        self.log_time_ms
+    }
+
+    /// The index of the last applied entry.
+    pub const fn applied_index(&self) -> Option<u64> {
+        self.applied_index
+    }
+
+    /// The index after the last applied entry.
+    pub(crate) fn applied_end(&self) -> u64 {
+        self.applied_index.map_or(0, |index| index + 1)
+    }
+
+    /// The index after the last entry that may have been acknowledged to a client: the read index.
+    /// Also expedites replication, because the caller waits for a follower to get there.
+    pub(crate) fn acknowledged_end(&self) -> u64 {
+        self.raft.hurry();
+        let applied_end = self.applied_end();
+        if self.local_commit_seq > self.committed_seq {
+            // A locally committed batch is in the log, but its index is not known yet.
+            return applied_end.max(self.raft.log_end());
+        }
+        applied_end
+    }
+
+    /// Whether the keyspace contains everything that it may have contained before the restart. A
+    /// follower needs a leader to learn which of its entries are committed, and has truncated the
+    /// others by then.
+    pub(crate) fn has_replayed_log(&self) -> bool {
+        let end = self.applied_end();
+        end > 0 && (end >= self.log_end_at_start || end >= self.raft.log_end())
+    }
+}
