@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsError;
-use holdfast_raft::{Raft, RaftError};
+use holdfast_raft::RaftError;
 use thiserror::Error;
 
 use crate::client::acl::configured::UserConfigError;
-use crate::storage::identity::{Identity, IdentityError};
+use crate::storage::identity::IdentityError;
 use crate::storage::snapshot::{InstallError, reader};
 
 /// Why the server could not start.

@@ -8,8 +8,17 @@ use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft};
 use tracing::warn;
 
 use super::ServerError;
+use super::directory::Claim;
+use crate::client::acl::configured::ConfiguredUsers;
+use crate::commands;
+use crate::node::core::Core;
+use crate::node::execution::Execution;
+use crate::node::reconfigure;
+use crate::shard::Shard;
+use crate::shard::replication::Replication;
 use crate::storage::identity::Identity;
-use crate::storage::snapshot::files::Generation;
+use crate::storage::marker::Marker;
+use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::{data_files, first_log};
 
 /// The stored data that a node starts from.
@@ -33,6 +42,7 @@ impl StartPoint {
     }
 }
 
+/// Opens the log and starts Raft. A missing log is recreated only if its loss was accepted.
 pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
     let started = match options.loss {
         Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal)),
@@ -52,15 +62,16 @@ pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Eve
 pub(super) fn raft_options(
     config: &Config,
     identity: &Identity,
-    peers: &Option<PeerOptions>,
-    loss: Loss,
-) -> Options {
+    peers: Option<&PeerOptions>,
+    start_point: &StartPoint,
+) -> Result<Options, ServerError> {
+    let loss = start_point.loss;
     assert!(
         loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),
         "only a single node with --accept-data-loss may abandon a part of its log"
     );
     let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
-    options.peers = peers.clone();
+    options.peers = peers.cloned();
     options.force_alone = config.once.force_new_cluster;
     options.loss = loss;
     options.lagging_log_bytes_max = config.laggards.lagging_log_bytes_max;
@@ -73,10 +84,45 @@ pub(super) fn raft_options(
         directory: config.dir.join(directory),
         bytes_max: config.log_archive.bytes_max,
     });
-    options
+    if let Some(generation) = &start_point.generation {
+        let stored = files::position_of(generation).map_err(|source| ServerError::Snapshot {
+            path: generation.path.clone(),
+            source,
+        })?;
+        options.snapshot = Some(stored.position);
+    }
+    Ok(options)
 }
 
-pub(super) fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
+/// Builds the state of a node that has loaded no data yet.
+pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<Core, ServerError> {
+    let Claim {
+        identity, peers, ..
+    } = claim;
+    let keyspace = keyspace(config, identity.hash_seed);
+    let replication = Replication::new(
+        raft.clone(),
+        config.replication,
+        config.dir.clone(),
+        identity.owner(),
+    );
+    let shard = Shard::new(keyspace, replication);
+    let mut core = Core::new(config.clone(), shard, Execution::new(commands::FAMILIES));
+    if let Some(peers) = peers {
+        core.clients.sessions_mut().number_for(identity.node_id);
+        core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
+    }
+    let segments = raft.status().wal.segments_count.saturating_sub(1);
+    core.shard
+        .snapshots_mut()
+        .set_log_bytes_at_start(segments as u64 * config.log_files.segment_bytes);
+    core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
+    core.clients.users_mut().configured = ConfiguredUsers::read(config, core.execution.registry())?;
+    reconfigure::apply(&mut core);
+    Ok(core)
+}
+
+fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
     let encodings = Encodings {
         seed: holdfast_engine::hashing::HashSeed(hash_seed),
         ..config.encodings

@@ -2,7 +2,7 @@
 
 use holdfast_engine::batch::BatchError;
 use holdfast_engine::replay::ReplayError;
-use holdfast_raft::{Raft, RaftError, Shortage};
+use holdfast_raft::{RaftError, Shortage};
 use thiserror::Error;
 
 /// A fatal replication error: the process must exit.

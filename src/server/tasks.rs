@@ -1,0 +1,60 @@
+//! Spawns the node's background tasks. They all run on the command thread.
+
+use std::rc::Rc;
+
+use holdfast_config::Config;
+use holdfast_raft::{ClientLink, Events};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::{JoinHandle, LocalSet};
+
+use super::{cron, timed};
+use crate::node::core::Shared;
+use crate::node::exec::scripts::suspended;
+use crate::node::forward;
+use crate::node::tasks::{admin, commit, events, eviction, expiry, snapshot, wait};
+use crate::storage::snapshot::files::Generation;
+use crate::transfer::import::{self, primary};
+use crate::transfer::{export, jobs, migration};
+
+/// Spawns the tasks that serve other nodes, or wait for them.
+pub(super) fn spawn_cluster_tasks(
+    local: &LocalSet,
+    shared: &Shared,
+    forwarded: UnboundedReceiver<ClientLink>,
+) {
+    local.spawn_local(admin::run_transfers(Rc::clone(shared)));
+    local.spawn_local(admin::run_answers(Rc::clone(shared)));
+    local.spawn_local(forward::accept::run(Rc::clone(shared), forwarded));
+    local.spawn_local(wait::run(Rc::clone(shared)));
+}
+
+/// Spawns the tasks that load, commit, expire, import and save data. Returns the task that loads
+/// `generation` and then applies Raft's events.
+pub(super) fn spawn_node_tasks(
+    shared: &Shared,
+    config: &Config,
+    events: Events,
+    generation: Option<Generation>,
+) -> JoinHandle<()> {
+    let event_task = timed::spawn(shared, |shared| events::run(shared, events, generation));
+    timed::spawn(shared, commit::run);
+    timed::spawn(shared, cron::run);
+    timed::spawn(shared, expiry::run);
+    timed::spawn(shared, eviction::run);
+    if config.once.import.is_some() || import::is_unfinished(&config.dir) {
+        shared.borrow_mut().transfers.start_loading_import();
+    }
+    if let Some(path) = config.once.import.clone() {
+        tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path));
+    }
+    if let Some(options) = config.once.export.clone() {
+        tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));
+    }
+    timed::spawn(shared, primary::run);
+    timed::spawn(shared, jobs::run);
+    timed::spawn(shared, migration::run);
+    timed::spawn(shared, snapshot::run_capture);
+    timed::spawn(shared, snapshot::run_results);
+    timed::spawn(shared, suspended::go_on);
+    event_task
+}
