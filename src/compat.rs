@@ -181,7 +181,7 @@ pub mod snapshot {
     }
 
     pub mod reload {
-        pub use crate::node::exec::reload::Present;
+        pub use crate::node::exec::internal::Present;
         pub use crate::storage::snapshot::image::{keep, open, round_trip};
     }
 

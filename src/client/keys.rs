@@ -24,7 +24,7 @@ pub(crate) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'
     }
     let found: Keys<'a> = accesses(command, words)
         .into_iter()
-        .filter_map(|(at, access)| Some((*words.get(at)?, words_of(access))))
+        .filter_map(|(at, access)| Some((*words.get(at)?, access_flags(access))))
         .collect();
     let is_miscounted = |keys: &KeySpec| keys.is_counted() && keys.positions(words).is_empty();
     let lacks_keys = found.is_empty() || command.spec.keys.iter().any(is_miscounted);
@@ -40,7 +40,7 @@ pub(crate) fn accesses(command: &Registered, words: &[&[u8]]) -> Vec<(usize, Key
 }
 
 /// What is done to a key.
-pub(crate) fn words_of(access: KeyAccess) -> Vec<&'static str> {
+pub(crate) fn access_flags(access: KeyAccess) -> Vec<&'static str> {
     let mut words = vec![access.mode];
     words.extend(access.access.then_some("access"));
     words.extend(access.change);

@@ -24,7 +24,9 @@ pub(crate) fn output_limit(limits: &OutputLimits, session: &Session) -> OutputLi
 
 /// Whether a session's output has grown beyond what its class allows.
 pub(crate) fn exceeds_output_limit(limits: &OutputLimits, session: &mut Session) -> bool {
-    if !session.is_known() && session.out.len_since_reset() > UNAUTHENTICATED_OUTPUT_BYTES_MAX {
+    if !session.may_run_commands()
+        && session.out.len_since_reset() > UNAUTHENTICATED_OUTPUT_BYTES_MAX
+    {
         return true;
     }
     let limit = output_limit(limits, session);

@@ -21,7 +21,7 @@ pub struct ReplyQueue {
     /// By how much that has grown for messages that were held. An evicted key may cause messages that are larger than it was,
     /// for which all other keys would go: so this counts against `maxmemory` only once the client fails to take them.
     /// For a replica it covers the whole stream.
-    pub(crate) message_room: Exemption,
+    pub(crate) message_memory: Exemption,
     /// Bytes that were sent before the buffer's first byte.
     sent: u64,
     /// Up to here everything may leave.
@@ -61,7 +61,7 @@ impl ReplyQueue {
     pub fn new(protocol: Protocol) -> Self {
         Self {
             reply: Reply::new(protocol),
-            message_room: Exemption::default(),
+            message_memory: Exemption::default(),
             sent: 0,
             released: 0,
             reset_at: 0,
@@ -155,7 +155,7 @@ impl ReplyQueue {
     }
 
     /// What waits for a later batch than `need` waits for that one only.
-    pub(crate) fn need_no_more_than(&mut self, need: u64, committed: u64) {
+    pub(crate) fn cap_required_seq(&mut self, need: u64, committed: u64) {
         let later = self.held.iter_mut().rev();
         for held in later.take_while(|held| held.need > need) {
             held.need = need;
@@ -182,7 +182,7 @@ impl ReplyQueue {
         self.reply.advance(count);
         self.reply.shrink(KEPT_BYTES_MAX);
         if self.reply.capacity() == 0 {
-            self.message_room.end();
+            self.message_memory.end();
         }
     }
 

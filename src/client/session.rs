@@ -378,7 +378,7 @@ impl Session {
     }
 
     /// From now on it is a client of another node.
-    pub(crate) fn be_passed(&mut self, passed: ForwardedClient) {
+    pub(crate) fn mark_forwarded(&mut self, passed: ForwardedClient) {
         self.passed = Some(Rc::new(passed));
         self.out.frame();
     }
@@ -390,7 +390,7 @@ impl Session {
     }
 
     /// Whether it may run commands: it has authenticated, or need not any more.
-    pub(crate) fn is_known(&self) -> bool {
+    pub(crate) fn may_run_commands(&self) -> bool {
         self.is_authenticated || self.user.is_passwordless()
     }
 
@@ -431,7 +431,7 @@ impl Session {
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
                     if self.replica.is_none() {
-                        self.out.message_room.end();
+                        self.out.message_memory.end();
                     }
                     return Ok(false);
                 }

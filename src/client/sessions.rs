@@ -45,7 +45,7 @@ impl std::hash::Hasher for IdHasher {
 
 impl Sessions {
     /// Ids from here on are this node's alone: `node` is its id in the cluster.
-    pub(crate) fn number_for(&mut self, node: u64) {
+    pub(crate) fn use_id_range_of(&mut self, node: u64) {
         self.newest = node << NODE_SHIFT;
     }
 

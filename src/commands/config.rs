@@ -149,7 +149,7 @@ fn set(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     reconfigure::apply(core);
     acl::refresh_users(core, Some(session));
     if has_new_limit {
-        crate::node::tasks::eviction::follow_new_limit(core);
+        crate::node::tasks::eviction::on_limit_changed(core);
     }
     tracking::limit_tracking(core);
     session.out.reply.ok();
@@ -189,7 +189,7 @@ fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
     let Some(listening) = core.process.listening_mut() else {
         return Ok(());
     };
-    let moved = listening.move_to(changed, &core.config);
+    let moved = listening.rebind(changed, &core.config);
     moved.map_err(|(option, BindError { address, source })| {
         warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
         let reason = match option {

@@ -189,7 +189,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     session.reply_mode = ReplyMode::On;
     session.no_evict = false;
     session.no_touch = false;
-    if session.is_known() {
+    if session.may_run_commands() {
         session.out.note_reset();
     }
     session.user = Rc::clone(core.clients.users().default_user());
@@ -279,7 +279,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             return Err(CommandError::HelloOption(option));
         }
     }
-    if !session.is_known() {
+    if !session.may_run_commands() {
         return Err(CommandError::HelloNotAuthenticated);
     }
     if let Some(protocol) = protocol {

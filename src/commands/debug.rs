@@ -105,7 +105,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         (b"replybuffer", [what, value]) => reply_buffer(session, what, value)?,
         (b"set-skip-checksum-validation", [_]) => reply.ok(),
         (b"set-disable-deny-scripts", [on]) => {
-            core.execution.scripts_mut().denies_nothing = is_on(on);
+            core.execution.scripts_mut().allows_noscript_commands = is_on(on);
             reply.ok();
         }
         (b"change-repl-id", []) => reply.ok(),

@@ -19,6 +19,7 @@ use super::scripting::{
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{sync_libraries, take, with_vm};
 
@@ -220,9 +221,9 @@ fn call(
             name: &name,
             flags,
             is_read_only: access == Access::ReadOnly,
-            words: args.take_rest(),
+            arguments: args.take_rest(),
             command: args.all(),
-            need,
+            required_seq: need,
         },
     )
 }
@@ -232,7 +233,7 @@ pub(super) fn sync_caches(core: &mut Core) {
     if !core.execution.scripts().is_busy() {
         core.execution
             .scripts_mut()
-            .follow(core.shard.keyspace().scripts.scripts_version());
+            .sync_version(core.shard.keyspace().scripts.scripts_version());
         // If the VM cannot start, INFO reports no functions and FCALL reports the error.
         drop(sync_libraries(core));
     }
@@ -264,7 +265,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         let libraries = &mut core.execution.scripts_mut().libraries;
         libraries.load(&name, &code, vm).map_err(run::error)
     })?;
-    run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
+    internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
     core.execution
         .scripts_mut()
         .libraries
@@ -285,7 +286,7 @@ fn delete(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         core.execution.scripts_mut().libraries.remove(name, vm);
         Ok(())
     })?;
-    run::record(core, &[b"FUNCTION", b"DELETE", name])?;
+    internal::record(&mut core.shard, &[b"FUNCTION", b"DELETE", name])?;
     core.execution
         .scripts_mut()
         .libraries
@@ -302,7 +303,7 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if !args.is_done() && !args.accept("ASYNC") && !args.accept("SYNC") {
         return Err(CommandError::FunctionFlushMode);
     }
-    run::record(core, &[b"FUNCTION", b"FLUSH"])?;
+    internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
     core.execution.scripts_mut().forget_functions();
     core.execution
         .scripts_mut()

@@ -15,7 +15,7 @@ use holdfast_engine::{Args, CommandError};
 use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::{blocking, reload};
+use crate::node::exec::{blocking, internal};
 use crate::node::transfers::migrations::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The commands of this module.
@@ -198,7 +198,7 @@ fn touch_keys(
         return Ok(());
     }
     let arguments = [&[b"TOUCH".as_slice()], names].concat();
-    reload::execute(core, database, &arguments)
+    internal::execute(core, database, &arguments)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use holdfast_lua::{Job, Kind, Vm};
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::sandbox_limits;
 
@@ -248,7 +249,7 @@ fn evaluate(
     let sha = ScriptSha::of(body);
     core.execution
         .scripts_mut()
-        .follow(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.shard.keyspace().scripts.scripts_version());
     let mut vm = take(core)?;
     let flags = match core.execution.scripts().flags(&sha) {
         Some(flags) => flags,
@@ -293,7 +294,7 @@ fn evaluate_known(
     let keys = read_keys_count(args)?;
     core.execution
         .scripts_mut()
-        .follow(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.shard.keyspace().scripts.scripts_version());
     session.need = core.shard.keyspace().dirty.need_of_scripts();
     let (flags, vm) = match core.execution.scripts().flags(&sha) {
         Some(flags) => (flags, take(core)?),
@@ -373,9 +374,9 @@ fn start(
             name: called.sha.as_str(),
             flags: called.flags,
             is_read_only: called.access == Access::ReadOnly,
-            words: args.take_rest(),
+            arguments: args.take_rest(),
             command: args.all(),
-            need,
+            required_seq: need,
         },
     )
 }
@@ -387,7 +388,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let sha = ScriptSha::of(body);
     core.execution
         .scripts_mut()
-        .follow(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.shard.keyspace().scripts.scripts_version());
     if core.execution.scripts().flags(&sha).is_none() {
         let mut vm = take(core)?;
         let compiled = compile(core, &mut vm, sha, body);
@@ -395,7 +396,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         compiled?;
     }
     core.execution.scripts_mut().note_loaded(&sha);
-    run::record(core, &[b"SCRIPT", b"LOAD", body])?;
+    internal::record(&mut core.shard, &[b"SCRIPT", b"LOAD", body])?;
     session.need = core.shard.keyspace().dirty.need_of_scripts();
     session.out.reply.bulk(sha.as_str().as_bytes());
     Ok(())
@@ -404,7 +405,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     core.execution
         .scripts_mut()
-        .follow(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.shard.keyspace().scripts.scripts_version());
     session.need = core.shard.keyspace().dirty.need_of_scripts();
     let names = args.take_rest();
     session.out.reply.array(names.len());
@@ -423,7 +424,7 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if !is_known || !args.is_done() {
         return Err(CommandError::ScriptFlushMode);
     }
-    run::record(core, &[b"SCRIPT", b"FLUSH"])?;
+    internal::record(&mut core.shard, &[b"SCRIPT", b"FLUSH"])?;
     core.execution.scripts_mut().forget_compiled();
     session.need = core.shard.keyspace().dirty.need_of_scripts();
     session.out.reply.ok();

@@ -135,7 +135,7 @@ fn id_of(node: u64) -> String {
 }
 
 fn check_name(core: &Core, args: &mut Args<'_>) -> Result<(), CommandError> {
-    if args.next()? == sentinel::master_name(core).as_bytes() {
+    if args.next()? == sentinel::master_name(&core.config).as_bytes() {
         Ok(())
     } else {
         Err(CommandError::NoSuchMaster)
@@ -148,7 +148,7 @@ fn address(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let is_known = check_name(core, args).is_ok();
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     let address = topology::leader_address(core, port_kind).filter(|_| is_known);
     let reply = &mut session.out.reply;
     match address {
@@ -184,7 +184,12 @@ fn master_fields(core: &Core, port_kind: Port) -> Fields {
     let leader = status.leader.unwrap_or(0);
     let others = topology::other_members(core, port_kind).len();
     let quorum = (status.voters.len() / 2 + 1).to_string();
-    let mut fields = node_fields(sentinel::master_name(core), id_of(leader), &address, flags);
+    let mut fields = node_fields(
+        sentinel::master_name(&core.config),
+        id_of(leader),
+        &address,
+        flags,
+    );
     fields.extend([
         ("role-reported", "master".to_owned()),
         ("config-epoch", status.term.to_string()),
@@ -198,7 +203,7 @@ fn master_fields(core: &Core, port_kind: Port) -> Fields {
 }
 
 fn masters(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let fields = master_fields(core, topology::port_told(core, session));
+    let fields = master_fields(core, topology::port_kind(&core.config, session));
     session.out.reply.array(1);
     write_fields(session, &fields);
     Ok(())
@@ -206,7 +211,7 @@ fn masters(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(
 
 fn master(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let fields = master_fields(core, topology::port_told(core, session));
+    let fields = master_fields(core, topology::port_kind(&core.config, session));
     write_fields(session, &fields);
     Ok(())
 }
@@ -218,7 +223,7 @@ fn replicas(
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
     let status = core.shard.raft().status();
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     let leader = topology::leader_address(core, port_kind).unwrap_or_default();
     let mut nodes = topology::other_members(core, port_kind);
     nodes.push((status.id, topology::own_address(core, port_kind)));
@@ -260,8 +265,8 @@ fn sentinels(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let others = topology::other_members(core, topology::port_told(core, session));
-    let name = sentinel::master_name(core);
+    let others = topology::other_members(core, topology::port_kind(&core.config, session));
+    let name = sentinel::master_name(&core.config);
     session.out.reply.array(others.len());
     for (id, address) in others {
         let mut fields = node_fields(id_of(id), id_of(id), &address, "sentinel");
@@ -282,7 +287,7 @@ fn check_quorum(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     check_name(core, args)?;
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     if topology::leader_address(core, port_kind).is_none() {
         return Err(CommandError::NoQuorum);
     }
@@ -310,7 +315,7 @@ fn is_down(
     let host = String::from_utf8_lossy(args.next()?).into_owned();
     let port = u16::try_from(args.next_i64()?).unwrap_or(0);
     let asked = Address { host, port };
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     let is_leader = topology::leader_address(core, port_kind).as_ref() == Some(&asked);
     let was_leader = core.process.topology().announced_leader.get(&port_kind) == Some(&asked);
     let reply = &mut session.out.reply;

@@ -145,11 +145,11 @@ fn time(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
 
 fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let offset = i64::try_from(topology::replication_offset(core)).unwrap_or(i64::MAX);
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     let replicas = topology::shown_replicas(core, port_kind);
     let reply = &mut session.out.reply;
     if topology::is_shown_as_replica(core) {
-        let (leader, link, _) = topology::followed(core, port_kind);
+        let (leader, link, _) = topology::shown_primary(core, port_kind);
         let state = match link {
             LinkState::Down => "connect",
             LinkState::Syncing => "sync",

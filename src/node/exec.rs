@@ -11,6 +11,6 @@ pub(crate) mod call;
 pub(crate) mod completion;
 pub mod dispatch;
 pub(crate) mod inspect;
-pub mod reload;
+pub mod internal;
 pub mod scripts;
 pub(crate) mod transaction;

@@ -59,7 +59,7 @@ impl Listening {
     ///
     /// # Errors
     /// The option that cannot be followed, and why.
-    pub(crate) fn move_to(
+    pub(crate) fn rebind(
         &mut self,
         changed: &Config,
         now: &Config,
@@ -88,7 +88,7 @@ impl Listening {
             .filter(|port| is_moved(port) || is_rebound(port));
         match elsewhere.map(listen).collect::<Result<Vec<_>, _>>() {
             Ok(listeners) => {
-                listeners.into_iter().for_each(|it| self.accept_at(it));
+                listeners.into_iter().for_each(|it| self.install(it));
                 Ok(())
             }
             Err(error) => {
@@ -108,7 +108,7 @@ impl Listening {
             .flatten()
     }
 
-    pub(crate) fn accept_at(&mut self, listeners: Listeners) {
+    pub(crate) fn install(&mut self, listeners: Listeners) {
         self.sockets.insert(listeners.port, listeners.tcp());
         // Whoever accepts is there as long as commands run.
         drop(self.changes.send(listeners));

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use holdfast_config::Config;
 use holdfast_net::{Address, Port};
 
 use crate::client::refusal::READ_ONLY;
@@ -45,8 +46,8 @@ pub(crate) struct TopologyCache {
 
 /// Which port of a node a client is told: the one for TLS if it asks over TLS, as Redis Cluster does, and always with
 /// `tls-replication`, as replicas and Sentinels of Redis do.
-pub(crate) fn port_told(core: &Core, session: &Session) -> Port {
-    if session.stream.is_tls() || core.config.tls.secures_replication {
+pub(crate) fn port_kind(config: &Config, session: &Session) -> Port {
+    if session.stream.is_tls() || config.tls.secures_replication {
         Port::Tls
     } else {
         Port::Plain
@@ -77,7 +78,7 @@ pub(crate) fn is_shown_as_replica(core: &Core) -> bool {
 }
 
 /// Whom a node follows that is shown as a replica, how the link stands, and for how long it has been silent.
-pub(crate) fn followed(core: &Core, told: Port) -> (Address, LinkState, Duration) {
+pub(crate) fn shown_primary(core: &Core, told: Port) -> (Address, LinkState, Duration) {
     if let Some(address) = &core.config.redis_replication.primary {
         let heard_at = core
             .transfers

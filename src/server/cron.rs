@@ -50,7 +50,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     leadership::transfer_if_disk_is_bad(&mut core.shard, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
-    eviction::look_after(core);
+    eviction::check_limit(core);
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()

@@ -50,7 +50,7 @@ fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener>
 pub(super) async fn accept_tcp(shared: Shared, initial: [Listeners; 2]) {
     let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
     let mut listening = Listening::new(sender);
-    initial.into_iter().for_each(|it| listening.accept_at(it));
+    initial.into_iter().for_each(|it| listening.install(it));
     *shared.borrow_mut().process.listening_mut() = Some(listening);
     let mut tasks: BTreeMap<Port, Vec<JoinHandle<()>>> = BTreeMap::new();
     while let Some(Listeners { port, sockets }) = changes.recv().await {

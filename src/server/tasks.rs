@@ -55,6 +55,6 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, migration::run);
     timed::spawn(shared, snapshot::run_capture);
     timed::spawn(shared, snapshot::run_results);
-    timed::spawn(shared, suspended::go_on);
+    timed::spawn(shared, suspended::run);
     event_task
 }

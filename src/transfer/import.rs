@@ -28,7 +28,7 @@ use thiserror::Error;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{completion, reload};
+use crate::node::exec::{completion, internal};
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::snapshots::{self, Purpose};
 use crate::storage::marker::Marker;
@@ -156,7 +156,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     if is_unfinished(&dir) {
         info!("removing the keys of an unfinished import");
         let mut core = shared.borrow_mut();
-        let flushed = reload::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
+        let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
         flushed.map_err(|source| ImportError::Failed {
             name: "FLUSHALL".to_owned(),
             source,

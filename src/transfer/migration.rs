@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use crate::client::replicas::Grouping;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion, reload};
+use crate::node::exec::{blocking, completion, internal};
 use crate::node::transfers::migrations::{Migration, MigrationRequest, Name, Originals};
 use crate::shard::replication::Phase;
 use target::Sent;
@@ -106,7 +106,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
         result = result.and(removed);
         required_seq = core.shard.keyspace().dirty.need_of_all();
     }
-    blocking::unblock_needing(core, required_seq, id, |reply| match result {
+    blocking::unblock_after_commit(core, required_seq, id, |reply| match result {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.to_string()),
     });
@@ -140,7 +140,7 @@ fn remove_migrated(
     }
     if command.len() > 1 {
         core.clients.replicas_mut().set_grouping(Grouping::Atomic);
-        reload::execute(core, migration.database, &command)?;
+        internal::execute(core, migration.database, &command)?;
         blocking::serve_touched_keys(core);
         completion::propagate(core);
     }

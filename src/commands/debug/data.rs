@@ -9,7 +9,7 @@ use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::reload::{self, Present};
+use crate::node::exec::internal::{self, Present};
 use crate::storage::snapshot::{InstallError, image};
 
 /// The number of expired keys to remove before a reload: all of them.
@@ -110,7 +110,7 @@ fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result
     } else {
         Present::Flushed
     };
-    reload::import(core, &replacement, present)?;
+    internal::import(core, &replacement, present)?;
     reply_after_commit(core, session);
     Ok(())
 }
@@ -163,5 +163,5 @@ fn put(
     {
         value.resize(size, 0);
     }
-    reload::execute(core, database, &[b"SET", &key, &value, b"NX"])
+    internal::execute(core, database, &[b"SET", &key, &value, b"NX"])
 }

@@ -11,6 +11,7 @@ use holdfast_lua::{FunctionRegistry, Kind, Vm};
 use super::text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::internal;
 use crate::node::exec::scripts::{new_vm, run, sandbox_limits};
 
 /// What RESTORE does with existing libraries.
@@ -62,10 +63,10 @@ pub(super) fn restore(
     core.execution.scripts_mut().put_back(Kind::Function, vm);
     core.execution.scripts_mut().libraries = libraries;
     if policy == Policy::Flush {
-        run::record(core, &[b"FUNCTION", b"FLUSH"])?;
+        internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
     }
     for code in &arriving {
-        run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
+        internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
     }
     core.execution
         .scripts_mut()

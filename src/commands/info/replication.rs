@@ -11,7 +11,7 @@ use crate::shard::replication::Phase;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
-    let port_kind = topology::port_told(core, session);
+    let port_kind = topology::port_kind(&core.config, session);
     let is_replica = topology::is_shown_as_replica(core);
     text.line("role", if is_replica { "slave" } else { "master" });
     if is_replica {
@@ -35,7 +35,7 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
 }
 
 fn leader(core: &Core, port_kind: Port, text: &mut Text) {
-    let (address, link, silence) = topology::followed(core, port_kind);
+    let (address, link, silence) = topology::shown_primary(core, port_kind);
     let status = if link == LinkState::Up { "up" } else { "down" };
     let offset = topology::replication_offset(core);
     text.line("master_host", address.host);

@@ -156,7 +156,7 @@ fn failover(
     if options.is_forced && (options.target.is_none() || options.timeout.is_none()) {
         return Err(CommandError::FailoverForce);
     }
-    let members = topology::other_members(core, topology::port_told(core, session));
+    let members = topology::other_members(core, topology::port_kind(&core.config, session));
     if members.is_empty() {
         return Err(CommandError::FailoverAlone);
     }

@@ -13,7 +13,7 @@ use crate::client::describe::describe;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
-use crate::node::exec::scripts::run;
+use crate::node::exec::internal;
 use crate::shard::cluster;
 use crate::shard::replication::Phase;
 
@@ -185,7 +185,7 @@ pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<
     let words = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(words.iter().map(Vec::as_slice));
-    run::record(core, &command).map(|_| ())
+    internal::record(&mut core.shard, &command).map(|_| ())
 }
 
 /// Deletes a user and records the change in the Raft log.
@@ -193,7 +193,7 @@ pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
-    run::record(core, &[b"ACL", b"DELUSER", name]).map(|_| ())
+    internal::record(&mut core.shard, &[b"ACL", b"DELUSER", name]).map(|_| ())
 }
 
 /// Records in the Raft log that the configured users with this digest have been applied.
@@ -201,5 +201,5 @@ pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), Command
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_config_digest(core: &mut Core, digest: &str) -> Result<(), CommandError> {
-    run::record(core, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
+    internal::record(&mut core.shard, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
 }

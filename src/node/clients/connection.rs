@@ -538,7 +538,7 @@ fn is_held_back(session: &Session) -> bool {
 fn limits_of(core: &Core, session: &Session) -> Limits {
     Limits {
         bulk_bytes_max: core.config.bulk_bytes_max,
-        stage: if session.is_known() {
+        stage: if session.may_run_commands() {
             Stage::Authenticated
         } else {
             Stage::Unauthenticated

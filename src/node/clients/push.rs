@@ -81,7 +81,7 @@ pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session
         let exists = core.clients.sessions().contains(id);
         match running.or_else(|| core.clients.sessions_mut().get_mut(id)) {
             Some(session) => {
-                session.out.need_no_more_than(required_seq, committed);
+                session.out.cap_required_seq(required_seq, committed);
                 session.wake();
                 if required_seq > committed {
                     core.clients.await_commit(required_seq, id);
@@ -119,7 +119,7 @@ fn enqueue(core: &mut Core, session: &mut Session, message: &Message) {
         .out
         .finish_as(FrameKind::Push, required_seq, committed);
     if required_seq > committed {
-        session.out.message_room.extend_since(bytes_before);
+        session.out.message_memory.extend_since(bytes_before);
     }
     if starts_waiting {
         core.clients.await_commit(required_seq, session.id);

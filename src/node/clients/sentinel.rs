@@ -1,6 +1,7 @@
 //! What Sentinel's clients are told: every node answers for the cluster as a Sentinel would, with the nodes themselves as the
 //! Sentinels. A change of the leader is published on `+switch-master`, to subscribers of this node only.
 
+use holdfast_config::Config;
 use holdfast_net::{Address, Port};
 
 use crate::client::forwarding::frame::FrameKind;
@@ -50,8 +51,8 @@ pub(crate) fn is_subscribed_elsewhere(session: &Session) -> bool {
 }
 
 /// The name by which Sentinel's clients ask for this cluster.
-pub(crate) fn master_name(core: &Core) -> String {
-    let name = core.config.settings.text("sentinel-master-name");
+pub(crate) fn master_name(config: &Config) -> String {
+    let name = config.settings.text("sentinel-master-name");
     String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
 }
 
@@ -77,12 +78,12 @@ fn announce_leader_at(core: &mut Core, told: Port) {
     if earlier == address {
         return;
     }
-    let name = master_name(core);
+    let name = master_name(&core.config);
     let Address { host, port } = address;
     let text = format!("{name} {} {} {host} {port}", earlier.host, earlier.port);
     // It rests on nothing that was executed, and is told by nodes that do not lead, too.
     for (id, message) in core.clients.pubsub().deliveries(SWITCH, text.as_bytes()) {
-        let hears = |session: &Session| topology::port_told(core, session) == told;
+        let hears = |session: &Session| topology::port_kind(&core.config, session) == told;
         if !core.clients.sessions().get(id).is_some_and(hears) {
             continue;
         }

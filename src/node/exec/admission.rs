@@ -66,7 +66,7 @@ fn check_permissions(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), Refusal> {
-    if !session.is_known() && !command.has(Flags::NO_AUTH) {
+    if !session.may_run_commands() && !command.has(Flags::NO_AUTH) {
         // While the users are still being loaded, it is unknown whether a password is needed.
         return Err(if core.clients.users().is_loading {
             Refusal::Loading

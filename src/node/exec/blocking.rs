@@ -343,11 +343,11 @@ pub(crate) fn unblock_with_error(core: &mut Core, id: SessionId, text: &str) {
 
 /// Ends a session's wait with a reply that depends on no batch.
 pub(crate) fn unblock_with(core: &mut Core, id: SessionId, write: impl FnOnce(&mut Reply)) {
-    unblock_needing(core, 0, id, write);
+    unblock_after_commit(core, 0, id, write);
 }
 
 /// Ends a session's wait with a reply that depends on batch `need`.
-pub(crate) fn unblock_needing(
+pub(crate) fn unblock_after_commit(
     core: &mut Core,
     need: u64,
     id: SessionId,

@@ -49,7 +49,7 @@ pub struct Scripts {
     /// Wakes the task that resumes it.
     pub(crate) waker: Option<Waker>,
     /// Lets scripts call `noscript` commands. Set by DEBUG, for tests.
-    pub(crate) denies_nothing: bool,
+    pub(crate) allows_noscript_commands: bool,
 }
 
 impl Scripts {
@@ -112,7 +112,7 @@ impl Scripts {
     }
 
     /// Drops the compiled scripts after a replicated SCRIPT FLUSH or a snapshot install.
-    pub(crate) fn follow(&mut self, scripts_version: u64) {
+    pub(crate) fn sync_version(&mut self, scripts_version: u64) {
         if self.scripts_version != scripts_version {
             self.scripts_version = scripts_version;
             self.forget_compiled();

@@ -81,11 +81,11 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
         need: 0,
         partial: Vec::new(),
     };
-    go_on(core, session, rest, reply_start);
+    resume(core, session, rest, reply_start);
 }
 
 /// Runs the commands that are left. If a script among them is suspended, the rest waits with it.
-pub(crate) fn go_on(core: &mut Core, session: &mut Session, mut rest: Rest, reply_start: usize) {
+pub(crate) fn resume(core: &mut Core, session: &mut Session, mut rest: Rest, reply_start: usize) {
     let registry = Rc::clone(core.execution.registry());
     let caller = Caller {
         may_block: false,

@@ -100,7 +100,7 @@ fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
     session.is_authenticated = is_known;
     session.name = introduction.name.into();
     session.library = (introduction.library.0.into(), introduction.library.1.into());
-    session.be_passed(ForwardedClient::new(introduction.address));
+    session.mark_forwarded(ForwardedClient::new(introduction.address));
     core.clients.sessions_mut().add(session);
     drop(core);
     let connection = Connection::with_input(Rc::clone(shared), id, stream, link.early);

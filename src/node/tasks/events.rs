@@ -131,7 +131,7 @@ fn start_leading(core: &mut Core) {
             .request_shutdown(1, "the system clock is too far ahead of the log");
     }
     core.tick();
-    eviction::follow_new_limit(core);
+    eviction::on_limit_changed(core);
     let keys = core.shard.keyspace().keys_count();
     if let Err(error) = acl::record_configured_users(core) {
         error!(%error, "ALARM: cannot import the users from the configuration");

@@ -71,7 +71,7 @@ pub(crate) fn make_room(core: &mut Core) -> Headroom {
 }
 
 /// There is another `maxmemory` in force, or this node begins to decide on it: a lower one does not wait for the next command.
-pub(crate) fn follow_new_limit(core: &mut Core) {
+pub(crate) fn on_limit_changed(core: &mut Core) {
     if (1..core.process.startup_bytes()).contains(&core.config.maxmemory) {
         tracing::warn!(
             empty_bytes = core.process.startup_bytes(),
@@ -83,7 +83,7 @@ pub(crate) fn follow_new_limit(core: &mut Core) {
 }
 
 /// Lets memory fall below the limit though no command comes. Called by each tick.
-pub(crate) fn look_after(core: &Core) {
+pub(crate) fn check_limit(core: &Core) {
     if must_evict(core) {
         core.process.eviction().backlog_begins.notify_one();
     }

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::scripts::run;
+use crate::node::exec::internal;
 use crate::node::exec::{blocking, completion};
 use crate::node::tasks::eviction;
 use crate::node::transfers::jobs::{Counts, Present};
@@ -139,11 +139,12 @@ fn execute_item(
             }
         }
         Item::Library(code) => {
-            let loaded = run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", code]);
+            let loaded =
+                internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", code]);
             loaded.map_err(failed("FUNCTION LOAD"))?;
         }
         Item::Script(body) => {
-            let loaded = run::record(core, &[b"SCRIPT", b"LOAD", body]);
+            let loaded = internal::record(&mut core.shard, &[b"SCRIPT", b"LOAD", body]);
             loaded.map_err(failed("SCRIPT LOAD"))?;
         }
         // Permission to import a file must not include permission to change ACL users.

@@ -11,7 +11,7 @@ use super::execute::read_and_execute;
 use super::source::{self, Commands, SourceError};
 use super::{BATCHES_WAITING_MAX, ImportError, wait_until};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion, reload};
+use crate::node::exec::{blocking, completion, internal};
 use crate::node::transfers::jobs::{Counts, ImportOptions, Imported, Present};
 use crate::shard::replication::Phase;
 
@@ -73,7 +73,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
             }
             Present::Absent | Present::Replaced => {}
             Present::Flushed => {
-                let flushed = reload::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
+                let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
                 flushed.map_err(|source| ImportError::Failed {
                     name: "FLUSHALL".to_owned(),
                     source,

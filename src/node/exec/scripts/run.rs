@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::command::Flags;
-use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError};
 use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
@@ -87,11 +86,11 @@ pub(crate) struct Start<'a> {
     /// It was called by a `_RO` command.
     pub is_read_only: bool,
     /// Keys and arguments.
-    pub words: &'a [&'a [u8]],
+    pub arguments: &'a [&'a [u8]],
     /// The whole command.
     pub command: &'a [&'a [u8]],
     /// The batch that its text depends on.
-    pub need: u64,
+    pub required_seq: u64,
 }
 
 /// The state of a running script.
@@ -132,7 +131,7 @@ pub(crate) fn start(
     session: &mut Session,
     start: Start<'_>,
 ) -> Result<(), CommandError> {
-    session.need = session.need.max(start.need);
+    session.need = session.need.max(start.required_seq);
     let is_out_of_memory = eviction::make_room(core) == eviction::Headroom::Lacking;
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
@@ -145,7 +144,7 @@ pub(crate) fn start(
         kind: start.kind,
         caller: session.id,
         session: session.for_script(),
-        need: start.need,
+        need: start.required_seq,
         wrote: false,
         started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
@@ -157,7 +156,7 @@ pub(crate) fn start(
     let mut vm = start.vm;
     let invocation = Invocation {
         name: start.name,
-        arguments: start.words,
+        arguments: start.arguments,
         protocol: session.out.reply.protocol(),
         slice_ends: core.execution.command_began() + busy_threshold(core),
     };
@@ -314,7 +313,7 @@ impl Running {
         if !command.spec.arity.accepts(arguments.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
-        if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().denies_nothing {
+        if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().allows_noscript_commands {
             return Err("ERR This Redis command is not allowed from script");
         }
         if let Err(denied) = self.session.user.check(command, arguments) {
@@ -391,21 +390,4 @@ impl Running {
 /// The bytes that this thread has allocated, without the reply, which has its own limit.
 fn allocated_besides(reply: &Reply) -> isize {
     allocator::thread_bytes().wrapping_sub_unsigned(reply.capacity())
-}
-
-/// Applies and logs a change to the stored scripts, libraries or users. Returns its batch.
-///
-/// # Errors
-/// The effect failed.
-pub(crate) fn record(core: &mut Core, command: &[&[u8]]) -> Result<u64, CommandError> {
-    let (mut engine, table) = core.shard.engine_with_replay_table();
-    let Some((handler, skip)) = table.find(command) else {
-        return Err(CommandError::Syntax);
-    };
-
-    let mut reply = Reply::default();
-    let database = DatabaseIndex::default();
-    let caller = Caller::default();
-    let outcome = engine.execute(handler, command, skip, database, caller, &mut reply);
-    outcome.error.map_or(Ok(outcome.need), Err)
 }

@@ -116,7 +116,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let mut need = running.need;
     if let Some(mut rest) = rest {
         rest.need = rest.need.max(need);
-        transaction::go_on(core, &mut session, rest, reply_start);
+        transaction::resume(core, &mut session, rest, reply_start);
         need = std::mem::take(&mut session.need);
     }
     if is_present {
@@ -142,7 +142,7 @@ pub(crate) fn discard(core: &mut Core) {
 }
 
 /// The task that resumes suspended scripts.
-pub(crate) async fn go_on(shared: Shared) {
+pub(crate) async fn run(shared: Shared) {
     loop {
         wait_for_one(&shared).await;
         while goes_on(&shared) {

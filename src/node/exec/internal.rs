@@ -6,10 +6,10 @@ use holdfast_engine::{Caller, CommandError, saved};
 use holdfast_formats::rdb::{Compression, DumpWriter};
 use holdfast_resp::{Protocol, Reply};
 
-use super::scripts::run;
 use crate::client::registry::Run;
 use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::shard::Shard;
 
 /// What becomes of the data that are there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,14 +27,17 @@ pub enum Present {
 pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(), CommandError> {
     if present == Present::Flushed {
         execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
-        run::record(core, &[b"FUNCTION", b"FLUSH"])?;
+        record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
     }
     let arriving = from.keyspace();
     for library in arriving.scripts.libraries() {
-        run::record(core, &[b"FUNCTION", b"LOAD", b"REPLACE", &library.code])?;
+        record(
+            &mut core.shard,
+            &[b"FUNCTION", b"LOAD", b"REPLACE", &library.code],
+        )?;
     }
     for (_, body) in arriving.scripts.scripts() {
-        run::record(core, &[b"SCRIPT", b"LOAD", body])?;
+        record(&mut core.shard, &[b"SCRIPT", b"LOAD", body])?;
     }
     for (name, rules) in arriving.users.iter() {
         acl::record_user(core, name, rules)?;
@@ -82,4 +85,21 @@ pub fn execute(
     let mut reply = Reply::new(Protocol::Resp2);
     let outcome = engine.execute(handler, command, 1, database, Caller::default(), &mut reply);
     outcome.error.map_or(Ok(()), Err)
+}
+
+/// Applies and logs a change to the stored scripts, libraries or users. Returns its batch.
+///
+/// # Errors
+/// The effect failed.
+pub(crate) fn record(shard: &mut Shard, command: &[&[u8]]) -> Result<u64, CommandError> {
+    let (mut engine, table) = shard.engine_with_replay_table();
+    let Some((handler, skip)) = table.find(command) else {
+        return Err(CommandError::Syntax);
+    };
+
+    let mut reply = Reply::default();
+    let database = DatabaseIndex::default();
+    let caller = Caller::default();
+    let outcome = engine.execute(handler, command, skip, database, caller, &mut reply);
+    outcome.error.map_or(Ok(outcome.need), Err)
 }
