@@ -1,18 +1,18 @@
 //! Access control lists: which user may run which commands on which keys and channels.
 //!
-//! Users are replicated state, stored as rule strings (`holdfast_engine::users`). This module parses those strings and
-//! checks each command against them.
+//! Users are replicated state, stored as rule strings (`holdfast_engine::users`). This module
+//! parses those strings and checks each command against them.
 //!
 //! - `rule`: rule errors and password hashes
 //! - `selector`: one set of command, key and channel rules
-//! - `rights`: a user's passwords and selectors
+//! - `permissions`: a user's passwords and selectors
 //! - `check`: checks a command against a selector
 //! - `users`: the user table that sessions share
-//! - `seeds`: users defined in configuration files
-//! - `denials`: the ACL LOG
+//! - `configured`: users defined in configuration files
+//! - `log`: the ACL LOG
 //!
-//! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only the SHA-256 of a
-//! password is stored.
+//! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only
+//! the SHA-256 of a password is stored.
 
 pub(crate) mod check;
 pub(crate) mod configured;

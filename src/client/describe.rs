@@ -9,16 +9,17 @@ use holdfast_resp::Protocol;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::session::{Closing, Session};
 
-/// Replies up to this size stand in `obl`, larger ones in `omem`.
+/// Output up to this size is reported as `obl`, and larger output as `omem`.
 const REDIS_BUFFER_BYTES: usize = 16 * 1024;
 
-/// The line of one connection, with its end.
+/// The CLIENT LIST line of a session, including the newline.
 pub(crate) fn describe(session: &Session) -> String {
     let output_bytes = session.out.len();
-    // Redis has a buffer of fixed size for what is little, and a list for the rest; here it is one.
+    // Redis has a fixed buffer and an overflow list. The single buffer here is shown as one of
+    // them.
     let (buffer_bytes, list_bytes) = match output_bytes {
-        little if little <= REDIS_BUFFER_BYTES => (little, 0),
-        much => (0, much),
+        small if small <= REDIS_BUFFER_BYTES => (small, 0),
+        large => (0, large),
     };
     let multi_bytes = session.transaction.as_ref().map_or(0, |multi| multi.bytes);
     let queued = session.transaction.as_ref().map_or(-1, |multi| {
@@ -51,7 +52,7 @@ pub(crate) fn describe(session: &Session) -> String {
          omem={list_bytes} tot-mem={} events={} cmd={} user={} redir={} resp={resp} lib-name={} lib-ver={}",
         session.input_bytes,
         session.input_free_bytes,
-        waiting_bytes(session),
+        blocked_arguments_bytes(session),
         session.out.reply.capacity(),
         u8::from(list_bytes > 0),
         total_bytes(session),
@@ -69,7 +70,8 @@ pub(crate) fn describe(session: &Session) -> String {
     line
 }
 
-/// Where messages about what it has cached go: 0 to itself, -1 if it caches nothing.
+/// The id of the session that receives the invalidations: 0 without a redirect, and -1 if tracking
+/// is off.
 pub(crate) fn redirection(session: &Session) -> i64 {
     match &session.tracking {
         None => -1,
@@ -80,14 +82,14 @@ pub(crate) fn redirection(session: &Session) -> i64 {
     }
 }
 
-/// Arguments that are kept: a command that runs reads them where they were received.
-fn waiting_bytes(session: &Session) -> usize {
+/// The size of a blocked command's arguments. Other commands borrow theirs from the input buffer.
+fn blocked_arguments_bytes(session: &Session) -> usize {
     let arguments = session.blocked.iter().flat_map(|blocked| &blocked.command);
     arguments.map(|argument| argument.len()).sum()
 }
 
-/// What a remembered name takes beside its bytes, here and in the table that finds it.
-const NAME_BYTES: usize = 64;
+/// The estimated overhead of a stored name, in the session and in the table that indexes it.
+const NAME_OVERHEAD_BYTES: usize = 64;
 
 /// All memory of a connection.
 pub(crate) fn total_bytes(session: &Session) -> usize {
@@ -95,17 +97,19 @@ pub(crate) fn total_bytes(session: &Session) -> usize {
     size_of::<Session>()
         + session.input_bytes
         + session.input_free_bytes
-        + waiting_bytes(session)
+        + blocked_arguments_bytes(session)
         + session.out.reply.capacity()
         + multi
         + names_bytes(session)
 }
 
-/// What is remembered by name: channels, patterns, watched keys, prefixes of what is cached.
+/// The memory of subscribed channels and patterns, watched keys and tracking prefixes.
 fn names_bytes(session: &Session) -> usize {
-    let heard = &session.subscriptions;
-    let names = heard.channels.iter();
-    let names = names.chain(&heard.patterns).chain(&heard.shard_channels);
+    let subscriptions = &session.subscriptions;
+    let names = subscriptions.channels.iter();
+    let names = names
+        .chain(&subscriptions.patterns)
+        .chain(&subscriptions.shard_channels);
     let names = names.chain(session.watched.iter().map(|watched| &watched.key));
     let prefixes = session
         .tracking
@@ -113,7 +117,7 @@ fn names_bytes(session: &Session) -> usize {
         .flat_map(|options| options.prefixes());
     names
         .chain(prefixes)
-        .map(|name| name.len() + NAME_BYTES)
+        .map(|name| name.len() + NAME_OVERHEAD_BYTES)
         .sum()
 }
 

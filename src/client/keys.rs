@@ -1,32 +1,36 @@
-//! The keys of a command line, found by the command's specifications: GETKEYS, GETKEYSANDFLAGS.
+//! Finds the keys of a command line from the command's key specifications, for ACL checks,
+//! client-side caching and COMMAND GETKEYS.
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, KeyAccess, KeySpec};
 
 use crate::client::registry::{Found, Registered, Registry};
 
-/// Keys in the order of the specifications, and what is done to them.
+/// Keys in the order of the specifications, each with its access flags.
 type Keys<'a> = Vec<(&'a [u8], Vec<&'static str>)>;
 
 /// Finds the keys of a command line.
 ///
 /// # Errors
-/// It is no command, its number of arguments is wrong, or it has no keys.
-pub(crate) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'a>, CommandError> {
-    let Found::Command(command) = registry.find(words) else {
+/// The command is unknown, has the wrong number of arguments, or has no keys.
+pub(crate) fn find<'a>(
+    registry: &Registry,
+    arguments: &[&'a [u8]],
+) -> Result<Keys<'a>, CommandError> {
+    let Found::Command(command) = registry.find(arguments) else {
         return Err(CommandError::InvalidCommand);
     };
     if command.spec.keys.iter().all(|keys| keys.not_key) {
         return Err(CommandError::NoKeyArguments);
     }
-    if !command.spec.arity.accepts(words.len()) {
+    if !command.spec.arity.accepts(arguments.len()) {
         return Err(CommandError::InvalidCommandArity);
     }
-    let found: Keys<'a> = accesses(command, words)
+    let found: Keys<'a> = accesses(command, arguments)
         .into_iter()
-        .filter_map(|(at, access)| Some((*words.get(at)?, access_flags(access))))
+        .filter_map(|(at, access)| Some((*arguments.get(at)?, access_flags(access))))
         .collect();
-    let is_miscounted = |keys: &KeySpec| keys.is_counted() && keys.positions(words).is_empty();
+    let is_miscounted = |keys: &KeySpec| keys.is_counted() && keys.positions(arguments).is_empty();
     let lacks_keys = found.is_empty() || command.spec.keys.iter().any(is_miscounted);
     if lacks_keys && !command.has(Flags::NO_MANDATORY_KEYS) {
         return Err(CommandError::InvalidCommandArguments);
@@ -35,16 +39,16 @@ pub(crate) fn find<'a>(registry: &Registry, words: &[&'a [u8]]) -> Result<Keys<'
 }
 
 /// The position of each key in a command line, with its access. The line need not be well-formed.
-pub(crate) fn accesses(command: &Registered, words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
-    command.spec.key_accesses(words)
+pub(crate) fn accesses(command: &Registered, arguments: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
+    command.spec.key_accesses(arguments)
 }
 
-/// What is done to a key.
+/// The flags that COMMAND GETKEYSANDFLAGS prints for an access.
 pub(crate) fn access_flags(access: KeyAccess) -> Vec<&'static str> {
-    let mut words = vec![access.mode];
-    words.extend(access.access.then_some("access"));
-    words.extend(access.change);
-    words
+    let mut flags = vec![access.mode];
+    flags.extend(access.access.then_some("access"));
+    flags.extend(access.change);
+    flags
 }
 
 #[cfg(test)]
@@ -52,8 +56,8 @@ mod tests {
     use super::*;
 
     fn keys(line: &str) -> Result<Vec<String>, CommandError> {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let found = find(&Registry::new(), &words)?;
+        let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let found = find(&Registry::new(), &arguments)?;
         let shown = found.into_iter().map(|(key, flags)| {
             let key = String::from_utf8_lossy(key).into_owned();
             format!("{key} {}", flags.join(" "))
@@ -93,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_found_with_what_is_done_to_them() {
+    fn keys_are_found_with_their_access_flags() {
         for (line, want) in [
             ("set a b", &["a OW update"][..]),
             ("SET a b GET", &["a RW access update"]),

@@ -1,4 +1,4 @@
-//! `client-output-buffer-limit`: how much a client may leave unread. `connection` and `delivery` close one that has more.
+//! `client-output-buffer-limit`: how much output a client may leave unread before it is closed.
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +8,10 @@ use crate::client::session::{Closing, Session};
 
 use holdfast_config::{OutputLimit, OutputLimits};
 
-/// What a client that nobody knows may leave unread, beside what its socket holds.
+/// How much output an unauthenticated client may leave unread, in addition to the socket buffer.
 const UNAUTHENTICATED_OUTPUT_BYTES_MAX: usize = 1024;
 
-/// Those of a session's class.
+/// The limit for the session's class: replica, subscriber or normal.
 pub(crate) fn output_limit(limits: &OutputLimits, session: &Session) -> OutputLimit {
     if session.replica.is_some() {
         limits.replica
@@ -22,7 +22,8 @@ pub(crate) fn output_limit(limits: &OutputLimits, session: &Session) -> OutputLi
     }
 }
 
-/// Whether a session's output has grown beyond what its class allows.
+/// Whether the session's output exceeds the hard limit, or has exceeded the soft limit for too
+/// long.
 pub(crate) fn exceeds_output_limit(limits: &OutputLimits, session: &mut Session) -> bool {
     if !session.may_run_commands()
         && session.out.len_since_reset() > UNAUTHENTICATED_OUTPUT_BYTES_MAX
@@ -44,7 +45,7 @@ pub(crate) fn exceeds_output_limit(limits: &OutputLimits, session: &mut Session)
     bytes >= limit.bytes_max()
 }
 
-/// Ends a session that has reached its limit, without what it has not read.
+/// Closes a session that has reached its limit. Its unsent output is dropped.
 pub(crate) fn close_for_output(session: &mut Session) {
     warn!(
         id = session.id.0,

@@ -1,15 +1,14 @@
-//! Commands that one connection has sent ahead of their execution: parsed together, so that the
-//! memory that they will look at is fetched for all of them at once.
+//! Parses several pipelined commands at once, so that their keys can be prefetched together.
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError};
 use smallvec::SmallVec;
 
-/// Arguments that fit on the stack; more take one allocation for all commands.
+/// How many arguments fit on the stack. More cost one allocation for all commands together.
 const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
 
-/// Whole commands at the front of a connection's input.
+/// The complete commands at the front of a connection's input.
 pub(crate) struct Pipeline<'a> {
     arguments: SmallVec<[&'a [u8]; ARGUMENTS_INLINE]>,
     commands: SmallVec<[Bounds; KEYS_WARMED_AT_ONCE]>,
@@ -22,28 +21,28 @@ struct Bounds {
     input_end: usize,
 }
 
-/// What stands behind the commands that were parsed.
+/// What follows the parsed commands in the input.
 #[derive(Debug)]
 pub(crate) enum Rest {
     /// Nothing, or part of a command.
     Unfinished,
     /// More commands, for the next round.
     More,
-    /// A line that is no array: its arguments live in the parser, so it is run by itself.
+    /// An inline command. The parser owns its arguments, so it is run separately.
     Inline,
-    /// What can not be understood.
+    /// A protocol error.
     Malformed(ProtocolError),
 }
 
 impl<'a> Pipeline<'a> {
-    /// Parses up to `count_max` commands. The parser is left at a command that is not complete.
+    /// Parses up to `count_max` commands. The parser keeps its progress in an incomplete command.
     pub(crate) fn parse(
         parser: &mut CommandParser,
         input: &'a [u8],
         limits: &Limits,
         count_max: usize,
     ) -> (Self, Rest) {
-        let mut ahead = Self {
+        let mut pipeline = Self {
             arguments: SmallVec::new(),
             commands: SmallVec::new(),
         };
@@ -51,29 +50,29 @@ impl<'a> Pipeline<'a> {
         for _ in 0..count_max.min(KEYS_WARMED_AT_ONCE) {
             let input = input.get(at..).unwrap_or_default();
             match input.first() {
-                None => return (ahead, Rest::Unfinished),
+                None => return (pipeline, Rest::Unfinished),
                 Some(b'*') => {}
-                Some(_) => return (ahead, Rest::Inline),
+                Some(_) => return (pipeline, Rest::Inline),
             }
-            match ahead.parse_one(parser, input, limits) {
+            match pipeline.parse_one(parser, input, limits) {
                 Ok(Progress::Command { consumed_bytes } | Progress::Empty { consumed_bytes }) => {
                     at += consumed_bytes;
-                    ahead.commands.push(Bounds {
-                        arguments_end: ahead.arguments.len(),
+                    pipeline.commands.push(Bounds {
+                        arguments_end: pipeline.arguments.len(),
                         input_end: at,
                     });
                 }
-                Ok(Progress::Incomplete { .. }) => return (ahead, Rest::Unfinished),
+                Ok(Progress::Incomplete { .. }) => return (pipeline, Rest::Unfinished),
                 Err(error) => {
                     parser.reset();
-                    return (ahead, Rest::Malformed(error));
+                    return (pipeline, Rest::Malformed(error));
                 }
             }
         }
-        (ahead, Rest::More)
+        (pipeline, Rest::More)
     }
 
-    /// Parses the array at the front of `input`, and keeps its arguments if it is whole.
+    /// Parses the array at the front of `input`, and keeps its arguments if it is complete.
     #[inline]
     fn parse_one(
         &mut self,
@@ -99,9 +98,9 @@ impl<'a> Pipeline<'a> {
         self.commands.is_empty()
     }
 
-    /// Fetches what the commands will look at. Nearly every command's first key is its first
-    /// argument, and a script's is its third; where it is not, nothing is lost but a look.
-    pub(crate) fn warm(&self, keyspace: &Keyspace, database: DatabaseIndex) {
+    /// Prefetches the first key of each command into the CPU cache. A wrong guess about which
+    /// argument is the key costs only a lookup.
+    pub(crate) fn prefetch(&self, keyspace: &Keyspace, database: DatabaseIndex) {
         if self.commands.len() > 1 {
             let keys = self
                 .iter()
@@ -110,7 +109,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// The commands, each with where it ends in the input. One without arguments has no reply.
+    /// Each command's arguments and its end in the input. An empty command gets no reply.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[&'a [u8]], usize)> {
         let mut start = 0;
         self.commands.iter().map(move |bounds| {
@@ -121,6 +120,8 @@ impl<'a> Pipeline<'a> {
     }
 }
 
+/// Guesses the first key without a command lookup: the third argument of a script call, and
+/// otherwise the first.
 fn first_key<'a>(arguments: &[&'a [u8]]) -> Option<&'a [u8]> {
     let (name, rest) = arguments.split_first()?;
     let calls_a_script = name.get(..4).is_some_and(|start| {
@@ -135,13 +136,15 @@ mod tests {
 
     fn parsed(input: &[u8], count_max: usize) -> (Vec<(usize, usize)>, Rest) {
         let mut parser = CommandParser::new();
-        let (ahead, rest) = Pipeline::parse(&mut parser, input, &Limits::default(), count_max);
-        let found = ahead.iter().map(|(arguments, end)| (arguments.len(), end));
+        let (pipeline, rest) = Pipeline::parse(&mut parser, input, &Limits::default(), count_max);
+        let found = pipeline
+            .iter()
+            .map(|(arguments, end)| (arguments.len(), end));
         (found.collect(), rest)
     }
 
     #[test]
-    fn whole_commands_are_taken_and_the_rest_is_named() {
+    fn complete_commands_are_parsed_and_the_rest_is_classified() {
         let ping = b"*1\r\n$4\r\nPING\r\n";
         let two = [&ping[..], ping].concat();
         assert!(
@@ -160,10 +163,10 @@ mod tests {
     }
 
     #[test]
-    fn the_first_key_stands_behind_a_scripts_name_and_count() {
+    fn the_first_key_of_a_script_follows_its_name_and_key_count() {
         let key = |line: &'static str| {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            first_key(&words).map(String::from_utf8_lossy)
+            let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            first_key(&arguments).map(String::from_utf8_lossy)
         };
         assert_eq!(key("get a").as_deref(), Some("a"));
         assert_eq!(key("EvalSha sha 1 a b").as_deref(), Some("a"));

@@ -1,5 +1,5 @@
-//! Channels, patterns and their subscribers, and the messages that are pushed to them. Messages
-//! stand in the receiver's one queue with its replies, and wait for the same commits (RULES.md 5).
+//! Pub/sub subscriptions, and the kinds of push message. Messages share the receiver's reply queue
+//! and are held until commit like replies. See "Push messages" in `docs/internals/invariants.md`.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,8 @@ use crate::client::session::{Session, SessionId, Subscriptions};
 pub struct PubSub {
     channels: HashMap<Box<[u8]>, Vec<SessionId>>,
     shard_channels: HashMap<Box<[u8]>, Vec<SessionId>>,
-    /// Delivered in this order: that of the first subscription, but that the last one takes the place of one that goes.
+    /// Messages are delivered in this order: by first subscription, except that the last pattern
+    /// takes the position of one that is removed.
     patterns: IndexMap<Box<[u8]>, Vec<SessionId>>,
 }
 
@@ -39,18 +40,18 @@ pub enum Message {
     },
     /// A line of MONITOR.
     Monitor(Bytes),
-    /// Keys that were cached have changed; none: all have.
+    /// Tracked keys have changed. `None` invalidates all keys.
     Invalidate {
         keys: Option<Vec<Bytes>>,
-        /// It is told to another session than the one that has cached them.
+        /// Whether the receiver is the redirect target of the tracking client.
         is_redirected: bool,
     },
-    /// Whom that was to be told is gone.
+    /// The redirect target for invalidations has disconnected.
     RedirectionBroken(SessionId),
 }
 
 impl Message {
-    /// Writes it in the shape of the receiver's protocol.
+    /// Encodes the message in the receiver's protocol.
     fn write(&self, reply: &mut Reply) {
         match self {
             Self::Channel { channel, payload } => push(reply, &[b"message", channel, payload]),
@@ -70,17 +71,17 @@ impl Message {
         }
     }
 
-    /// Puts it behind what the session has to send, if its protocol has a form for it.
+    /// Appends the message to the session's output, unless its protocol cannot express it.
     pub(crate) fn write_to(&self, session: &mut Session) {
-        let is_plain = session.out.reply.protocol() == Protocol::Resp2;
-        let has_form = match self {
+        let is_resp2 = session.out.reply.protocol() == Protocol::Resp2;
+        let is_expressible = match self {
             Self::Invalidate { is_redirected, .. } => {
-                !is_plain || *is_redirected && !session.subscriptions.is_empty()
+                !is_resp2 || *is_redirected && !session.subscriptions.is_empty()
             }
-            Self::RedirectionBroken(_) => !is_plain,
+            Self::RedirectionBroken(_) => !is_resp2,
             _ => true,
         };
-        if has_form {
+        if is_expressible {
             self.write(&mut session.out.reply);
         }
     }
@@ -133,7 +134,7 @@ impl PubSub {
         }
     }
 
-    /// Adds a subscriber that is not subscribed yet.
+    /// Adds a subscriber to a channel. The session must not be subscribed to it already.
     pub fn subscribe(&mut self, kind: ChannelKind, channel: &[u8], id: SessionId) {
         self.of(kind).entry(channel.into()).or_default().push(id);
     }
@@ -149,7 +150,7 @@ impl PubSub {
         }
     }
 
-    /// Adds a subscriber of a pattern that is not subscribed to it yet.
+    /// Adds a subscriber to a pattern. The session must not be subscribed to it already.
     pub fn subscribe_pattern(&mut self, pattern: &[u8], id: SessionId) {
         self.patterns.entry(pattern.into()).or_default().push(id);
     }
@@ -164,7 +165,7 @@ impl PubSub {
         }
     }
 
-    /// Forgets a session.
+    /// Removes all subscriptions of a session.
     pub fn forget(&mut self, id: SessionId, subscriptions: &Subscriptions) {
         for channel in &subscriptions.channels {
             self.unsubscribe(ChannelKind::Plain, channel, id);
@@ -177,7 +178,7 @@ impl PubSub {
         }
     }
 
-    /// Who gets a message that is published to a channel, and in which form.
+    /// The receivers of a message published to a channel, each with the message that it gets.
     pub fn deliveries(&self, channel: &[u8], payload: &[u8]) -> Vec<(SessionId, Message)> {
         let mut deliveries = Vec::new();
         if self.channels.is_empty() && self.patterns.is_empty() {
@@ -209,7 +210,7 @@ impl PubSub {
         deliveries
     }
 
-    /// Who gets a message that is published to a shard channel.
+    /// The receivers of a message published to a shard channel.
     pub fn shard_deliveries(&self, channel: &[u8], payload: &[u8]) -> Vec<(SessionId, Message)> {
         let ids = self.shard_channels.get(channel).into_iter().flatten();
         ids.map(|&id| {
@@ -220,7 +221,7 @@ impl PubSub {
         .collect()
     }
 
-    /// The channels with subscribers, with their number; optionally only those that match a pattern.
+    /// The channels that have subscribers, each with their number.
     pub fn channels(&self, kind: ChannelKind) -> impl Iterator<Item = (&[u8], usize)> {
         let channels = match kind {
             ChannelKind::Plain => &self.channels,
@@ -246,7 +247,7 @@ impl PubSub {
     }
 }
 
-/// The messages that announce a change of a key: to the channel of the key, to that of the event.
+/// The channels and payloads of a keyspace notification: `__keyspace@…` and `__keyevent@…`.
 pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut messages = Vec::new();
     let database = notice.database.0;
@@ -262,5 +263,5 @@ pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Ve
     messages
 }
 
-/// The channel on which sessions in RESP2 hear of what others have cached.
+/// The channel on which RESP2 sessions receive redirected invalidations.
 pub(crate) const INVALIDATION_CHANNEL: &[u8] = b"__redis__:invalidate";

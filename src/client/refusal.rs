@@ -3,17 +3,17 @@
 use holdfast_engine::CommandError;
 use thiserror::Error;
 
-/// What a client is told whose write was executed and whose outcome this node will not learn.
-pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN the outcome of this command is not known: this node lost its leadership before the commit";
+/// The error for a write that was executed, but whose commit this node cannot confirm.
+pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN this command may or may not have been applied: this node lost leadership before it was committed";
 
-/// What writers are told.
+/// The error for a write on a replica of a Redis server.
 pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
 
-/// What readers are told who must not see old data.
+/// The error for a read while the link to the primary is down and stale reads are disabled.
 pub(crate) const PRIMARY_DOWN: &str =
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
 
-/// How much of an unknown command its error repeats.
+/// How much of an unknown command is quoted in its error.
 const SHOWN_BYTES_MAX: usize = 128;
 
 /// Why a command was not run. `Display` is the text on the wire.
@@ -35,10 +35,10 @@ pub enum Refusal {
     Denied(String),
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
-    #[error("CLUSTERDOWN this node does not lead, and no leader is known")]
+    #[error("CLUSTERDOWN this node is not the leader, and no leader is known")]
     NoLeader,
     #[error(
-        "EXECABORT Transaction discarded: this node follows, and '{0}' is about the connection with it, other commands are for the leader"
+        "EXECABORT Transaction discarded: '{0}' must run on this follower, but the other commands must run on the leader"
     )]
     Divided(&'static str),
     #[error("{0}")]

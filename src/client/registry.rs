@@ -1,5 +1,5 @@
-//! Every command that clients can send: the engine's families and the server's own, found by name.
-//! `COMMAND`, ACL and statistics read the same entries.
+//! The command table: the engine's commands and the server's own, looked up by name. COMMAND, the
+//! ACL rules and the statistics use the same entries.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -36,34 +36,34 @@ impl HandlerIndex {
 /// One command, or one subcommand.
 #[derive(Debug)]
 pub struct Registered {
-    /// Numbers it among all commands and subcommands of this process.
+    /// A dense index over all commands and subcommands, valid in this process only.
     pub id: usize,
-    /// Its facts.
+    /// Arity, flags, key positions and documentation.
     pub spec: &'static Spec,
     /// `get`, or `config|get` for a subcommand.
     pub full_name: &'static str,
-    /// How many of its words are names.
+    /// How many leading arguments form the name: 2 for a subcommand, otherwise 1.
     pub name_words: usize,
-    /// What runs it.
+    /// The handler.
     pub run: Run,
-    /// Its subcommands, in the order of their definition.
+    /// The subcommands, in the order of their definition.
     pub subcommands: Vec<Registered>,
-    /// How often it ran, for `INFO commandstats`.
+    /// The counters for `INFO commandstats`.
     pub calls: Calls,
 }
 
 /// Counters of one command.
 #[derive(Debug, Default)]
 pub struct Calls {
-    /// How often it ran.
+    /// Executions.
     pub count: Cell<u64>,
-    /// Microseconds that it took in all.
+    /// Total execution time.
     pub micros: Cell<u64>,
-    /// How often it was refused before it ran.
+    /// Calls that were refused before execution.
     pub rejected: Cell<u64>,
-    /// How often it answered an error.
+    /// Executions that returned an error.
     pub failed: Cell<u64>,
-    /// How long it took.
+    /// The distribution of execution times.
     pub durations: Histogram,
 }
 
@@ -73,7 +73,7 @@ impl Calls {
         self.rejected.set(self.rejected.get() + 1);
     }
 
-    /// Starts counting anew (`CONFIG RESETSTAT`).
+    /// Resets the counters (CONFIG RESETSTAT).
     pub fn reset(&self) {
         for counter in [&self.count, &self.micros, &self.rejected, &self.failed] {
             counter.set(0);
@@ -88,12 +88,12 @@ impl Registered {
         self.spec.flags.has(flags)
     }
 
-    /// Whether it is only a name for its subcommands.
+    /// Whether the command only groups subcommands, like CONFIG.
     pub fn is_container(&self) -> bool {
         !self.subcommands.is_empty()
     }
 
-    /// Its ACL categories. A mere container is in none but those that are said.
+    /// The ACL categories. A container does not inherit the category of its group.
     pub fn categories(&self) -> Categories {
         let spec = self.spec;
         if self.is_container() {
@@ -110,7 +110,7 @@ impl Registered {
         ids: &mut std::ops::RangeFrom<usize>,
     ) -> Self {
         let name = command.spec.name;
-        // Made once for each subcommand when the process starts, and kept for its life.
+        // Leaked on purpose: allocated once per subcommand at startup.
         let full_name = container.map_or(name, |container| {
             Box::leak(format!("{container}|{name}").into_boxed_str())
         });
@@ -135,7 +135,7 @@ impl Registered {
 /// The result of looking a command line up.
 #[derive(Clone, Copy, Debug)]
 pub enum Found<'r> {
-    /// This runs it.
+    /// The command or subcommand.
     Command(&'r Registered),
     /// No command has this name.
     UnknownCommand,
@@ -149,11 +149,11 @@ pub struct Registry {
     all: Vec<Registered>,
     ids_count: usize,
     by_name: HashMap<&'static [u8], usize, BuildHasherDefault<NameHasher>>,
-    /// The place of the command that was looked up last: clients mostly repeat themselves.
+    /// The index of the last command found. Clients tend to repeat the same command.
     latest: Cell<usize>,
 }
 
-/// Hashes the names of commands. They are ours, so nobody can choose some that collide.
+/// A fast hash for command names. Clients cannot add names, so they cannot force collisions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NameHasher(u64);
 
@@ -224,12 +224,12 @@ impl Registry {
         self.all.iter()
     }
 
-    /// Every id is below this.
+    /// The exclusive upper bound of [`Registered::id`].
     pub const fn ids_count(&self) -> usize {
         self.ids_count
     }
 
-    /// The command with this name, in any case: `get`, or `config|get`.
+    /// Looks up a command or subcommand (`get`, `config|get`), ignoring case.
     pub fn named(&self, name: &[u8]) -> Option<&Registered> {
         let Some(at) = name.iter().position(|byte| *byte == b'|') else {
             return self.command(name);
@@ -242,11 +242,12 @@ impl Registry {
             .find(|known| known.spec.name.as_bytes().eq_ignore_ascii_case(subcommand))
     }
 
-    /// The command with this name, in any case.
+    /// Looks up a top-level command, ignoring case.
     pub fn command(&self, name: &[u8]) -> Option<&Registered> {
         let latest = self.all.get(self.latest.get());
-        let is_its = |latest: &&Registered| latest.spec.name.as_bytes().eq_ignore_ascii_case(name);
-        if let Some(latest) = latest.filter(is_its) {
+        let has_name =
+            |latest: &&Registered| latest.spec.name.as_bytes().eq_ignore_ascii_case(name);
+        if let Some(latest) = latest.filter(has_name) {
             return Some(latest);
         }
         let mut lower = [0; NAME_BYTES_MAX];
@@ -258,7 +259,7 @@ impl Registry {
         self.all.get(at)
     }
 
-    /// What runs a command line.
+    /// Looks up the command or subcommand of a command line.
     pub fn find(&self, arguments: &[&[u8]]) -> Found<'_> {
         let Some(command) = arguments.first().and_then(|name| self.command(name)) else {
             return Found::UnknownCommand;
@@ -266,7 +267,7 @@ impl Registry {
         if !command.is_container() {
             return Found::Command(command);
         }
-        // Without a subcommand the container's own arity answers.
+        // Without a subcommand, the container's arity check produces the error.
         let Some(wanted) = arguments.get(1) else {
             return Found::Command(command);
         };

@@ -1,5 +1,7 @@
-//! What a session has to send: one buffer of replies and pushed messages in order, of which only
-//! the part whose batches are committed may leave (invariant I1).
+//! A session's output: replies and push messages in one ordered buffer. Only the prefix whose
+//! batches have committed may be sent.
+//!
+//! Positions count bytes from the start of the connection. `sent <= released <= end` always holds.
 
 use std::collections::VecDeque;
 
@@ -10,7 +12,7 @@ use crate::client::forwarding::frame::{self, FrameKind};
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::platform::allocator::Exemption;
 
-/// Buffers larger than this are given back once they are empty.
+/// A buffer larger than this is freed once it is empty.
 const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 /// The replies of one session.
@@ -18,46 +20,47 @@ const KEPT_BYTES_MAX: usize = 16 * 1024;
 pub struct ReplyQueue {
     /// Where replies are written, in the session's protocol.
     pub reply: Reply,
-    /// By how much that has grown for messages that were held. An evicted key may cause messages that are larger than it was,
-    /// for which all other keys would go: so this counts against `maxmemory` only once the client fails to take them.
-    /// For a replica it covers the whole stream.
+    /// The buffer growth caused by held messages. It counts against `maxmemory` only once the
+    /// client stops reading: evicting a key can cause messages larger than the key, which would in
+    /// turn evict all other keys. For a replica it covers the whole stream.
     pub(crate) message_memory: Exemption,
-    /// Bytes that were sent before the buffer's first byte.
+    /// The position of the buffer's first byte.
     sent: u64,
-    /// Up to here everything may leave.
+    /// Output before this position may be sent.
     released: u64,
-    /// Where RESET last took the session's rights: what stands before is no stranger's output.
+    /// The position of the last RESET. Earlier output does not count against the limit for
+    /// unauthenticated clients.
     reset_at: u64,
     held: VecDeque<Held>,
-    /// Replies go to another node, which is told where each of them ends: so far that is done.
+    /// For a forwarded session: the position up to which the output has frame headers.
     framed: Option<u64>,
-    /// What is being written.
+    /// The kind of output that is being written.
     content: Content,
 }
 
-/// What bytes are, which decides what takes their place if their batch is never known to be committed.
+/// The kind of held output. It decides what the client gets if the batch's outcome stays unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Content {
-    /// The reply of a command that may have changed something.
+    /// The reply of a command that may have written.
     #[default]
-    Outcome,
-    /// The reply of one that has only read.
-    Reading,
-    /// A pushed message, or what a command has written that still waits.
+    WriteReply,
+    /// The reply of a read-only command.
+    ReadReply,
+    /// A push message, or the partial output of a blocked command.
     Message,
 }
 
-/// The bytes up to `end` wait for the commit of batch `need`.
+/// The bytes up to `end` wait for the commit of batch `required_seq`.
 #[derive(Clone, Copy, Debug)]
 struct Held {
-    need: u64,
+    required_seq: u64,
     end: u64,
     content: Content,
     replies_count: usize,
 }
 
 impl ReplyQueue {
-    /// Nothing to send.
+    /// An empty queue.
     pub fn new(protocol: Protocol) -> Self {
         Self {
             reply: Reply::new(protocol),
@@ -75,22 +78,22 @@ impl ReplyQueue {
         self.sent + self.reply.len() as u64
     }
 
-    /// From now on what stands here goes to another node.
+    /// Frames all further output, because it goes to a follower that forwards for a client.
     pub fn frame(&mut self) {
         self.framed = Some(self.end());
     }
 
-    /// Ends a reply or a pushed message, as [`ReplyQueue::finish`]; for another node says what it is.
-    pub(crate) fn finish_as(&mut self, piece: FrameKind, need: u64, committed: u64) -> bool {
-        self.finish_reported(&[], piece, need, committed)
+    /// Like [`ReplyQueue::finish`], and adds a frame header of this kind if the output is framed.
+    pub(crate) fn finish_as(&mut self, kind: FrameKind, required_seq: u64, committed: u64) -> bool {
+        self.finish_reported(&[], kind, required_seq, committed)
     }
 
-    /// The same, with a report for the other node before it.
+    /// Like [`ReplyQueue::finish_as`], and puts a report frame for the follower in front.
     pub(crate) fn finish_reported(
         &mut self,
         report: &[u8],
-        piece: FrameKind,
-        need: u64,
+        kind: FrameKind,
+        required_seq: u64,
         committed: u64,
     ) -> bool {
         if let Some(framed) = self.framed {
@@ -101,80 +104,88 @@ impl ReplyQueue {
                 before.extend_from_slice(&frame::head(FrameKind::Report, report.len()));
                 before.extend_from_slice(report);
             }
-            before.extend_from_slice(&frame::head(piece, length));
+            before.extend_from_slice(&frame::head(kind, length));
             self.reply.insert(start, &before);
             self.framed = Some(self.end());
         }
-        if matches!(piece, FrameKind::Push | FrameKind::Waits) {
+        if matches!(kind, FrameKind::Push | FrameKind::Waits) {
             self.content = Content::Message;
         }
-        self.finish(need, committed)
+        self.finish(required_seq, committed)
     }
 
-    /// The reply that is finished next is of a command that has only read.
+    /// Marks the next finished reply as that of a read-only command.
     pub(crate) const fn note_read(&mut self) {
-        self.content = Content::Reading;
+        self.content = Content::ReadReply;
     }
 
-    /// Ends a reply: it may leave once batch `need` is committed, and all before it has left.
-    /// Returns whether it is held for a batch for which nothing of this session was held before.
-    pub fn finish(&mut self, need: u64, committed: u64) -> bool {
+    /// Ends a reply. It is released once batch `required_seq` has committed and all earlier output
+    /// has been released. Returns whether this is the session's first output that waits for that
+    /// batch.
+    pub fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
         let (end, content) = (self.end(), std::mem::take(&mut self.content));
-        let (need_before, start) = match self.held.back_mut() {
-            None if need <= committed => {
+        let (previous_seq, start) = match self.held.back_mut() {
+            None if required_seq <= committed => {
                 self.released = end;
                 return false;
             }
             None => (committed, self.released),
-            // What is empty needs no place of its own, or silenced commands would take memory that no limit counts.
-            Some(last) if need <= last.need && (content == last.content || end == last.end) => {
+            // An empty reply gets no entry of its own. Otherwise commands under CLIENT REPLY OFF
+            // would use memory that no limit counts.
+            Some(last)
+                if required_seq <= last.required_seq
+                    && (content == last.content || end == last.end) =>
+            {
                 last.replies_count += usize::from(end > last.end);
                 last.end = end;
                 return false;
             }
-            Some(last) => (last.need, last.end),
+            Some(last) => (last.required_seq, last.end),
         };
         self.held.push_back(Held {
-            need: need.max(need_before),
+            required_seq: required_seq.max(previous_seq),
             end,
             content,
-            // A command that waits, or was silenced, has none.
+            // A blocked or silenced command has no reply.
             replies_count: usize::from(end > start),
         });
-        need > need_before
+        required_seq > previous_seq
     }
 
-    /// Lets go of what waited for batches up to `committed`.
+    /// Releases the output that depends on no batch after `committed`.
     pub fn release(&mut self, committed: u64) {
         while let Some(first) = self.held.front()
-            && first.need <= committed
+            && first.required_seq <= committed
         {
             self.released = first.end;
             self.held.pop_front();
         }
     }
 
-    /// What waits for a later batch than `need` waits for that one only.
-    pub(crate) fn cap_required_seq(&mut self, need: u64, committed: u64) {
+    /// Makes output that waits for a later batch wait only for batch `required_seq`.
+    pub(crate) fn cap_required_seq(&mut self, required_seq: u64, committed: u64) {
         let later = self.held.iter_mut().rev();
-        for held in later.take_while(|held| held.need > need) {
-            held.need = need;
+        for held in later.take_while(|held| held.required_seq > required_seq) {
+            held.required_seq = required_seq;
         }
         self.release(committed);
     }
 
-    /// The bytes that may be sent now; of very many, the first.
+    /// The released bytes, or their first contiguous part if there are very many.
     pub fn sendable(&self) -> &[u8] {
         let count = usize::try_from(self.released - self.sent).unwrap_or(0);
         let front = self.reply.front();
         front.get(..count).unwrap_or(front)
     }
 
-    /// Notes that so many of the sendable bytes were sent.
+    /// Removes `count` bytes that have been sent.
+    ///
+    /// # Panics
+    /// They had not been released.
     pub fn advance(&mut self, count: usize) {
         assert!(
             self.sent + count as u64 <= self.released,
-            "sent {count} bytes past {}, but only {} may leave",
+            "sent {count} bytes past {}, but the output is held from {}",
             self.sent,
             self.released
         );
@@ -196,37 +207,38 @@ impl ReplyQueue {
         self.reply.is_empty()
     }
 
-    /// How many bytes wait, sendable or held.
+    /// The number of unsent bytes, released or held.
     pub fn len(&self) -> usize {
         self.reply.len()
     }
 
-    /// The session loses its rights here.
+    /// Records that RESET has ended the session's authentication at this position.
     pub(crate) fn note_reset(&mut self) {
         self.reset_at = self.end();
     }
 
-    /// How many of the bytes that wait were written after that.
+    /// The number of unsent bytes that were written after the last RESET.
     pub(crate) fn len_since_reset(&self) -> usize {
         let before = usize::try_from(self.reset_at.saturating_sub(self.sent));
         self.len().saturating_sub(before.unwrap_or(usize::MAX))
     }
 
-    /// Gives up all that is held, as this node will not learn its outcome (RULES.md 6): each write is answered `-UNKNOWN`, each
-    /// read with a definite error, and messages are dropped.
+    /// Fails all held output, because this node will not learn whether its batches commit. Writes
+    /// get `-UNKNOWN`, reads get a definite error, and push messages are dropped. See "Unknown
+    /// outcomes" in `docs/internals/invariants.md`.
     pub fn fail_held(&mut self) {
         let keep = usize::try_from(self.released - self.sent).unwrap_or(0);
         self.reply.truncate(keep);
         let all_held = std::mem::take(&mut self.held);
         if self.framed.is_some() {
-            // To another node the end of the connection says it, for each command.
+            // The follower sees the connection close, and fails each pending command itself.
             return self.frame();
         }
         let refusal = Refusal::NoLeader.to_string();
         for held in all_held {
             let text = match held.content {
-                Content::Outcome => UNKNOWN_OUTCOME,
-                Content::Reading => &refusal,
+                Content::WriteReply => UNKNOWN_OUTCOME,
+                Content::ReadReply => &refusal,
                 Content::Message => continue,
             };
             (0..held.replies_count).for_each(|_| self.reply.error(text));
@@ -234,7 +246,10 @@ impl ReplyQueue {
         self.release_all();
     }
 
-    /// Lets everything go: for a last message to a session that holds nothing.
+    /// Releases all output, such as a last message before the connection closes.
+    ///
+    /// # Panics
+    /// Some output still waits for a commit.
     pub fn release_all(&mut self) {
         assert!(
             self.held.is_empty(),
@@ -248,13 +263,13 @@ impl ReplyQueue {
 mod tests {
     use super::*;
 
-    fn reply(out: &mut ReplyQueue, text: &str, need: u64, committed: u64) -> bool {
+    fn reply(out: &mut ReplyQueue, text: &str, required_seq: u64, committed: u64) -> bool {
         out.reply.simple(text);
-        out.finish(need, committed)
+        out.finish(required_seq, committed)
     }
 
     #[test]
-    fn replies_leave_in_order_and_only_when_committed() {
+    fn replies_are_released_in_order_and_only_when_committed() {
         let mut out = ReplyQueue::new(Protocol::Resp2);
         assert!(!reply(&mut out, "a", 0, 4));
         assert!(reply(&mut out, "b", 5, 4));
@@ -312,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "may leave")]
+    #[should_panic(expected = "the output is held")]
     fn sending_what_is_held_is_a_bug() {
         let mut out = ReplyQueue::new(Protocol::Resp2);
         reply(&mut out, "a", 1, 0);

@@ -1,4 +1,4 @@
-//! One client connection's state, as the core keeps it. The socket's task is in `connection`.
+//! The state of one client connection. `node::clients::connection` has the task that serves it.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -21,29 +21,29 @@ use crate::client::reply_queue::ReplyQueue;
 use crate::client::tracking::options::TrackingOptions;
 use crate::platform::rates::Traffic;
 
-/// Names a session for ever: ids are not used twice while the process lives.
+/// Identifies a session. A process never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SessionId(pub u64);
 
-/// A command line that owns its words.
+/// A command line that owns its arguments.
 pub type OwnedCommand = Vec<Box<[u8]>>;
 
 /// What `cmd=` of CLIENT LIST shows before the first command and after an unknown one.
 pub(crate) const NO_COMMAND: &str = "NULL";
 
-/// Whether and when the connection ends.
+/// Whether and when the connection is closed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Closing {
-    /// It goes on.
+    /// The connection stays open.
     #[default]
     No,
-    /// Once everything has been sent; nothing more is read.
+    /// After all queued replies have been sent. No more input is read.
     AfterReplies,
-    /// At once.
+    /// Immediately. Queued replies are dropped.
     Now,
 }
 
-/// What `CLIENT REPLY` asked for.
+/// The mode set by CLIENT REPLY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplyMode {
     /// Replies are sent.
@@ -57,32 +57,33 @@ pub enum ReplyMode {
     Skip,
 }
 
-/// Where the reads of a session run while its node follows.
+/// Where a session's reads are executed when its node is a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reads {
     /// On the leader.
     #[default]
     Leader,
-    /// Here, whatever the leader has done since.
+    /// On this node, which may lag behind the leader.
     Stale,
-    /// Here, once all is executed that was acknowledged before.
+    /// On this node, once it has applied every write that was acknowledged before the read.
     Linearizable,
 }
 
-/// A command that waits for a key.
+/// A command that is blocked on keys or on background work.
 #[derive(Debug)]
 pub struct Blocked {
-    /// The command as it was given.
+    /// The command to retry.
     pub command: OwnedCommand,
-    /// The database in which it runs.
+    /// The database that was selected when the command blocked.
     pub database: DatabaseIndex,
-    /// The keys for which it waits.
+    /// The keys that the command waits for.
     pub keys: Vec<Box<[u8]>>,
-    /// When it gives up.
+    /// When the command times out.
     pub deadline: Option<Instant>,
-    /// What it answers then.
+    /// The reply on timeout.
     pub on_timeout: OnTimeout,
-    /// It waits for work of the server's own, such as a save, which ends by itself.
+    /// Whether the command waits for background work, such as a save, which needs no other client
+    /// to finish.
     pub is_work: bool,
 }
 
@@ -98,18 +99,18 @@ pub(crate) struct BlockedCall {
 /// The commands between MULTI and EXEC.
 #[derive(Debug, Default)]
 pub struct Transaction {
-    /// Those that were queued.
+    /// The queued commands.
     pub commands: Vec<OwnedCommand>,
-    /// One could not be queued: EXEC refuses.
+    /// Whether a command was refused while being queued. EXEC then fails.
     pub is_broken: bool,
-    /// Their bytes, against the limit on queued commands.
+    /// The size of the commands, counted against `holdfast-transaction-bytes-max`.
     pub bytes: usize,
-    /// What they need together: EXEC is refused where one of them would be.
+    /// The requirements of all commands. EXEC is refused if any of them would be.
     pub needs: Requirements,
 }
 
 impl Transaction {
-    /// A command is among those that EXEC is to run.
+    /// Adds the requirements of a queued command.
     pub(crate) const fn note(&mut self, command: &Registered) {
         let more = Requirements::of(command);
         self.needs.memory |= more.memory;
@@ -119,21 +120,21 @@ impl Transaction {
     }
 }
 
-/// What commands ask of the state of their node.
+/// What a command requires of the node's state.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Requirements {
-    /// It is below `maxmemory`.
+    /// Memory use is below `maxmemory`.
     pub memory: bool,
-    /// It takes writes.
+    /// The node accepts writes.
     pub writing: bool,
-    /// It has not lost the link to a primary.
+    /// The link to the primary, if there is one, is up.
     pub fresh_data: bool,
-    /// It is not amid an import.
+    /// No import is loading.
     pub whole_data: bool,
 }
 
 impl Requirements {
-    /// Those of one command.
+    /// The requirements of one command.
     pub(crate) const fn of(command: &Registered) -> Self {
         Self {
             memory: command.has(Flags::DENY_OOM),
@@ -156,12 +157,12 @@ pub struct Subscriptions {
 }
 
 impl Subscriptions {
-    /// Channels and patterns together: what replies to SUBSCRIBE count.
+    /// The number of channels and patterns, as replies to SUBSCRIBE report it.
     pub fn count(&self) -> usize {
         self.channels.len() + self.patterns.len()
     }
 
-    /// Whether there is none of any kind.
+    /// Whether there is no subscription of any kind.
     pub fn is_empty(&self) -> bool {
         self.count() == 0 && self.shard_channels.is_empty()
     }
@@ -170,111 +171,110 @@ impl Subscriptions {
 /// One client connection.
 #[derive(Debug)]
 pub struct Session {
-    /// Its id, as `CLIENT ID` answers.
+    /// The id that CLIENT ID reports.
     pub id: SessionId,
-    /// Its socket.
+    /// The socket.
     pub stream: Rc<Stream>,
-    /// What it has to send.
+    /// Replies and push messages that have not been sent yet.
     pub out: ReplyQueue,
-    /// The batch that the reply being made depends on, for commands of the server itself.
+    /// The batch that the current reply depends on. Set by the handlers of server commands.
     pub need: u64,
-    /// Its selected database.
+    /// The selected database.
     pub database: DatabaseIndex,
     /// The name given by `CLIENT SETNAME`.
     pub name: Box<[u8]>,
     /// `CLIENT SETINFO LIB-NAME` and `LIB-VER`.
     pub library: (Box<[u8]>, Box<[u8]>),
-    /// Who it is.
+    /// The ACL user.
     pub user: Rc<User>,
-    /// Whether it may run commands.
+    /// Whether the client has authenticated, or connected without needing to.
     pub is_authenticated: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
     pub no_touch: bool,
-    /// It is not a connection's: a script's commands run in it.
+    /// Whether this session runs the commands of a script instead of a connection's.
     pub is_script: bool,
-    /// It is fed every command by MONITOR.
+    /// Whether the client is in MONITOR mode.
     pub is_monitor: bool,
-    /// It is a Redis replica, which is fed the effects.
+    /// Set if the client is a Redis replica.
     pub replica: Option<Box<Replica>>,
-    /// Its SYNC is to bring the function libraries and nothing else.
+    /// Whether SYNC sends only the function libraries.
     pub syncs_functions_only: bool,
     /// `CLIENT REPLY`.
     pub reply_mode: ReplyMode,
-    /// Between MULTI and EXEC.
+    /// The open transaction, between MULTI and EXEC.
     pub transaction: Option<Transaction>,
-    /// Where its reads run on a node that follows.
+    /// Where reads are executed when this node is a follower.
     pub reads: Reads,
-    /// Its connection to the leader, on a node that follows.
+    /// On a follower: the connection over which commands are forwarded to the leader.
     pub upstream: Option<Box<Upstream>>,
-    /// A command runs that was given to another leader before.
+    /// Whether the running command is a retry of one that an earlier leader did not execute.
     pub(crate) is_retrying: bool,
-    /// It is a client of another node, which passes its commands on.
+    /// On the leader: set if a follower forwards this session's commands.
     pub passed: Option<Rc<ForwardedClient>>,
-    /// Keys that it watches.
+    /// The keys of WATCH.
     pub watched: Vec<Watched>,
-    /// What it asked for by `CLIENT TRACKING`.
+    /// The options of CLIENT TRACKING.
     pub(crate) tracking: Option<Rc<TrackingOptions>>,
-    /// What it is subscribed to.
+    /// Pub/sub subscriptions.
     pub subscriptions: Subscriptions,
-    /// Whether the command that runs may wait: not inside EXEC.
+    /// Whether the running command may block. Inside EXEC and scripts it may not.
     pub may_block: bool,
-    /// The command that it waits with.
+    /// The command in which the session is blocked.
     pub blocked: Option<Blocked>,
     /// The pending statistics of that command.
     pub(crate) blocked_call: BlockedCall,
-    /// Whether the connection ends.
+    /// Whether and when the connection is closed.
     pub closing: Closing,
-    /// The client has ended its side: it sends nothing more, and waits for replies at most.
+    /// Whether the client has closed its sending side. It may still wait for replies.
     pub has_hung_up: bool,
-    /// When it connected.
+    /// When the client connected.
     pub since: Instant,
-    /// When it last sent something.
+    /// When input last arrived.
     pub active: Instant,
-    /// When it was last found to take replies or to wait for some, which is looked at once a second.
-    pub(crate) attended: Instant,
-    /// Its socket has taken something since that look: a mark, so that sending needs no clock.
-    pub(crate) was_sent_to: bool,
-    /// Whole commands of it wait to be executed.
+    /// What the idle check knows about output.
+    pub(crate) output_activity: OutputActivity,
+    /// Whether the input buffer holds complete commands that have not run yet.
     pub(crate) has_backlog: bool,
-    /// It is closed as leadership has ended: commands that have arrived are told that they did not run.
+    /// Whether the session is closing because this node has stepped down. Buffered commands are
+    /// then answered with an error that says that they did not run.
     pub(crate) refuses_input: bool,
-    /// Hashes whose due fields its next command waits for.
+    /// The hashes whose expired fields must be removed before the next command runs.
     pub(crate) expiring: BTreeSet<Box<[u8]>>,
-    /// Among the clients that pipeline writes.
+    /// Lets the group commit count this client once among those that pipeline writes.
     pub(crate) writer_mark: WriterMark,
     /// The last command's name.
     pub last_command: &'static str,
-    /// How many commands it ran.
+    /// The number of commands dispatched.
     pub commands_count: u64,
     /// Bytes read and not executed, as `CLIENT LIST` shows them.
     pub input_bytes: usize,
-    /// Room in the buffer of what was read.
+    /// Unused capacity of the input buffer.
     pub input_free_bytes: usize,
-    /// It has been idle: its task frees that buffer.
+    /// Asks the connection's task to free the input buffer, because the client is idle.
     pub gives_input_back: bool,
-    /// Since when its output has been over the soft limit.
+    /// Since when the queued output has exceeded the soft limit.
     pub over_soft_limit_since: Option<Instant>,
-    /// What it takes, as last counted against `maxmemory-clients`.
+    /// The memory last counted against `maxmemory-clients`.
     pub(crate) counted_bytes: usize,
-    /// Wakes its task.
+    /// Wakes the connection's task.
     pub waker: Option<Waker>,
 }
 
 /// A watched key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watched {
-    /// Its database.
+    /// The key's database.
     pub database: DatabaseIndex,
     /// The key.
     pub key: Box<[u8]>,
-    /// It held a value when it was watched: that it expires is a change, then.
+    /// Whether the key existed when it was watched. If so, its expiry counts as a change.
     pub was_alive: bool,
 }
 
 impl Session {
-    /// A connection that was just accepted.
+    /// A session for a newly accepted connection.
     pub fn new(id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {
         Self::new_at(Instant::now(), id, stream, user)
     }
@@ -312,8 +312,7 @@ impl Session {
             has_hung_up: false,
             since: now,
             active: now,
-            attended: now,
-            was_sent_to: false,
+            output_activity: OutputActivity::new(now),
             has_backlog: false,
             refuses_input: false,
             expiring: BTreeSet::new(),
@@ -331,7 +330,7 @@ impl Session {
 
     /// A session for the commands of a script that this one called.
     pub(crate) fn for_script(&self) -> Self {
-        // One of these is made for each script: it costs no look at the clock.
+        // Reusing `since` saves a clock read per script.
         let (stream, user) = (Rc::clone(&self.stream), Rc::clone(&self.user));
         let mut session = Self::new_at(self.since, self.id, stream, user);
         session.is_authenticated = true;
@@ -349,14 +348,14 @@ impl Session {
         session
     }
 
-    /// Lets its task run once more: it was unblocked, is to be closed, or has something to send.
+    /// Schedules the connection's task, for example because it has output or must close.
     pub fn wake(&self) {
         if let Some(waker) = &self.waker {
             waker.wake_by_ref();
         }
     }
 
-    /// Lets its task run once more after a while.
+    /// Schedules the connection's task after a delay.
     pub fn wake_in(&self, pause: Duration) {
         if let Some(waker) = self.waker.clone() {
             tokio::task::spawn_local(async move {
@@ -368,8 +367,8 @@ impl Session {
 
     /// The client's address, as `CLIENT LIST` shows it.
     pub fn address(&self) -> String {
-        if let Some(passed) = &self.passed {
-            return passed.address.clone();
+        if let Some(forwarded) = &self.passed {
+            return forwarded.address.clone();
         }
         match self.stream.peer() {
             Some(peer) => peer.to_string(),
@@ -377,41 +376,41 @@ impl Session {
         }
     }
 
-    /// From now on it is a client of another node.
-    pub(crate) fn mark_forwarded(&mut self, passed: ForwardedClient) {
-        self.passed = Some(Rc::new(passed));
+    /// Marks the session as forwarded by a follower. Its output is framed from now on.
+    pub(crate) fn mark_forwarded(&mut self, client: ForwardedClient) {
+        self.passed = Some(Rc::new(client));
         self.out.frame();
     }
 
-    /// Whether it is a Redis replica, be it fed by this node or by the leader.
+    /// Whether the client is a Redis replica, fed either by this node or by the leader through it.
     pub fn is_replica(&self) -> bool {
         let upstream = self.upstream.as_ref();
         self.replica.is_some() || upstream.is_some_and(|one| one.replica().is_some())
     }
 
-    /// Whether it may run commands: it has authenticated, or need not any more.
+    /// Whether the client has authenticated, or its user needs no password.
     pub(crate) fn may_run_commands(&self) -> bool {
         self.is_authenticated || self.user.is_passwordless()
     }
 
-    /// Whether its connection is being closed, by either side.
+    /// Whether either side is closing the connection.
     pub(crate) fn is_ending(&self) -> bool {
         self.closing != Closing::No || self.has_hung_up
     }
 
-    /// Whether its command waits for another client to change a key, here or at the leader.
+    /// Whether the client is blocked on keys, on this node or on the leader.
     pub(crate) fn waits_for_keys(&self) -> bool {
         let blocked = self.blocked.as_ref();
         blocked.is_some_and(|blocked| !blocked.keys.is_empty())
             || self.upstream.as_ref().is_some_and(|one| one.is_blocked())
     }
 
-    /// In RESP2, a session with subscriptions may only change them.
+    /// Whether the client is a RESP2 subscriber, which may only change its subscriptions.
     pub fn is_in_subscriber_mode(&self) -> bool {
         self.out.reply.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()
     }
 
-    /// Sends what may leave, as far as the socket takes it, and counts it. Returns whether all of it is gone.
+    /// Writes released output until the socket is full. Returns whether all of it was written.
     ///
     /// # Errors
     /// The connection is broken.
@@ -426,7 +425,7 @@ impl Session {
                 Ok(count) => {
                     traffic.sent_bytes += count as u64;
                     traffic.writes_count += 1;
-                    self.was_sent_to = true;
+                    self.output_activity.has_sent = true;
                     self.out.advance(count);
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
@@ -482,15 +481,41 @@ impl Session {
     /// Counts a command in `rejected_calls`, here and on the follower that forwarded it.
     pub(crate) fn count_rejected(&self, command: &Registered) {
         command.calls.reject();
-        if let Some(passed) = &self.passed {
-            passed.note_rejected(command);
+        if let Some(forwarded) = &self.passed {
+            forwarded.note_rejected(command);
         }
     }
 }
 
-/// In which period and batch a client was counted last.
+/// The period and the batch in which a pipelining writer was last counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct WriterMark {
     pub(crate) period: Option<Instant>,
     pub(crate) batch: u64,
+}
+
+/// When a client last accepted output or waited for the server. The idle check samples this once
+/// a second, so that sending needs no clock read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OutputActivity {
+    last_seen: Instant,
+    /// Whether the socket has accepted bytes since the last sample.
+    has_sent: bool,
+}
+
+impl OutputActivity {
+    const fn new(now: Instant) -> Self {
+        Self {
+            last_seen: now,
+            has_sent: false,
+        }
+    }
+
+    /// Takes a sample. Returns for how long there has been no activity.
+    pub(crate) fn sample(&mut self, now: Instant, waits_for_server: bool) -> Duration {
+        if std::mem::take(&mut self.has_sent) || waits_for_server {
+            self.last_seen = now;
+        }
+        now.duration_since(self.last_seen)
+    }
 }

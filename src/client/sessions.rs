@@ -1,11 +1,12 @@
-//! All sessions. One that runs a command is taken out and put back, so that its command can work
-//! on it and on the rest of the core at once.
+//! The table of sessions. A session that runs a command is taken out and put back afterwards, so
+//! that the command can borrow it and the rest of the server's state at the same time.
 
 use std::collections::HashMap;
 
 use crate::client::session::{Session, SessionId};
 
-/// In a cluster the bits above these name the node of a session, so that its id means the same on all nodes.
+/// In a cluster, the bits of a session id from this one up hold the node id, which makes session
+/// ids unique across nodes.
 const NODE_SHIFT: u32 = 32;
 
 /// Redis's reply to a client beyond `maxclients`.
@@ -14,14 +15,15 @@ pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\
 /// The sessions by id.
 #[derive(Debug, Default)]
 pub struct Sessions {
-    // Boxed: taking one out moves a pointer.
+    // Boxed, so that taking a session out moves only a pointer.
     all: HashMap<SessionId, Option<Box<Session>>, std::hash::BuildHasherDefault<IdHasher>>,
     newest: u64,
-    /// What they take together, while there is a bound on it.
+    /// The memory of all sessions. Maintained only while `maxmemory-clients` is set.
     pub(crate) counted_bytes: usize,
 }
 
-/// Ids are counted, not chosen by clients: they are spread by a multiplication.
+/// A multiplicative hash for session ids. Clients cannot choose ids, so they cannot force
+/// collisions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IdHasher(u64);
 
@@ -44,12 +46,12 @@ impl std::hash::Hasher for IdHasher {
 }
 
 impl Sessions {
-    /// Ids from here on are this node's alone: `node` is its id in the cluster.
+    /// Allocates further ids from the range that belongs to this cluster node.
     pub(crate) fn use_id_range_of(&mut self, node: u64) {
         self.newest = node << NODE_SHIFT;
     }
 
-    /// The id of a session that is about to be added.
+    /// Allocates the id for a new session.
     pub fn next_id(&mut self) -> SessionId {
         self.newest += 1;
         SessionId(self.newest)
@@ -60,19 +62,19 @@ impl Sessions {
         self.all.insert(session.id, Some(Box::new(session)));
     }
 
-    /// Takes one out to work on it; the place is kept.
+    /// Takes a session out. Its id stays in the table.
     pub fn take(&mut self, id: SessionId) -> Option<Box<Session>> {
         self.all.get_mut(&id)?.take()
     }
 
-    /// Puts one back that was taken out.
+    /// Puts back a session that was taken out.
     pub fn put_back(&mut self, session: Box<Session>) {
-        if let Some(place) = self.all.get_mut(&session.id) {
-            *place = Some(session);
+        if let Some(entry) = self.all.get_mut(&session.id) {
+            *entry = Some(session);
         }
     }
 
-    /// Removes a session for good.
+    /// Removes a session and its id.
     pub fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
         let removed = self.all.remove(&id)?;
         if let Some(session) = &removed {
@@ -81,48 +83,48 @@ impl Sessions {
         removed
     }
 
-    /// A session that is not being worked on.
+    /// The session with this id, unless it is taken out.
     pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
         self.all.get_mut(&id)?.as_deref_mut()
     }
 
-    /// A session that is not being worked on.
+    /// The session with this id, unless it is taken out.
     pub fn get(&self, id: SessionId) -> Option<&Session> {
         self.all.get(&id)?.as_deref()
     }
 
-    /// Whether there is one with this id, worked on or not.
+    /// Whether the session exists, even if it is taken out.
     pub fn contains(&self, id: SessionId) -> bool {
         self.all.contains_key(&id)
     }
 
-    /// How many there are, the ones being worked on included.
+    /// The number of sessions, including those that are taken out.
     pub fn len(&self) -> usize {
         self.all.len()
     }
 
-    /// Whether there is none.
+    /// Whether there is no session.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// All that are not being worked on, oldest first.
+    /// All ids, oldest first, including those of sessions that are taken out.
     pub fn ids(&self) -> Vec<SessionId> {
         let mut ids: Vec<_> = self.all.keys().copied().collect();
         ids.sort_unstable();
         ids
     }
 
-    /// All that are not being worked on, in no particular order.
+    /// The sessions that are not taken out, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = &Session> {
-        self.all.values().filter_map(|place| place.as_deref())
+        self.all.values().filter_map(|entry| entry.as_deref())
     }
 
-    /// All that are not being worked on, in no particular order.
+    /// The sessions that are not taken out, in no particular order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
         self.all
             .values_mut()
-            .filter_map(|place| place.as_deref_mut())
+            .filter_map(|entry| entry.as_deref_mut())
     }
 
     /// Whether a session is blocked in the command of this name.

@@ -3,6 +3,8 @@
 //! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
 //! 2. `call` runs its handler. `transaction`, `scripts` and `blocking` run commands through it too.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
+//!
+//! `internal` executes the writes that the server makes without a client.
 
 pub(crate) mod admission;
 pub(crate) mod backpressure;

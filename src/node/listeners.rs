@@ -17,7 +17,7 @@ use tracing::{info, warn};
 pub(crate) enum Listener {
     Tcp(Rc<TcpListener>),
     Unix(UnixListener),
-    /// For clients that speak TLS.
+    /// A TCP socket for TLS clients.
     Tls(Rc<TcpListener>),
 }
 
@@ -38,10 +38,10 @@ impl Listeners {
     }
 }
 
-/// Where clients can connect now.
+/// The sockets that are currently listening.
 #[derive(Debug)]
 pub(crate) struct Listening {
-    /// To those who accept.
+    /// Sends new sockets to the task that accepts connections.
     changes: UnboundedSender<Listeners>,
     sockets: BTreeMap<Port, Vec<Rc<TcpListener>>>,
 }
@@ -55,17 +55,19 @@ impl Listening {
         }
     }
 
-    /// Listens where `changed` says, if that is not where `now` says. If that fails, nothing has changed.
+    /// Moves the sockets whose port or addresses differ between `now` and `changed`. On failure,
+    /// the old sockets keep listening.
     ///
     /// # Errors
-    /// The option that cannot be followed, and why.
+    /// The option that cannot be applied, and the reason.
     pub(crate) fn rebind(
         &mut self,
         changed: &Config,
         now: &Config,
     ) -> Result<(), (&'static str, BindError)> {
         let is_moved = |port: &Port| changed.port_number(*port) != now.port_number(*port);
-        // Two sockets cannot listen at one address, be it that the one listens at all addresses.
+        // If the port stays, the old sockets must stop first: their addresses may overlap the new
+        // ones.
         let is_rebound = |port: &Port| !is_moved(port) && changed.bind != now.bind;
         let ports = [Port::Plain, Port::Tls];
         let rebound: Vec<_> = ports.into_iter().filter(is_rebound).collect();
@@ -83,10 +85,10 @@ impl Listening {
             };
             listen(changed, port).map_err(|error| (option, error))
         };
-        let elsewhere = ports
+        let affected = ports
             .into_iter()
             .filter(|port| is_moved(port) || is_rebound(port));
-        match elsewhere.map(listen).collect::<Result<Vec<_>, _>>() {
+        match affected.map(listen).collect::<Result<Vec<_>, _>>() {
             Ok(listeners) => {
                 listeners.into_iter().for_each(|it| self.install(it));
                 Ok(())
@@ -94,7 +96,7 @@ impl Listening {
             Err(error) => {
                 for socket in self.sockets_of(&rebound) {
                     let backlog = i32::try_from(now.tcp_backlog).unwrap_or(i32::MAX);
-                    log_failure("listen again", rustix::net::listen(socket, backlog));
+                    log_failure("resume listening", rustix::net::listen(socket, backlog));
                 }
                 Err(error)
             }
@@ -108,20 +110,21 @@ impl Listening {
             .flatten()
     }
 
+    /// Replaces the sockets of one port, and hands them to the task that accepts connections.
     pub(crate) fn install(&mut self, listeners: Listeners) {
         self.sockets.insert(listeners.port, listeners.tcp());
-        // Whoever accepts is there as long as commands run.
+        // The receiving task lives as long as commands run.
         drop(self.changes.send(listeners));
     }
 }
 
 fn log_failure(action: &str, result: rustix::io::Result<()>) {
     if let Err(error) = result {
-        warn!(%error, "a socket does not {action}");
+        warn!(%error, "failed to {action} on a client socket");
     }
 }
 
-/// Listens on the addresses of `bind` at a port.
+/// Listens on one port at all addresses of `bind`. Port number 0 disables the port.
 pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, BindError> {
     let number = config.port_number(port);
     let bound = match number {

@@ -1,23 +1,26 @@
-//! What a changed configuration does to a node that runs: the parts of the core that keep a copy of
-//! an option are given the new one. Called at start and after each `CONFIG SET`.
+//! Copies options into the parts of the server that keep their own copy. Called at startup and
+//! after each CONFIG SET.
+
+use holdfast_engine::values::encodings::Encodings;
 
 use crate::node::clients::{acl, memory_limit};
 use crate::node::core::Core;
 
-/// Gives all parts the configuration in force.
+/// Applies the current configuration to all parts.
 pub(crate) fn apply(core: &mut Core) {
     let config = &core.config;
-    core.shard.keyspace_mut().encodings = holdfast_engine::values::encodings::Encodings {
-        seed: core.shard.keyspace().encodings.seed,
-        list_packed_threshold: core.shard.keyspace().encodings.list_packed_threshold,
+    let keyspace = core.shard.keyspace_mut();
+    keyspace.encodings = Encodings {
+        seed: keyspace.encodings.seed,
+        list_packed_threshold: keyspace.encodings.list_packed_threshold,
         ..config.encodings
     };
-    core.shard.keyspace_mut().string_bytes_max = config.bulk_bytes_max as u64;
-    core.shard.keyspace_mut().output_bytes_max = config.command_output_bytes_max;
-    core.shard.keyspace_mut().notify = config.notify;
-    core.shard.keyspace_mut().access.policy = config.maxmemory_policy;
-    core.shard.keyspace_mut().access.lfu_log_factor = config.lfu_log_factor;
-    core.shard.keyspace_mut().access.lfu_decay_minutes = config.lfu_decay_minutes;
+    keyspace.string_bytes_max = config.bulk_bytes_max as u64;
+    keyspace.output_bytes_max = config.command_output_bytes_max;
+    keyspace.notify = config.notify;
+    keyspace.access.policy = config.maxmemory_policy;
+    keyspace.access.lfu_log_factor = config.lfu_log_factor;
+    keyspace.access.lfu_decay_minutes = config.lfu_decay_minutes;
     let slowlog = &mut core.process.stats_mut().slowlog;
     slowlog.slower_than_micros = config.slowlog_slower_than_micros;
     slowlog.length_max = config.slowlog_length_max;

@@ -1,5 +1,6 @@
-//! The nodes of the cluster as clients are told of them, in Redis's terms: a master and its replicas. Read by ROLE, INFO and
-//! SENTINEL, so that all of them say the same.
+//! The cluster in Redis's terms: the leader is shown as a master, and the followers as its
+//! replicas. ROLE, INFO and SENTINEL all read it from here, so that they agree. This module also
+//! decides whether the node accepts writes, which depends on its replicas.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,22 +17,22 @@ use crate::shard::replication::{Phase, write_refusal};
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long the number of good replicas is taken to stay what it is.
-const COUNTED_EVERY: Duration = Duration::from_millis(100);
+/// How long the number of good replicas is cached.
+const GOOD_REPLICAS_CACHE_TIME: Duration = Duration::from_millis(100);
 
-/// What `min-replicas-to-write` answers.
+/// The error when `min-replicas-to-write` is not met.
 const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
-/// What a leader answers that has room itself.
+/// The error when the leader can extend its log but a quorum cannot.
 const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (out of disk space or file descriptors): writes are refused until a quorum can. See their server logs.";
 
-/// A node that follows, or another server that replicates from this one.
+/// A follower or a Redis replica, as it is shown to clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replica {
     pub(crate) address: Address,
     pub(crate) state: &'static str,
     pub(crate) offset: u64,
-    /// Seconds since it was last heard.
+    /// Seconds since the last contact.
     pub(crate) lag_seconds: u64,
 }
 
@@ -44,8 +45,8 @@ pub(crate) struct TopologyCache {
     pub(crate) announced_leader: BTreeMap<Port, Address>,
 }
 
-/// Which port of a node a client is told: the one for TLS if it asks over TLS, as Redis Cluster does, and always with
-/// `tls-replication`, as replicas and Sentinels of Redis do.
+/// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in
+/// Redis Cluster, and always with `tls-replication`, as for Redis's replicas and Sentinels.
 pub(crate) fn port_kind(config: &Config, session: &Session) -> Port {
     if session.stream.is_tls() || config.tls.secures_replication {
         Port::Tls
@@ -54,8 +55,9 @@ pub(crate) fn port_kind(config: &Config, session: &Session) -> Port {
     }
 }
 
-/// How far this node's state is, for the replication offset of Redis. In a cluster it counts entries of the log, so that it
-/// means the same on each node and never goes back; a lone node counts the bytes that Redis replicas are fed.
+/// The replication offset that is reported. In a cluster it counts log entries, so that it is
+/// comparable between nodes and never decreases. A single node counts the bytes of the stream to
+/// its Redis replicas.
 pub(crate) fn replication_offset(core: &Core) -> u64 {
     if core.has_primary() {
         core.transfers.primary().offset
@@ -72,13 +74,14 @@ pub(crate) fn is_shown_as_replica(core: &Core) -> bool {
         _ if core.has_primary() => true,
         Phase::Leading => false,
         Phase::Following => true,
-        // Whoever looks for the master must not find two.
+        // A client that looks for the master must not find two.
         Phase::Loading | Phase::Frozen => !core.config.cluster.is_empty(),
     }
 }
 
-/// Whom a node follows that is shown as a replica, how the link stands, and for how long it has been silent.
-pub(crate) fn shown_primary(core: &Core, told: Port) -> (Address, LinkState, Duration) {
+/// For a node shown as a replica: its master's address, the state of the link, and the time since
+/// the last contact.
+pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Duration) {
     if let Some(address) = &core.config.redis_replication.primary {
         let heard_at = core
             .transfers
@@ -92,64 +95,64 @@ pub(crate) fn shown_primary(core: &Core, told: Port) -> (Address, LinkState, Dur
         );
     }
     let silence = core.shard.raft().leader_silence();
-    match leader_address(core, told) {
+    match leader_address(core, kind) {
         Some(address) => (address, LinkState::Up, silence),
         None => (Address::default(), LinkState::Down, silence),
     }
 }
 
-/// Where clients find the leader, this node or another.
-pub(crate) fn leader_address(core: &Core, told: Port) -> Option<Address> {
+/// The client address of the leader, which may be this node.
+pub(crate) fn leader_address(core: &Core, kind: Port) -> Option<Address> {
     if core.shard.phase() == Phase::Leading {
-        return Some(own_address(core, told));
+        return Some(own_address(core, kind));
     }
     let (_, node) = core.shard.replication().live_leader()?;
-    Some(Address::parse(&node.client_address, told))
+    Some(Address::parse(&node.client_address, kind))
 }
 
-/// Where clients find this node.
-pub(crate) fn own_address(core: &Core, told: Port) -> Address {
+/// The client address of this node.
+pub(crate) fn own_address(core: &Core, kind: Port) -> Address {
     let raft = core.shard.raft();
     let membership = raft.membership();
     match membership.nodes.get(&raft.id()) {
-        Some(node) if !node.client_address.is_empty() => Address::parse(&node.client_address, told),
-        _ => configured_address(core, told),
+        Some(node) if !node.client_address.is_empty() => Address::parse(&node.client_address, kind),
+        _ => configured_address(&core.config, kind),
     }
 }
 
-fn configured_address(core: &Core, told: Port) -> Address {
-    let config = &core.config;
+fn configured_address(config: &Config, kind: Port) -> Address {
     let bound = config
         .bind
         .iter()
         .find(|bind| !bind.starts_with(['-', '*', ':']));
     Address {
-        host: match (config.announced.host.is_empty(), bind_of(bound)) {
-            (false, _) => config.announced.host.clone(),
-            (true, bound) => bound.to_owned(),
+        host: if config.announced.host.is_empty() {
+            bound.map_or("127.0.0.1", String::as_str).to_owned()
+        } else {
+            config.announced.host.clone()
         },
-        port: match told {
-            Port::Tls if config.tls.port != 0 => config.advertised_port(told, config.tls.port),
-            _ => config.advertised_port(told, config.client_port()),
+        port: match kind {
+            Port::Tls if config.tls.port != 0 => config.advertised_port(kind, config.tls.port),
+            _ => config.advertised_port(kind, config.client_port()),
         },
     }
 }
 
-/// The other members, and where clients find them.
-pub(crate) fn other_members(core: &Core, told: Port) -> Vec<(u64, Address)> {
+/// The ids and client addresses of the other members.
+pub(crate) fn other_members(core: &Core, kind: Port) -> Vec<(u64, Address)> {
     let raft = core.shard.raft();
     let nodes = raft.membership().nodes;
     nodes
         .iter()
         .filter(|(id, _)| **id != raft.id())
-        .map(|(id, node)| (*id, Address::parse(&node.client_address, told)))
+        .map(|(id, node)| (*id, Address::parse(&node.client_address, kind)))
         .collect()
 }
 
-/// Who replicates from this node: its followers, while it leads, and Redis replicas.
-pub(crate) fn shown_replicas(core: &Core, told: Port) -> Vec<Replica> {
-    let mut shown = followers(core, told);
-    let is_in_bytes = shown.is_empty();
+/// This node's replicas: its followers if it is the leader, and its Redis replicas.
+pub(crate) fn shown_replicas(core: &Core, kind: Port) -> Vec<Replica> {
+    let mut shown = followers(core, kind);
+    let offsets_are_bytes = shown.is_empty();
     for &id in core.clients.replicas().sessions() {
         let Some(session) = core.clients.sessions().get(id) else {
             continue;
@@ -169,7 +172,7 @@ pub(crate) fn shown_replicas(core: &Core, told: Port) -> Vec<Replica> {
                 port: peer.port(),
             },
             state: replica.state(),
-            offset: if is_in_bytes {
+            offset: if offsets_are_bytes {
                 replica.acknowledged
             } else {
                 replication_offset(core).saturating_sub(lag_bytes)
@@ -177,12 +180,12 @@ pub(crate) fn shown_replicas(core: &Core, told: Port) -> Vec<Replica> {
             lag_seconds: 0,
         });
     }
-    shown.extend(replicas_fed_elsewhere(core));
+    shown.extend(relayed_replicas(core));
     shown
 }
 
-/// Redis replicas that are connected here, and get the leader's stream.
-fn replicas_fed_elsewhere(core: &Core) -> impl Iterator<Item = Replica> {
+/// The Redis replicas to which this follower relays the leader's stream.
+fn relayed_replicas(core: &Core) -> impl Iterator<Item = Replica> {
     core.clients.sessions().iter().filter_map(|session| {
         let peer = session.stream.peer()?;
         Some(Replica {
@@ -197,7 +200,7 @@ fn replicas_fed_elsewhere(core: &Core) -> impl Iterator<Item = Replica> {
     })
 }
 
-/// How many replicas are there and were heard lately, if `min-replicas-to-write` asks for any.
+/// The number of online replicas within the allowed lag, if `min-replicas-to-write` is in use.
 pub(crate) fn good_replicas(core: &Core) -> Option<usize> {
     let wanted = core.config.min_replicas;
     let is_good =
@@ -210,7 +213,7 @@ pub(crate) fn good_replicas(core: &Core) -> Option<usize> {
     })
 }
 
-/// Whether clients may write now; if not, the error that says why.
+/// Checks that clients may write. The error is the text of the reply.
 pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
     if core.has_primary() {
         Err(READ_ONLY)
@@ -225,7 +228,7 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
     }
 }
 
-/// Whether a leader has fewer good replicas than it must have to write.
+/// Whether this is a leader with fewer good replicas than `min-replicas-to-write`.
 fn lacks_replicas(core: &mut Core) -> bool {
     if core.config.min_replicas.count == 0 || core.shard.phase() != Phase::Leading {
         return false;
@@ -235,17 +238,17 @@ fn lacks_replicas(core: &mut Core) -> bool {
         .process
         .topology()
         .good_replicas
-        .filter(|(at, _)| now.saturating_duration_since(*at) < COUNTED_EVERY);
+        .filter(|(at, _)| now.saturating_duration_since(*at) < GOOD_REPLICAS_CACHE_TIME);
     let (at, known) = fresh.unwrap_or_else(|| (now, good_replicas(core)));
     core.process.topology_mut().good_replicas = Some((at, known));
     known.is_some_and(|known| known < core.config.min_replicas.count)
 }
 
-fn followers(core: &Core, told: Port) -> Vec<Replica> {
+fn followers(core: &Core, kind: Port) -> Vec<Replica> {
     if core.shard.phase() != Phase::Leading {
         return Vec::new();
     }
-    let addresses = other_members(core, told);
+    let addresses = other_members(core, kind);
     let status = core.shard.raft().status();
     let followers = addresses.into_iter().filter_map(|(id, address)| {
         let peer = status.peers.iter().find(|peer| peer.id == id)?;
@@ -253,7 +256,8 @@ fn followers(core: &Core, told: Port) -> Vec<Replica> {
         Some(Replica {
             address,
             state: "online",
-            // It may know more of the log than the core has executed here; nobody is ahead of the master.
+            // A follower's log may be ahead of what is applied here, but no replica may appear
+            // ahead of its master.
             offset: offset_of(peer.matched_index).min(replication_offset(core)),
             lag_seconds: silence.as_secs(),
         })
@@ -261,11 +265,7 @@ fn followers(core: &Core, told: Port) -> Vec<Replica> {
     followers.collect()
 }
 
-fn bind_of(bound: Option<&String>) -> &str {
-    bound.map_or("127.0.0.1", String::as_str)
-}
-
-/// One more than an index, so that an empty log is at 0.
+/// The offset of a log index: one more, so that an empty log is at 0.
 fn offset_of(index: Option<u64>) -> u64 {
     index.map_or(0, |index| index.saturating_add(1))
 }

@@ -129,6 +129,7 @@ fn check_channels(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), Denied> {
+    // Where the channels are is particular to each command. Unsubscribing is always allowed.
     let (count, is_pattern) = match command.spec.name {
         "publish" | "spublish" => (1, false),
         "subscribe" | "ssubscribe" => (usize::MAX, false),

@@ -1,4 +1,4 @@
-//! The effects of one command, EXEC or script, as the replication stream of Redis 7.0 has them.
+//! Encodes the effects of one command, transaction or script as Redis 7.0's replication stream.
 
 use std::collections::HashMap;
 
@@ -10,11 +10,12 @@ use holdfast_resp::encode_command;
 #[derive(Clone)]
 struct Effect<'a> {
     database: DatabaseIndex,
-    words: Vec<&'a [u8]>,
+    arguments: Vec<&'a [u8]>,
     bytes: &'a [u8],
 }
 
-/// A unit of effects as Redis's replication stream has it. `database` holds up to its first section.
+/// Encodes the effects of one command, transaction or script. `database` applies until the effects
+/// select another. `selected` tracks the database that the stream has selected.
 pub(super) fn encode_unit(
     database: Option<DatabaseIndex>,
     unit: &[u8],
@@ -25,17 +26,17 @@ pub(super) fn encode_unit(
     let mut database = database.unwrap_or_default();
     let mut rest = unit;
     while !rest.is_empty() {
-        let mut words = Vec::new();
-        let (piece, len) =
-            next_piece(rest, &mut words).expect("effects that were recorded here are well-formed");
+        let mut arguments = Vec::new();
+        let (piece, len) = next_piece(rest, &mut arguments)
+            .expect("effects that were recorded here are well-formed");
         let (bytes, after) = rest.split_at(len);
         match piece {
             Piece::Database(index) => database = index,
-            // Redis's replicas have users and loaded scripts of their own.
-            Piece::Command if matches!(words.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
+            // Redis does not replicate users or loaded scripts.
+            Piece::Command if matches!(arguments.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
             Piece::Command => commands.push(Effect {
                 database,
-                words,
+                arguments,
                 bytes,
             }),
         }
@@ -59,15 +60,18 @@ pub(super) fn encode_unit(
     stream
 }
 
-/// Redis 7.0 sends what XREADGROUP has delivered as XCLAIMs alone, and its replicas count `entries-read` wrong. Here an XGROUP SETID
-/// follows them, which changes that counter and nothing else. Of a unit that holds only deliveries this takes them out, and returns
-/// the last of each group, to be sent behind it: the transaction is Redis's, and the counter right.
+/// Separates the `entries-read` counters from XREADGROUP's deliveries.
+///
+/// Redis 7.0 replicates deliveries as XCLAIMs alone, which leaves `entries-read` wrong on its
+/// replicas. Holdfast logs an XGROUP SETID after them that changes only that counter. If the
+/// effects consist of deliveries only, this removes the SETIDs and returns the last one of each
+/// group. They are sent after EXEC, so the transaction matches Redis's and the counter is right.
 fn take_counters<'a>(effects: &mut Vec<Effect<'a>>) -> Vec<Effect<'a>> {
-    let is_claim = |effect: &Effect<'_>| effect.words.first() == Some(&&b"XCLAIM"[..]);
+    let is_claim = |effect: &Effect<'_>| effect.arguments.first() == Some(&&b"XCLAIM"[..]);
     let mut last_of_group = HashMap::new();
     let mut delivery = None;
     for (at, effect) in effects.iter().enumerate() {
-        match effect.words[..] {
+        match effect.arguments[..] {
             [b"XCLAIM", key, group, .., b"LASTID", id]
                 if delivery.is_none_or(|open| open == (effect.database.0, key, group, id)) =>
             {
@@ -84,9 +88,9 @@ fn take_counters<'a>(effects: &mut Vec<Effect<'a>>) -> Vec<Effect<'a>> {
     if delivery.is_some() {
         return Vec::new();
     }
-    let mut places: Vec<usize> = last_of_group.into_values().collect();
-    places.sort_unstable();
-    let counters = places.iter().map(|&at| effects[at].clone()).collect();
+    let mut positions: Vec<usize> = last_of_group.into_values().collect();
+    positions.sort_unstable();
+    let counters = positions.iter().map(|&at| effects[at].clone()).collect();
     effects.retain(is_claim);
     counters
 }
@@ -111,14 +115,14 @@ mod tests {
         let sent = |lines: &[&str]| {
             let mut effects = Effects::default();
             for line in lines {
-                let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-                effects.push(DatabaseIndex(0), &words);
+                let arguments: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+                effects.push(DatabaseIndex(0), &arguments);
             }
             let (database, unit) = effects.take_unit();
             let stream = encode_unit(database, unit, true, &mut Some(DatabaseIndex(0)));
             let text = String::from_utf8_lossy(&stream).into_owned();
-            let words = text.lines().filter(|line| !line.starts_with(['*', '$']));
-            words.collect::<Vec<_>>().join(" ")
+            let arguments = text.lines().filter(|line| !line.starts_with(['*', '$']));
+            arguments.collect::<Vec<_>>().join(" ")
         };
         let (one, read_one) = ("XCLAIM s g LASTID 1", "XGROUP SETID s g 1");
         let (two, read_two) = ("XCLAIM s g LASTID 2", "XGROUP SETID s g 2");
@@ -137,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_of_several_effects_is_a_transaction_and_names_its_databases() {
+    fn several_effects_form_a_transaction_that_selects_its_databases() {
         let mut effects = Effects::default();
         let mut selected = None;
         let mut feed = |effects: &mut Effects| {

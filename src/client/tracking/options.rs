@@ -1,47 +1,47 @@
-//! What one session asked for by CLIENT TRACKING. The session and the table share it.
+//! The options of CLIENT TRACKING. The session and the tracking table share them.
 
 use std::cell::{Cell, RefCell};
 
 use crate::client::session::SessionId;
 
-/// Of which changes a session is to hear.
+/// Which changes a session is notified of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Of keys that it has read.
+    /// Changes to keys that the session has read.
     Keys(Choice),
-    /// Of keys that begin so, whether it has read them or not.
+    /// Changes to keys with one of these prefixes, whether or not the session has read them.
     Broadcast(Vec<Box<[u8]>>),
 }
 
-/// Which of its reads count.
+/// Which reads are tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// All of them.
+    /// Every read.
     All,
-    /// Those before which it said CLIENT CACHING YES.
+    /// Only reads that follow CLIENT CACHING YES.
     OptIn,
-    /// Those before which it did not say CLIENT CACHING NO.
+    /// All reads except those that follow CLIENT CACHING NO.
     OptOut,
 }
 
-/// A session that caches.
+/// The tracking options and state of one session.
 #[derive(Debug)]
 pub(crate) struct TrackingOptions {
     pub(crate) mode: Mode,
-    /// It does not want to hear of its own changes.
+    /// NOLOOP: the session is not notified of its own writes.
     pub(crate) no_loop: bool,
-    /// Who hears it in its place.
+    /// REDIRECT: the session that receives the invalidations instead.
     pub(crate) redirect: Option<SessionId>,
-    /// It said CLIENT CACHING, for the next command or transaction.
+    /// Whether CLIENT CACHING applies to the next command or transaction.
     pub(crate) has_chosen: Cell<bool>,
-    /// The keys that its script declares, while it runs one.
+    /// The keys declared by the script that the session is running.
     pub(crate) declared: RefCell<Vec<Box<[u8]>>>,
-    /// Whoever was to hear it in its place is gone.
+    /// Whether the redirect target has disconnected.
     pub(crate) is_broken: Cell<bool>,
 }
 
 impl TrackingOptions {
-    /// Whether the keys that the running command reads are remembered.
+    /// Whether the keys that the running command reads are tracked.
     pub(crate) fn remembers(&self) -> bool {
         match self.mode {
             Mode::Keys(Choice::All) => true,
@@ -51,12 +51,12 @@ impl TrackingOptions {
         }
     }
 
-    /// Whether it hears of changes by prefix.
+    /// Whether the session is in BCAST mode.
     pub(crate) const fn is_broadcast(&self) -> bool {
         matches!(self.mode, Mode::Broadcast(_))
     }
 
-    /// Its prefixes.
+    /// The prefixes of BCAST mode.
     pub(crate) fn prefixes(&self) -> &[Box<[u8]>] {
         match &self.mode {
             Mode::Broadcast(prefixes) => prefixes,

@@ -1,5 +1,5 @@
-//! Keys and prefixes, and the sessions that are to hear of their changes. Names of keys count whatever
-//! the database, as in Redis.
+//! The tracking table: which sessions must be notified when a key changes. As in Redis, keys are
+//! tracked by name, whatever their database.
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
@@ -9,27 +9,27 @@ use bytes::Bytes;
 use super::options::TrackingOptions;
 use crate::client::session::SessionId;
 
-/// Who is to hear of what.
+/// Tracked keys and prefixes, and the invalidations that have not been sent yet.
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
-    cachers: BTreeMap<SessionId, Rc<TrackingOptions>>,
-    /// Keys that were read, and by whom. A change takes its key out: whoever reads it again comes back.
+    sessions: BTreeMap<SessionId, Rc<TrackingOptions>>,
+    /// The readers of each key. An invalidation removes the key until it is read again.
     keys: HashMap<Box<[u8]>, Vec<SessionId>>,
     prefixes: BTreeMap<Box<[u8]>, Prefix>,
-    /// What is to be told once the running command has its reply.
-    due: Vec<Due>,
+    /// Invalidations to send after the running command's reply.
+    due: Vec<Invalidation>,
 }
 
-/// A prefix that somebody listens to.
+/// A prefix of BCAST mode.
 #[derive(Debug, Default)]
 struct Prefix {
     ids: Vec<SessionId>,
-    /// The keys that changed in this turn, with who changed them last.
+    /// The keys that changed since the last broadcast, each with its last writer.
     changed: BTreeMap<Box<[u8]>, Option<SessionId>>,
 }
 
 impl Tracking {
-    /// Adds a session, or changes what it hears of.
+    /// Adds a session, or replaces its options.
     pub(crate) fn add(&mut self, id: SessionId, options: Rc<TrackingOptions>) {
         for prefix in options.prefixes() {
             let ids = &mut self.prefixes.entry(prefix.clone()).or_default().ids;
@@ -37,57 +37,57 @@ impl Tracking {
                 ids.push(id);
             }
         }
-        self.cachers.insert(id, options);
+        self.sessions.insert(id, options);
     }
 
-    /// Removes a session. What it has read is forgotten when it changes.
+    /// Removes a session. The keys that it has read stay in the table until they change.
     pub(crate) fn remove(&mut self, id: SessionId) {
-        self.cachers.remove(&id);
+        self.sessions.remove(&id);
         self.prefixes.retain(|_, prefix| {
             prefix.ids.retain(|known| *known != id);
             !prefix.ids.is_empty()
         });
-        if self.cachers.is_empty() {
+        if self.sessions.is_empty() {
             *self = Self::default();
         }
     }
 
-    /// What a session asked for.
+    /// The options of a tracking session.
     pub(crate) fn options_of(&self, id: SessionId) -> Option<&Rc<TrackingOptions>> {
-        self.cachers.get(&id)
+        self.sessions.get(&id)
     }
 
-    /// Whether nobody caches.
+    /// Whether no session has tracking enabled.
     pub(crate) fn is_empty(&self) -> bool {
-        self.cachers.is_empty()
+        self.sessions.is_empty()
     }
 
-    /// How many sessions cache.
+    /// The number of sessions with tracking enabled.
     pub(crate) fn sessions_count(&self) -> usize {
-        self.cachers.len()
+        self.sessions.len()
     }
 
-    /// How many keys were read by sessions that cache.
+    /// The number of tracked keys.
     pub(crate) fn keys_count(&self) -> usize {
         self.keys.len()
     }
 
-    /// The same, each as often as different sessions have read it.
+    /// The number of pairs of a key and a reader.
     pub(crate) fn items_count(&self) -> usize {
         self.keys.values().map(Vec::len).sum()
     }
 
-    /// How many prefixes are listened to.
+    /// The number of prefixes.
     pub(crate) fn prefixes_count(&self) -> usize {
         self.prefixes.len()
     }
 
-    /// Remembers that a session has read a key. `is_there` says whether a session still is.
+    /// Records that a session has read a key. `is_connected` tells which readers still exist.
     pub(crate) fn remember(
         &mut self,
         key: &[u8],
         id: SessionId,
-        is_there: impl Fn(SessionId) -> bool,
+        is_connected: impl Fn(SessionId) -> bool,
     ) {
         let Some(ids) = self.keys.get_mut(key) else {
             self.keys.insert(key.into(), vec![id]);
@@ -97,75 +97,75 @@ impl Tracking {
             return;
         }
         if ids.len() == ids.capacity() {
-            // Before it grows: sessions that are gone would make it grow for ever.
-            ids.retain(|&known| is_there(known));
+            // Prune before reallocating, or closed sessions would accumulate without bound.
+            ids.retain(|&known| is_connected(known));
         }
         ids.push(id);
     }
 
-    /// Forgets keys until there are no more than this, 0 for any number; their readers are told.
-    pub(crate) fn forget_beyond(&mut self, keys_count_max: usize) {
+    /// Evicts keys until at most `keys_count_max` remain, and invalidates them. 0 means no limit.
+    pub(crate) fn evict_beyond(&mut self, keys_count_max: usize) {
         if keys_count_max == 0 || self.keys.len() <= keys_count_max {
             return;
         }
         let excess = self.keys.len() - keys_count_max;
-        let gone: Vec<_> = self.keys.extract_if(|_, _| true).take(excess).collect();
-        for (key, ids) in gone {
-            self.tell(&key, ids, None);
+        let evicted: Vec<_> = self.keys.extract_if(|_, _| true).take(excess).collect();
+        for (key, ids) in evicted {
+            self.queue_invalidations(&key, ids, None);
         }
     }
 
-    /// A key has changed.
+    /// Invalidates a key that `writer` has changed.
     pub(crate) fn invalidate(&mut self, key: &[u8], writer: Option<SessionId>) {
-        for (prefix, listened) in &mut self.prefixes {
+        for (prefix, state) in &mut self.prefixes {
             if key.starts_with(prefix) {
-                listened.changed.insert(key.into(), writer);
+                state.changed.insert(key.into(), writer);
             }
         }
         if let Some(ids) = self.keys.remove(key) {
-            self.tell(key, ids, writer);
+            self.queue_invalidations(key, ids, writer);
         }
     }
 
-    fn tell(&mut self, key: &[u8], ids: Vec<SessionId>, writer: Option<SessionId>) {
+    fn queue_invalidations(&mut self, key: &[u8], ids: Vec<SessionId>, writer: Option<SessionId>) {
         let key = Bytes::copy_from_slice(key);
         for id in ids {
-            // It may have ended its caching, or gone over to prefixes, since it read the key.
-            let hears = self.cachers.get(&id).is_some_and(|options| {
+            // The session may have turned tracking off, or switched to BCAST, since the read.
+            let is_notified = self.sessions.get(&id).is_some_and(|options| {
                 let is_own = writer == Some(id);
                 !(options.is_broadcast() || options.no_loop && is_own)
             });
-            if hears {
+            if is_notified {
                 self.due.push((id, Some(vec![key.clone()])));
             }
         }
     }
 
-    /// Every key has changed.
+    /// Invalidates all keys for all sessions.
     pub(crate) fn invalidate_all(&mut self) {
         self.keys.clear();
-        let all = self.cachers.keys();
+        let all = self.sessions.keys();
         self.due.extend(all.map(|&id| (id, None)));
     }
 
-    /// What is to be told now.
-    pub(crate) fn take_due(&mut self) -> Vec<Due> {
+    /// Takes the queued invalidations.
+    pub(crate) fn take_due(&mut self) -> Vec<Invalidation> {
         std::mem::take(&mut self.due)
     }
 
-    /// Whether something is to be told now.
+    /// Whether invalidations are queued.
     pub(crate) fn has_due(&self) -> bool {
         !self.due.is_empty()
     }
 
-    /// Whether something is to be told to those who listen to prefixes.
+    /// Whether a key under one of the prefixes has changed.
     pub(crate) fn has_broadcast(&self) -> bool {
         let mut prefixes = self.prefixes.values();
         prefixes.any(|prefix| !prefix.changed.is_empty())
     }
 
-    /// What is to be told to those who listen to prefixes: one message for each of these.
-    pub(crate) fn take_broadcast(&mut self) -> Vec<Due> {
+    /// Takes the invalidations of BCAST mode: one message per prefix and session.
+    pub(crate) fn take_broadcast(&mut self) -> Vec<Invalidation> {
         let mut due = Vec::new();
         for prefix in self.prefixes.values_mut() {
             let changed = std::mem::take(&mut prefix.changed);
@@ -173,7 +173,10 @@ impl Tracking {
                 continue;
             }
             for &id in &prefix.ids {
-                let no_loop = self.cachers.get(&id).is_some_and(|options| options.no_loop);
+                let no_loop = self
+                    .sessions
+                    .get(&id)
+                    .is_some_and(|options| options.no_loop);
                 let others = changed
                     .iter()
                     .filter(|(_, writer)| !(no_loop && **writer == Some(id)));
@@ -186,7 +189,7 @@ impl Tracking {
         due
     }
 
-    /// Forgets what was to be told to those who listen to prefixes.
+    /// Drops the unsent invalidations of BCAST mode.
     pub(crate) fn drop_broadcast(&mut self) {
         for prefix in self.prefixes.values_mut() {
             prefix.changed.clear();
@@ -194,8 +197,8 @@ impl Tracking {
     }
 }
 
-/// Who is to hear of which keys; none: of all.
-pub(crate) type Due = (SessionId, Option<Vec<Bytes>>);
+/// A session and the keys to invalidate for it. `None` means all keys.
+pub(crate) type Invalidation = (SessionId, Option<Vec<Bytes>>);
 
 #[cfg(test)]
 mod tests;

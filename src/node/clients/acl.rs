@@ -1,4 +1,5 @@
-//! Keeps the users in step with the log, and logs changes to them. The rules are in `client::acl`.
+//! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
+//! denials in the ACL LOG. The rules are in `client::acl`.
 
 use holdfast_engine::CommandError;
 use tracing::error;
@@ -31,8 +32,9 @@ pub(crate) fn sync_users(core: &mut Core) {
     }
 }
 
-/// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel that is no
-/// longer allowed. `running` is the session that is executing a command; it gets its reply first.
+/// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel
+/// that is no longer allowed. `running` is the session that is executing a command; it gets its
+/// reply first.
 pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     core.clients
         .users_mut()
@@ -182,9 +184,9 @@ pub(crate) fn replace_all(
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
-    let words = split_rules(rules);
+    let rules = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
-    command.extend(words.iter().map(Vec::as_slice));
+    command.extend(rules.iter().map(Vec::as_slice));
     internal::record(&mut core.shard, &command).map(|_| ())
 }
 

@@ -1,7 +1,8 @@
-//! The task of one client connection: reads the socket, parses, dispatches, sends what may leave.
+//! The task of one client connection: it reads the socket, dispatches commands, and sends the
+//! replies that have been released. `commands` parses and dispatches.
 //!
-//! One poll is one connection's share of a turn: at most [`COMMANDS_PER_POLL_MAX`] commands or
-//! [`POLL_TIME_MAX`], so that no client keeps the others waiting (RULES.md 7).
+//! Each poll runs one bounded time slice of commands, so that no client starves the others. See
+//! "Bounded work" in `docs/internals/invariants.md`.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -29,15 +30,17 @@ use crate::node::forward::retry;
 use crate::node::tasks::{commit, expiry};
 use crate::shard::watch;
 
-const COMMANDS_PER_POLL_MAX: usize = 64;
-const POLL_TIME_MAX: Duration = Duration::from_micros(200);
-/// What is read from a socket at once, in bytes.
+/// The most commands in one time slice.
+const SLICE_COMMANDS_MAX: usize = 64;
+/// A time slice ends after the command that passes this duration.
+const SLICE_TIME_MAX: Duration = Duration::from_micros(200);
+/// The least free capacity for one read from the socket.
 const READ_BYTES: usize = 16 * 1024;
-/// Input buffers larger than this are given back once commands no longer need them.
+/// An input buffer larger than this is freed once commands no longer need it.
 const KEPT_INPUT_BYTES_MAX: usize = 64 * 1024;
-/// Replies that are this long leave before other connections have their turn.
+/// Output of at least this size is sent at once, without yielding to other connections first.
 const SENT_AT_ONCE_BYTES_MIN: usize = 16 * 1024;
-/// Arguments that fit on the stack; a command with more takes one allocation.
+/// How many arguments of an inline command fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
 
 /// The task of one connection. It ends when the connection does.
@@ -47,33 +50,33 @@ pub struct Connection {
     stream: Rc<Stream>,
     input: BytesMut,
     parser: CommandParser,
-    /// The deadline of the command that the session waits with.
-    wait: Option<Pin<Box<Sleep>>>,
-    /// The last poll left commands that could have been read whole: no more is read than was asked
-    /// for, or one client's input would grow while the others have their turns.
+    /// The timer of the command in which the session is blocked.
+    block_timer: Option<Pin<Box<Sleep>>>,
+    /// Whether the last poll left complete commands unexecuted. Reading then pauses, or a
+    /// pipelining client's input would grow while other connections run.
     has_backlog: bool,
-    /// Replies are ready, and leave at the next poll: see `lets_others_first`.
-    let_others_first: bool,
+    /// Whether the last poll put off sending. See [`Self::defers_send`].
+    is_send_deferred: bool,
 }
 
-/// Whether the connection goes on.
+/// What the task does after a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// Nothing can be done until something happens.
+    /// Sleep until woken.
     Wait,
-    /// There is more to do, after the others had their turn.
+    /// Yield to other tasks, and then continue.
     Again,
-    /// The connection is over.
+    /// Close the connection.
     End,
 }
 
 impl Connection {
-    /// A connection whose session has been added to the core.
+    /// The task for a session that is already in the session table.
     pub fn new(core: Shared, id: SessionId, stream: Rc<Stream>) -> Self {
         Self::with_input(core, id, stream, BytesMut::new())
     }
 
-    /// The same, of which this has been read already.
+    /// Like [`Self::new`], with input that has already been read from the socket.
     pub(crate) fn with_input(
         core: Shared,
         id: SessionId,
@@ -86,9 +89,9 @@ impl Connection {
             stream,
             input,
             parser: CommandParser::new(),
-            wait: None,
+            block_timer: None,
             has_backlog: false,
-            let_others_first: false,
+            is_send_deferred: false,
         }
     }
 
@@ -96,11 +99,11 @@ impl Connection {
         let shared = Rc::clone(&self.core);
         let mut core = shared.borrow_mut();
         let Some(mut session) = core.clients.sessions_mut().take(self.id) else {
-            return Next::End; // killed and forgotten by another session
+            return Next::End; // Another session has killed and removed it.
         };
         let changes_before = core.shard.keyspace().changes_count;
-        let mut next = self.step_with(&mut core, &mut session, context);
-        self.show_input(&mut session);
+        let mut next = self.serve(&mut core, &mut session, context);
+        self.publish_input_state(&mut session);
         memory_limit::count_session(&mut core, &mut session);
         if session.closing == Closing::Now {
             next = Next::End;
@@ -115,12 +118,8 @@ impl Connection {
         next
     }
 
-    fn step_with(
-        &mut self,
-        core: &mut Core,
-        session: &mut Session,
-        context: &mut Context<'_>,
-    ) -> Next {
+    /// Reads, executes and sends, each as far as is possible without blocking.
+    fn serve(&mut self, core: &mut Core, session: &mut Session, context: &mut Context<'_>) -> Next {
         remember_waker(session, context);
         if std::mem::take(&mut session.gives_input_back) && self.input.is_empty() {
             self.input = BytesMut::new();
@@ -128,8 +127,8 @@ impl Connection {
         if session.closing == Closing::Now {
             return Next::End;
         }
-        self.end_wait_in_time(core, session, context);
-        let was_over_bounds = self.is_over_bounds(core, session);
+        self.check_block_timer(core, session, context);
+        let was_read_paused = self.is_read_paused(core, session);
         let mut read = self.read(core, session, context);
         let count_before = session.commands_count;
         let limit = output_limit(&core.config.output_limits, session);
@@ -141,22 +140,23 @@ impl Connection {
             return Next::End;
         }
         if session.waits_for_keys() {
-            // At the limit nothing more is read, not the input's end either: the next element would go to one who has gone.
+            // At the limit reading stops, so EOF would go unnoticed and a disconnected client could
+            // pop an element. Close the connection instead.
             check_query_buffer(core, session, self.input.len());
         }
         let has_run = session.commands_count != count_before;
         if session.upstream.is_some() && upstream::drive(core, session, context) {
-            read = Next::Again; // commands may go on that waited for replies
+            read = Next::Again; // Commands that waited for the leader's replies can run.
         }
-        self.follow_wait(session, context);
-        if self.lets_others_first(core, session, has_run) {
+        self.arm_block_timer(session, context);
+        if self.defers_send(core, session, has_run) {
             return Next::Again;
         }
         let was_held_back = is_held_back(session);
         let sent = match session.send(&mut core.process.stats_mut().traffic) {
             Ok(sent) => sent,
             Err(error) => {
-                debug!(id = session.id.0, %error, "connection broken while sending");
+                debug!(id = session.id.0, %error, "connection closed: write failed");
                 return Next::End;
             }
         };
@@ -164,10 +164,10 @@ impl Connection {
             return Next::End;
         }
         if was_held_back && !is_held_back(session) {
-            read = Next::Again; // there is room for what the leader sent
+            read = Next::Again; // There is room for more of the leader's replies.
         }
-        if was_over_bounds && !self.is_over_bounds(core, session) {
-            // Nothing was read, so nobody has asked to be woken for what has arrived meanwhile.
+        if was_read_paused && !self.is_read_paused(core, session) {
+            // Reading was skipped, so no waker is registered for input that has arrived since.
             read = Next::Again;
         }
         if !sent && self.await_writable(context) == Next::Again {
@@ -184,42 +184,42 @@ impl Connection {
         }
     }
 
-    /// Whether the replies of commands that have just run wait until the other connections that are ready had
-    /// their turn. Sent one by one between the commands of others, they would each wake a client that has just
-    /// gone to sleep, which costs more than small commands do.
-    fn lets_others_first(&mut self, core: &Core, session: &Session, has_run: bool) -> bool {
+    /// Whether to let the other ready connections run before these replies are sent. Sending
+    /// between the commands of other connections would wake each client just after it has gone to
+    /// sleep, which costs more than small commands do.
+    fn defers_send(&mut self, core: &Core, session: &Session, has_run: bool) -> bool {
         let bytes = session.out.sendable().len();
-        self.let_others_first = has_run
-            && !self.let_others_first
+        self.is_send_deferred = has_run
+            && !self.is_send_deferred
             && (1..SENT_AT_ONCE_BYTES_MIN).contains(&bytes)
             && session.closing == Closing::No
             && core.clients.sessions().len() > 1;
-        self.let_others_first
+        self.is_send_deferred
     }
 
-    /// Whether nothing is left to do for a session that is ending.
+    /// Whether the session is ending and has nothing left to execute or wait for.
     fn may_end(&self, core: &Core, session: &Session) -> bool {
-        let is_owed = session
+        let expects_reply = session
             .upstream
             .as_ref()
             .is_some_and(|one| one.expects_reply())
             || session.blocked.as_ref().is_some_and(|one| one.is_work);
-        // What waits for other clients may do so for ever: it goes with its client.
+        // A command that waits for other clients might wait forever, so it ends with its client.
         let has_work = self.has_backlog
             && !session.waits_for_keys()
             && !core.clients.pause().is_waiting(session.id);
-        let is_done = session.has_hung_up && !has_work && !is_owed;
-        let wants_to = session.closing != Closing::No || is_done;
-        wants_to && !session.out.is_holding() || session.closing == Closing::Now
+        let is_done = session.has_hung_up && !has_work && !expects_reply;
+        let should_close = session.closing != Closing::No || is_done;
+        should_close && !session.out.is_holding() || session.closing == Closing::Now
     }
 
     // ---- input ---------------------------------------------------------------------------------
 
-    /// Reads what has arrived, unless there is enough to do already.
+    /// Reads from the socket once, unless reading is paused.
     fn read(&mut self, core: &mut Core, session: &mut Session, context: &mut Context<'_>) -> Next {
         if session.has_hung_up
             || session.closing != Closing::No
-            || self.is_over_bounds(core, session)
+            || self.is_read_paused(core, session)
         {
             return Next::Wait;
         }
@@ -232,7 +232,7 @@ impl Connection {
                 }
                 Poll::Ready(Ok(())) => {}
             }
-            self.input.reserve(READ_BYTES.max(self.wanted_bytes()));
+            self.input.reserve(READ_BYTES.max(self.growth_bytes()));
             match self.stream.try_read(&mut self.input) {
                 Ok(0) => {
                     session.has_hung_up = true;
@@ -242,16 +242,16 @@ impl Connection {
                     core.process.stats_mut().traffic.received_bytes += count as u64;
                     core.process.stats_mut().traffic.reads_count += 1;
                     session.active = Instant::now();
-                    // What filled the buffer may be followed by more: that is for the next poll.
+                    // A full buffer suggests more input, which the next poll reads.
                     return if self.input.len() == self.input.capacity() {
                         Next::Again
                     } else {
-                        self.drained(context)
+                        self.await_readable(context)
                     };
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
                 Err(error) => {
-                    debug!(id = session.id.0, %error, "connection broken while reading");
+                    debug!(id = session.id.0, %error, "connection closed: read failed");
                     session.closing = Closing::Now;
                     return Next::Again;
                 }
@@ -259,8 +259,8 @@ impl Connection {
         }
     }
 
-    /// Asks to be woken for what arrives next.
-    fn drained(&self, context: &mut Context<'_>) -> Next {
+    /// Registers the waker for the next input, after a read has emptied the socket.
+    fn await_readable(&self, context: &mut Context<'_>) -> Next {
         self.stream.note_drained();
         match self.stream.poll_readable(context) {
             Poll::Pending => Next::Wait,
@@ -268,23 +268,26 @@ impl Connection {
         }
     }
 
-    /// Beyond its own bounds only this connection stops being read.
-    fn is_over_bounds(&self, core: &Core, session: &Session) -> bool {
+    /// Per-connection backpressure: whether too much input or held output is buffered to read more.
+    fn is_read_paused(&self, core: &Core, session: &Session) -> bool {
         let has_enough = session.blocked.is_some() || self.has_backlog;
-        // The end of the input stands behind all of it, and who has gone must not be given an element.
+        // Keep reading while blocked on keys. EOF shows only after all buffered input, and a
+        // disconnected client must not pop an element.
         let waits = has_enough && self.input.len() >= READ_BYTES && !session.waits_for_keys();
         waits
             || self.input.len() >= core.config.query_buffer_bytes_max
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }
 
-    /// How much room the rest of a long argument deserves: doubled steps, not the client's word.
-    fn wanted_bytes(&self) -> usize {
+    /// How much to grow the buffer for a long argument. It doubles with the data that has arrived,
+    /// because the length that a client declares cannot be trusted.
+    fn growth_bytes(&self) -> usize {
         self.input.len().min(1 << 20)
     }
 
     // ---- commands ------------------------------------------------------------------------------
 
+    /// Runs buffered commands for one time slice.
     fn run_commands(&mut self, core: &mut Core, session: &mut Session) -> Next {
         if session.blocked.is_some() || session.closing != Closing::No {
             if std::mem::take(&mut session.refuses_input) {
@@ -301,28 +304,30 @@ impl Connection {
             return Next::Wait;
         }
         core.tick();
-        self.show_input(session);
+        self.publish_input_state(session);
         self.has_backlog = false;
-        let mut turn = Turn::begin(core);
+        let mut slice = TimeSlice::begin(core);
         let next = loop {
-            if let Some(next) = self.run_round(core, session, &mut turn) {
+            if let Some(next) = self.run_pipeline(core, session, &mut slice) {
                 break next;
             }
         };
         let took = core
             .execution
             .command_began()
-            .saturating_duration_since(turn.began);
+            .saturating_duration_since(slice.began);
         core.process.stats_mut().record_task_time(took);
-        commit::end_time_slice(core, session, turn.commands_count);
-        self.consume(turn.at);
-        // A share that the last command used up leaves nothing: a client that has hung up is done then.
+        commit::end_time_slice(core, session, slice.commands_count);
+        self.consume(slice.consumed_bytes);
+        // If the last command used up the slice, nothing is left, and a client that has hung up can
+        // be closed.
         self.has_backlog &= !self.input.is_empty();
         next
     }
 
-    /// Answers each command that has arrived with a definite error (RULES.md 6). Not behind one that has no reply yet, as the
-    /// first error would be taken for that; and another node tells its clients itself.
+    /// Answers each buffered command with a definite error, since none of them has run. Skipped
+    /// after a blocked command, whose reply the first error would be mistaken for, and for a
+    /// forwarded session, whose follower answers its client.
     fn refuse_backlog(&mut self, core: &mut Core, session: &mut Session) {
         if session.blocked.is_some() || session.is_forwarded() {
             return;
@@ -341,27 +346,27 @@ impl Connection {
         }
     }
 
-    /// Parses some commands ahead and runs them. Returns how the poll goes on, once it is over.
-    fn run_round(
+    /// Parses a group of commands and runs them. Returns `Some` when the time slice ends.
+    fn run_pipeline(
         &mut self,
         core: &mut Core,
         session: &mut Session,
-        turn: &mut Turn,
+        slice: &mut TimeSlice,
     ) -> Option<Next> {
         let limits = limits_of(core, session);
-        // A command may change the limits of those behind it only by authenticating.
+        // Authentication changes the limits for later commands, so do not parse past it.
         let count_max = match limits.stage {
-            Stage::Authenticated => COMMANDS_PER_POLL_MAX,
+            Stage::Authenticated => SLICE_COMMANDS_MAX,
             Stage::Unauthenticated => 1,
         };
-        let input = self.input.get(turn.at..).unwrap_or_default();
-        let from = turn.at;
-        let (ahead, rest) = Pipeline::parse(&mut self.parser, input, &limits, count_max);
-        if ahead.is_empty() {
+        let input = self.input.get(slice.consumed_bytes..).unwrap_or_default();
+        let from = slice.consumed_bytes;
+        let (pipeline, rest) = Pipeline::parse(&mut self.parser, input, &limits, count_max);
+        if pipeline.is_empty() {
             let waiting_bytes = input.len();
-            drop(ahead);
+            drop(pipeline);
             return match rest {
-                Rest::Inline => self.run_inline(core, session, turn, &limits),
+                Rest::Inline => self.run_inline(core, session, slice, &limits),
                 Rest::Unfinished | Rest::More => {
                     check_query_buffer(core, session, waiting_bytes);
                     Some(Next::Wait)
@@ -372,45 +377,46 @@ impl Connection {
                 }
             };
         }
-        ahead.warm(core.shard.keyspace(), session.database);
-        for (arguments, end) in ahead.iter() {
+        pipeline.prefetch(core.shard.keyspace(), session.database);
+        for (arguments, end) in pipeline.iter() {
             let flow = if arguments.is_empty() {
                 Flow::Go
             } else {
                 dispatch::dispatch_renamed(core, session, arguments)
             };
-            if let Some(next) = turn.after(core, flow, from + end) {
+            if let Some(next) = slice.advance(core, flow, from + end) {
                 self.has_backlog = flow == Flow::Park || next == Next::Again;
-                // What was parsed ahead may be parsed again: the parser may stand behind it.
+                // The remaining commands are parsed again, so drop the parser's progress beyond
+                // them.
                 self.parser.reset();
                 return Some(next);
             }
         }
         matches!(rest, Rest::Unfinished).then(|| {
-            check_query_buffer(core, session, self.input.len() - turn.at);
+            check_query_buffer(core, session, self.input.len() - slice.consumed_bytes);
             Next::Wait
         })
     }
 
-    /// Runs one inline command, whose words stand in the parser.
+    /// Runs one inline command. Returns `Some` when the time slice ends.
     fn run_inline(
         &mut self,
         core: &mut Core,
         session: &mut Session,
-        turn: &mut Turn,
+        slice: &mut TimeSlice,
         limits: &Limits,
     ) -> Option<Next> {
-        let input = self.input.get(turn.at..).unwrap_or_default();
+        let input = self.input.get(slice.consumed_bytes..).unwrap_or_default();
         match self.parser.parse(input, limits) {
             Ok(Progress::Empty { consumed_bytes }) => {
-                turn.at += consumed_bytes;
+                slice.consumed_bytes += consumed_bytes;
                 None
             }
             Ok(Progress::Command { consumed_bytes }) => {
                 let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> =
                     self.parser.arguments(input).collect();
                 let flow = dispatch::dispatch_renamed(core, session, &arguments);
-                let next = turn.after(core, flow, turn.at + consumed_bytes);
+                let next = slice.advance(core, flow, slice.consumed_bytes + consumed_bytes);
                 self.has_backlog = flow == Flow::Park || next == Some(Next::Again);
                 next
             }
@@ -425,8 +431,8 @@ impl Connection {
         }
     }
 
-    /// What `CLIENT LIST` and `timeout` know of the input.
-    fn show_input(&self, session: &mut Session) {
+    /// Copies the state of the input buffer to the session, for CLIENT LIST and the idle check.
+    fn publish_input_state(&self, session: &mut Session) {
         session.has_backlog = self.has_backlog;
         session.input_bytes = self.input.len();
         session.input_free_bytes = self.input.capacity() - self.input.len();
@@ -434,40 +440,40 @@ impl Connection {
 
     fn consume(&mut self, bytes: usize) {
         self.input.advance(bytes);
-        // After large commands more of them may come: the buffer goes after the first small ones.
+        // More large commands may follow, so a large buffer is freed only after small ones.
         let is_large = self.input.capacity() > KEPT_INPUT_BYTES_MAX;
         if is_large && self.input.is_empty() && bytes < KEPT_INPUT_BYTES_MAX {
             self.input = BytesMut::with_capacity(READ_BYTES);
         }
         if self.input.is_empty() {
-            // Takes the room in front back, which moves nothing while nothing is there.
+            // Reclaims the consumed front of the buffer. While it is empty, that copies nothing.
             self.input.reserve(READ_BYTES);
         }
     }
 
     // ---- waiting -------------------------------------------------------------------------------
 
-    /// Answers for a command whose time is over.
-    fn end_wait_in_time(
+    /// Times out the blocked command if its timer has fired.
+    fn check_block_timer(
         &mut self,
         core: &mut Core,
         session: &mut Session,
         context: &mut Context<'_>,
     ) {
         if session.blocked.is_none() {
-            self.wait = None;
+            self.block_timer = None;
         }
-        if let Some(wait) = &mut self.wait
-            && wait.as_mut().poll(context).is_ready()
+        if let Some(timer) = &mut self.block_timer
+            && timer.as_mut().poll(context).is_ready()
         {
-            self.wait = None;
+            self.block_timer = None;
             core.tick();
             blocking::time_out(core, session);
         }
     }
 
-    /// Sets an alarm for a command that began to wait.
-    fn follow_wait(&mut self, session: &Session, context: &mut Context<'_>) {
+    /// Starts the timer of a command that has blocked with a timeout.
+    fn arm_block_timer(&mut self, session: &Session, context: &mut Context<'_>) {
         let deadline = session
             .blocked
             .as_ref()
@@ -475,10 +481,10 @@ impl Connection {
         let Some(deadline) = deadline else {
             return;
         };
-        let wait = self
-            .wait
+        let timer = self
+            .block_timer
             .get_or_insert_with(|| Box::pin(tokio::time::sleep_until(deadline.into())));
-        if wait.as_mut().poll(context).is_ready() {
+        if timer.as_mut().poll(context).is_ready() {
             context.waker().wake_by_ref();
         }
     }
@@ -491,35 +497,36 @@ impl Connection {
     }
 }
 
-/// One connection's share of a turn.
-struct Turn {
+/// The commands that one connection runs in one poll.
+struct TimeSlice {
     began: Instant,
     ends: Instant,
     commands_count: usize,
-    /// How much of the input has been executed.
-    at: usize,
+    /// How many bytes of input have been executed.
+    consumed_bytes: usize,
 }
 
-impl Turn {
+impl TimeSlice {
     fn begin(core: &mut Core) -> Self {
         let began = Instant::now();
         core.execution.start_timing(began);
         Self {
             began,
-            ends: began + POLL_TIME_MAX,
+            ends: began + SLICE_TIME_MAX,
             commands_count: 0,
-            at: 0,
+            consumed_bytes: 0,
         }
     }
 
-    /// Takes note of a command that ended so in the input; says how to go on if the share is used up.
-    fn after(&mut self, core: &Core, flow: Flow, end: usize) -> Option<Next> {
+    /// Accounts for a dispatched command whose input ends at `end`. Returns `Some` if the slice
+    /// ends.
+    fn advance(&mut self, core: &Core, flow: Flow, end: usize) -> Option<Next> {
         if flow == Flow::Park {
             return Some(Next::Wait);
         }
-        self.at = end;
+        self.consumed_bytes = end;
         self.commands_count += 1;
-        let is_used_up = self.commands_count >= COMMANDS_PER_POLL_MAX
+        let is_used_up = self.commands_count >= SLICE_COMMANDS_MAX
             || core.execution.command_began() >= self.ends;
         match flow {
             Flow::Stop => Some(Next::Wait),
@@ -529,7 +536,7 @@ impl Turn {
     }
 }
 
-/// Whether replies of the leader wait until the client has taken others.
+/// Whether the leader's replies stay unread until the client has accepted earlier ones.
 fn is_held_back(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
     upstream.is_some_and(|upstream| upstream.is_held_back(session))
@@ -546,7 +553,7 @@ fn limits_of(core: &Core, session: &Session) -> Limits {
     }
 }
 
-/// Closes a connection whose input that cannot be executed has become larger than its buffer may be.
+/// Closes the connection if its unexecuted input has reached `client-query-buffer-limit`.
 fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) {
     if waiting_bytes >= core.config.query_buffer_bytes_max {
         warn!(
@@ -558,7 +565,7 @@ fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) 
 }
 
 fn refuse_input(core: &mut Core, session: &mut Session, error: &ProtocolError) {
-    debug!(id = session.id.0, %error, "connection closed after malformed input");
+    debug!(id = session.id.0, %error, "connection closed: protocol error");
     error.write_to(&mut session.out.reply);
     completion::end_command(core, session, 0);
     session.closing = Closing::AfterReplies;
@@ -581,12 +588,13 @@ impl Future for Connection {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.step(context) {
             Next::Wait => Poll::Pending,
-            // The runtime looks at the sockets before it comes back. A task that wakes itself would get 61 shares before that.
+            // `yield_now` makes the runtime poll the sockets first. A task that wakes itself would
+            // get 61 time slices before that.
             Next::Again if !self.input.is_empty() => {
                 let yielded = pin!(tokio::task::yield_now()).poll(context);
                 debug_assert!(
                     yielded.is_pending(),
-                    "its first poll only asks for the next"
+                    "the first poll of yield_now only reschedules the task"
                 );
                 Poll::Pending
             }
@@ -602,14 +610,14 @@ impl Future for Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         self.stream.end();
-        // The runtime may drop tasks while the core is borrowed only when the process ends.
+        // The core can be borrowed here only when the runtime drops its tasks at exit.
         if let Ok(mut core) = self.core.try_borrow_mut() {
             remove_session(&mut core, self.id);
         }
     }
 }
 
-/// Forgets a session whose connection has ended.
+/// Removes all state of a session whose connection has ended.
 fn remove_session(core: &mut Core, id: SessionId) {
     let Some(mut session) = core.clients.sessions_mut().remove(id) else {
         return;

@@ -1,36 +1,35 @@
-//! `maxmemory-clients`: a bound on what all connections take together. Beyond it the largest are closed,
-//! as a single one cannot know that it is too large; CLIENT NO-EVICT spares a connection.
+//! `maxmemory-clients`: a limit on the memory of all connections together. Above it, the largest
+//! connections are closed, except those with CLIENT NO-EVICT.
 //!
-//! What always holds: while there is a bound, `Sessions::counted_bytes` is the sum of what its sessions
-//! were last seen to take. A connection's task counts it after each turn.
+//! While the limit is set, `Sessions::counted_bytes` is the sum of the sessions' last measured
+//! sizes. A connection's task measures its session after each poll.
 
+use holdfast_config::{ClientsBound, Config};
 use tracing::warn;
 
 use crate::client::describe::total_bytes;
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::Core;
 
-use holdfast_config::ClientsBound;
-
-/// A bound below this would leave no connection to set a better one.
+/// A lower limit would close even the connection that tries to raise it.
 const BYTES_MIN: usize = 128 * 1024;
 
-/// How many bytes all connections may take; none for any number.
-fn clients_bytes_max(core: &Core) -> Option<usize> {
-    let bytes = match core.config.clients_bound {
+/// The limit in bytes, if there is one.
+fn clients_bytes_max(config: &Config) -> Option<usize> {
+    let bytes = match config.clients_bound {
         ClientsBound::Bytes(bytes) => bytes,
-        ClientsBound::Percent(percent) => core.config.maxmemory / 100 * percent,
+        ClientsBound::Percent(percent) => config.maxmemory / 100 * percent,
     };
     (bytes > 0).then(|| bytes.max(BYTES_MIN))
 }
 
-/// Counts what a session takes that is being worked on, and closes the largest if all take too much.
+/// Measures the running session, and closes the largest sessions if the limit is exceeded.
 pub(crate) fn count_session(core: &mut Core, session: &mut Session) {
-    let Some(bytes_max) = clients_bytes_max(core) else {
+    let Some(bytes_max) = clients_bytes_max(&core.config) else {
         return;
     };
     let bytes = match session.closing {
-        Closing::Now => 0, // it may be one that was closed for the others' sake
+        Closing::Now => 0, // It may have been evicted, and is no longer counted then.
         Closing::No | Closing::AfterReplies => countable_bytes(session),
     };
     let others = core.clients.sessions().counted_bytes - session.counted_bytes;
@@ -41,16 +40,16 @@ pub(crate) fn count_session(core: &mut Core, session: &mut Session) {
     }
 }
 
-/// Counts all sessions anew: the bound has changed.
+/// Measures all sessions again, after the limit has changed.
 pub(crate) fn count_sessions(core: &mut Core) {
-    let bytes_max = clients_bytes_max(core);
+    let bytes_max = clients_bytes_max(&core.config);
     let counted: usize = core
         .clients
         .sessions()
         .iter()
         .map(|one| one.counted_bytes)
         .sum();
-    // What the session was last seen to take that is running and so not among them: it takes that back itself.
+    // Start from the share of the running session, which is not in the table and updates its own.
     let mut sum = core.clients.sessions().counted_bytes - counted;
     for session in core.clients.sessions_mut().iter_mut() {
         session.counted_bytes = match bytes_max {
@@ -87,7 +86,7 @@ fn close_largest(core: &mut Core, mut running: Option<&mut Session>, bytes_max: 
         };
         warn!(
             id = id.0,
-            bytes, "connection closed: all take more than maxmemory-clients"
+            bytes, "connection closed: total client memory exceeds maxmemory-clients"
         );
         session.closing = Closing::Now;
         session.counted_bytes = 0;
@@ -97,7 +96,7 @@ fn close_largest(core: &mut Core, mut running: Option<&mut Session>, bytes_max: 
     }
 }
 
-/// Replicas are bounded by their own limits.
+/// Replicas are not counted, because they have their own output limit.
 fn countable_bytes(session: &Session) -> usize {
     if session.replica.is_some() {
         0

@@ -1,5 +1,5 @@
-//! MONITOR: sends each command to the monitoring clients as a line like `1700000000.123456 [0 127.0.0.1:50000] "SET"
-//! "a" "b"`.
+//! MONITOR: sends each command to the monitoring clients, as a line like `1700000000.123456 [0
+//! 127.0.0.1:50000] "SET" "a" "b"`.
 
 use bytes::Bytes;
 use holdfast_config::quote;
@@ -18,7 +18,8 @@ pub(crate) fn feed(core: &mut Core, session: &Session, command: &Registered, arg
     if command.has(Flags::SKIP_MONITOR) || command.has(Flags::ADMIN) {
         return;
     }
-    // A follower sends these on behalf of its client, and has already shown them to its own monitors.
+    // A follower sends these on behalf of its client, and has already shown them to its own
+    // monitors.
     let was_shown = session.is_forwarded()
         && matches!(
             command.full_name,
@@ -46,7 +47,8 @@ fn show_to(monitors: Vec<SessionId>, core: &mut Core, session: &Session, argumen
 
 fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     let now_ms = match core.shard.phase() {
-        Phase::Following => crate::platform::clock::wall_ms(), // a follower's keyspace clock only advances with writes
+        // A follower's keyspace clock advances only with writes.
+        Phase::Following => crate::platform::clock::wall_ms(),
         _ => core.shard.keyspace().now_ms(),
     };
     let address = if session.is_script {

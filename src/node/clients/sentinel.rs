@@ -1,5 +1,5 @@
-//! What Sentinel's clients are told: every node answers for the cluster as a Sentinel would, with the nodes themselves as the
-//! Sentinels. A change of the leader is published on `+switch-master`, to subscribers of this node only.
+//! Sentinel's pub/sub channels. Every node answers Sentinel clients as if it were a Sentinel of the
+//! cluster, and publishes a change of leader on `+switch-master` to its own subscribers.
 
 use holdfast_config::Config;
 use holdfast_net::{Address, Port};
@@ -9,10 +9,10 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::topology;
 
-/// Channels on which a Sentinel speaks.
-const SWITCH: &[u8] = b"+switch-master";
-/// What else its clients subscribe to along with that; this one says nothing there.
-const OTHERS: [&[u8]; 13] = [
+/// The channel that announces a new leader.
+const SWITCH_MASTER: &[u8] = b"+switch-master";
+/// Other channels that Sentinel clients subscribe to. Nothing is published on them.
+const SILENT_CHANNELS: [&[u8]; 13] = [
     b"+slave",
     b"+sentinel",
     b"+convert-to-slave",
@@ -29,10 +29,10 @@ const OTHERS: [&[u8]; 13] = [
 ];
 
 fn is_channel(name: &[u8]) -> bool {
-    name == SWITCH || OTHERS.contains(&name)
+    name == SWITCH_MASTER || SILENT_CHANNELS.contains(&name)
 }
 
-/// Whether a SUBSCRIBE or UNSUBSCRIBE is about Sentinel's channels only, and so about this node.
+/// Whether a SUBSCRIBE or UNSUBSCRIBE affects only Sentinel channels, and so is not forwarded.
 pub(crate) fn is_for_sentinel(session: &Session, arguments: &[&[u8]]) -> bool {
     match arguments.get(1..) {
         Some(names) if !names.is_empty() => names.iter().all(|name| is_channel(name)),
@@ -50,41 +50,45 @@ pub(crate) fn is_subscribed_elsewhere(session: &Session) -> bool {
     others || !subscriptions.patterns.is_empty() || !subscriptions.shard_channels.is_empty()
 }
 
-/// The name by which Sentinel's clients ask for this cluster.
+/// The master name under which Sentinel clients look this cluster up.
 pub(crate) fn master_name(config: &Config) -> String {
     let name = config.settings.text("sentinel-master-name");
     String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
 }
 
-/// Tells subscribers of `+switch-master` if another node leads than before.
+/// Publishes on `+switch-master` if the leader has changed since the last call.
 pub(crate) fn announce_leader(core: &mut Core) {
-    for told in [Port::Plain, Port::Tls] {
-        announce_leader_at(core, told);
+    for port_kind in [Port::Plain, Port::Tls] {
+        announce_leader_at(core, port_kind);
     }
 }
 
-fn announce_leader_at(core: &mut Core, told: Port) {
-    let Some(address) = topology::leader_address(core, told) else {
+fn announce_leader_at(core: &mut Core, port_kind: Port) {
+    let Some(address) = topology::leader_address(core, port_kind) else {
         return;
     };
-    let Some(earlier) = core
+    let Some(previous) = core
         .process
         .topology_mut()
         .announced_leader
-        .insert(told, address.clone())
+        .insert(port_kind, address.clone())
     else {
         return;
     };
-    if earlier == address {
+    if previous == address {
         return;
     }
     let name = master_name(&core.config);
     let Address { host, port } = address;
-    let text = format!("{name} {} {} {host} {port}", earlier.host, earlier.port);
-    // It rests on nothing that was executed, and is told by nodes that do not lead, too.
-    for (id, message) in core.clients.pubsub().deliveries(SWITCH, text.as_bytes()) {
-        let hears = |session: &Session| topology::port_kind(&core.config, session) == told;
-        if !core.clients.sessions().get(id).is_some_and(hears) {
+    let text = format!("{name} {} {} {host} {port}", previous.host, previous.port);
+    // The message depends on no batch, and followers publish it too.
+    for (id, message) in core
+        .clients
+        .pubsub()
+        .deliveries(SWITCH_MASTER, text.as_bytes())
+    {
+        let uses_port = |session: &Session| topology::port_kind(&core.config, session) == port_kind;
+        if !core.clients.sessions().get(id).is_some_and(uses_port) {
             continue;
         }
         if let Some(session) = core.clients.sessions_mut().get_mut(id) {

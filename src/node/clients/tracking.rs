@@ -1,10 +1,9 @@
-//! Client-side caching: which sessions are to hear that a key, as they read it, is out of date.
+//! Client-side caching: records which keys tracking clients read, and sends invalidations. The
+//! state is in `client::tracking`.
 //!
-//! - `cacher` what one session asked for · `table` keys, prefixes and who is to hear of them
-//!
-//! What always holds: a message that a key is out of date stands in its receiver's one queue, behind
-//! what the session was told before, and waits for the commit of the change (RULES.md 5). When a
-//! leadership ends all is out of date: changes that were told of may be undone, and others come.
+//! An invalidation goes through its receiver's reply queue, so it follows earlier replies and is
+//! held until the change commits. When this node steps down, all keys are invalidated: uncommitted
+//! changes may be rolled back, and the next leader makes changes that this node does not track.
 
 use std::rc::Rc;
 
@@ -19,7 +18,7 @@ use crate::client::session::{Closing, Session, SessionId};
 use crate::client::tracking::options::TrackingOptions;
 use crate::node::core::Core;
 
-/// Lets a session hear, from now on, of changes as it asked for.
+/// Turns tracking on for a session, or changes its options.
 pub(crate) fn begin_tracking(core: &mut Core, session: &mut Session, options: TrackingOptions) {
     let options = Rc::new(options);
     core.clients
@@ -29,14 +28,14 @@ pub(crate) fn begin_tracking(core: &mut Core, session: &mut Session, options: Tr
     core.shard.keyspace_mut().changed.follow(true);
 }
 
-/// Ends that.
+/// Turns tracking off for a session.
 pub(crate) fn end_tracking(core: &mut Core, session: &mut Session) {
     if session.tracking.take().is_some() {
         forget_tracking(core, session.id);
     }
 }
 
-/// Forgets a session that is gone.
+/// Removes a session from the tracking table.
 pub(crate) fn forget_tracking(core: &mut Core, id: SessionId) {
     core.clients.tracking_mut().remove(id);
     if core.clients.tracking().is_empty() {
@@ -44,7 +43,7 @@ pub(crate) fn forget_tracking(core: &mut Core, id: SessionId) {
     }
 }
 
-/// Remembers the keys that a session has read by a command.
+/// Tracks the keys that a command has read.
 pub(crate) fn remember_read(
     core: &mut Core,
     session: &Session,
@@ -68,25 +67,25 @@ pub(crate) fn remember_read(
     limit_tracking(core);
 }
 
-/// A session that caches begins a script: as soon as that reads anything, all keys that the command declares
-/// count as read.
-pub(crate) fn declare_keys(core: &Core, options: &TrackingOptions, words: &[&[u8]]) {
-    let Found::Command(command) = core.execution.registry().find(words) else {
+/// Records the keys that a tracking client's script declares. They all count as read as soon as the
+/// script reads anything.
+pub(crate) fn declare_keys(core: &Core, options: &TrackingOptions, arguments: &[&[u8]]) {
+    let Found::Command(command) = core.execution.registry().find(arguments) else {
         return;
     };
-    let places = keys::accesses(command, words).into_iter();
-    let declared = places.filter_map(|(at, _)| Some(Box::from(*words.get(at)?)));
+    let positions = keys::accesses(command, arguments).into_iter();
+    let declared = positions.filter_map(|(at, _)| Some(Box::from(*arguments.get(at)?)));
     options.declared.replace(declared.collect());
 }
 
-/// Forgets keys beyond `tracking-table-max-keys`: whoever has cached them is told so.
+/// Evicts and invalidates the tracked keys beyond `tracking-table-max-keys`.
 pub(crate) fn limit_tracking(core: &mut Core) {
     core.clients
         .tracking_mut()
-        .forget_beyond(core.config.tracking_keys_count_max);
+        .evict_beyond(core.config.tracking_keys_count_max);
 }
 
-/// Takes in which keys have changed; `writer` is the session whose command changed them.
+/// Queues invalidations for the changed keys. `writer` is the session that changed them.
 pub(crate) fn note_changed_keys(core: &mut Core, writer: Option<SessionId>) {
     let changes = core.shard.keyspace_mut().changed.take();
     if changes.all {
@@ -97,14 +96,14 @@ pub(crate) fn note_changed_keys(core: &mut Core, writer: Option<SessionId>) {
     }
 }
 
-/// Tells those who have read changed keys.
+/// Sends the queued invalidations.
 pub(crate) fn send_invalidations(core: &mut Core) {
     for (id, keys) in core.clients.tracking_mut().take_due() {
         send_invalidation(core, id, keys);
     }
 }
 
-/// Tells those who listen to prefixes of the keys that changed in this turn.
+/// Sends BCAST clients the keys that have changed since the last call.
 pub(crate) fn send_broadcasts(core: &mut Core) {
     if !core.clients.tracking().has_broadcast() {
         return;
@@ -137,8 +136,8 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
     push::deliver(core, to, message);
 }
 
-/// The leadership has ended: everything that was cached is out of date, from now on. The next leader will not know who
-/// caches, so those clients are closed, and begin anew; other nodes do that to theirs.
+/// Invalidates all keys after this node has stepped down, and closes the tracking clients, which
+/// the next leader does not know. Followers close their own.
 pub(crate) fn invalidate_and_close_all(core: &mut Core) {
     core.clients.tracking_mut().invalidate_all();
     core.clients.tracking_mut().drop_broadcast();
@@ -152,7 +151,8 @@ pub(crate) fn invalidate_and_close_all(core: &mut Core) {
         let Some(session) = core.clients.sessions_mut().get_mut(receiver) else {
             continue;
         };
-        // Those who held replies, and subscribers, are being closed: that tells them enough.
+        // Subscribers and sessions with held replies are being closed, which invalidates their
+        // caches anyway.
         if session.closing == Closing::No && !session.out.is_holding() {
             let message = Message::Invalidate {
                 keys,

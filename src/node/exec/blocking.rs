@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
 use holdfast_engine::value::ValueRef;
-use holdfast_engine::{Block, Caller, OnTimeout};
+use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
 use holdfast_resp::{Reply, encode_command};
 
 use super::{call, completion, dispatch};
@@ -31,7 +31,8 @@ use crate::shard::{Shard, watch};
 /// How often a timed-out command rechecks the leader lease.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Blocks a session on background work, such as a save. The code that finishes the work unblocks it.
+/// Blocks a session on background work, such as a save. The code that finishes the work unblocks
+/// the session.
 pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) {
     let nothing = Block {
         command: None,
@@ -48,7 +49,7 @@ pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: 
 /// Blocks a session on the keys of `block`.
 pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, arguments: &[&[u8]]) {
     if session.blocked.is_some() {
-        return; // a retry found nothing, so the session keeps its place and deadline
+        return; // A retry found nothing. The session keeps its place and its timeout.
     }
     for key in &block.keys {
         shard
@@ -82,12 +83,13 @@ pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, argu
 }
 
 impl Blocked {
-    /// Takes the command for a retry on another leader, with its timeout reduced to the remaining time.
-    pub(crate) fn take_rest(&mut self) -> OwnedCommand {
+    /// Takes the command for a retry on another leader, with its timeout reduced to the remaining
+    /// time.
+    pub(crate) fn take_for_retry(&mut self) -> OwnedCommand {
         let mut command = std::mem::take(&mut self.command);
         if let Some(deadline) = self.deadline
             && let Some((at, unit)) = timeout_of(&command)
-            && let Some(word) = command.get_mut(at)
+            && let Some(argument) = command.get_mut(at)
         {
             // A timeout of zero would mean no timeout.
             let left = deadline.saturating_duration_since(Instant::now());
@@ -96,7 +98,7 @@ impl Blocked {
                 TimeoutUnit::Seconds => format!("{}.{:03}", ms / 1000, ms % 1000),
                 TimeoutUnit::Milliseconds => ms.to_string(),
             };
-            *word = text.into_bytes().into();
+            *argument = text.into_bytes().into();
         }
         command
     }
@@ -116,14 +118,14 @@ fn timeout_of(command: &[Box<[u8]>]) -> Option<(usize, TimeoutUnit)> {
             Some((command.len() - 1, TimeoutUnit::Seconds))
         }
         b"blmpop" | b"bzmpop" => Some((1, TimeoutUnit::Seconds)),
-        b"xread" | b"xreadgroup" => Some((block_of(command)?, TimeoutUnit::Milliseconds)),
+        b"xread" | b"xreadgroup" => Some((block_option_of(command)?, TimeoutUnit::Milliseconds)),
         _ => None,
     }
 }
 
-/// The index of the BLOCK value of XREAD or XREADGROUP. Options come in any order, and a group or key may be named like
-/// an option.
-fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
+/// The index of the BLOCK value of XREAD or XREADGROUP. Options come in any order, and a group or
+/// key may be named like an option.
+fn block_option_of(command: &[Box<[u8]>]) -> Option<usize> {
     let mut at = 1;
     loop {
         at += match command.get(at)?.to_ascii_lowercase().as_slice() {
@@ -136,26 +138,27 @@ fn block_of(command: &[Box<[u8]>]) -> Option<usize> {
     }
 }
 
-/// Fails watches and serves blocked clients for all changed keys, including keys that serving them changes.
+/// Fails the watches and serves the blocked clients of all changed keys, including the keys that
+/// serving them changes.
 pub(crate) fn serve_touched_keys(core: &mut Core) {
     // Advance the clock: a key that expired during the command must not be served.
     core.tick();
     while core.shard.keyspace().interest.any_touched() {
-        for (place, touch) in core.shard.keyspace_mut().interest.take_touched() {
+        for (touched, touch) in core.shard.keyspace_mut().interest.take_touched() {
             if touch != Touch::Wake {
-                watch::on_touch(&mut core.shard, &place, touch);
-                core.transfers.migrations_mut().touch(&place);
+                watch::on_touch(&mut core.shard, &touched, touch);
+                core.transfers.migrations_mut().touch(&touched);
             }
-            serve_waiting(core, &place);
+            serve_waiting(core, &touched);
         }
     }
     core.clients.wake_pending();
 }
 
-/// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to its deletion are
-/// retried.
-fn serve_waiting(core: &mut Core, place: &DatabaseKey) {
-    let (database, name) = place;
+/// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to
+/// its deletion are retried.
+fn serve_waiting(core: &mut Core, touched: &DatabaseKey) {
+    let (database, name) = touched;
     let key = core.shard.keyspace().key(name);
     let mut last = Ticket::default();
     loop {
@@ -163,35 +166,36 @@ fn serve_waiting(core: &mut Core, place: &DatabaseKey) {
             Some(_) => KeyState::Exists,
             None => KeyState::Missing,
         };
-        let Some((ticket, id)) = core.shard.blocked().next_after(last, place, state) else {
+        let Some((ticket, id)) = core.shard.blocked().next_after(last, touched, state) else {
             return;
         };
         last = ticket;
-        try_again(core, id, name);
+        retry(core, id, name);
     }
 }
 
 /// Retries a blocked session's command because `key` has changed.
-fn try_again(core: &mut Core, id: SessionId, key: &[u8]) {
+fn retry(core: &mut Core, id: SessionId, key: &[u8]) {
     let Some(mut session) = core.clients.sessions_mut().take(id) else {
         return;
     };
-    // A closing session may remain to send its last replies. An element that it popped would be lost.
+    // A closing session may remain to send its last replies. An element that it popped would be
+    // lost.
     let is_ending = session.is_ending();
     if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
-        try_again_with(core, &mut session, blocked, key);
+        retry_command(core, &mut session, blocked, key);
     }
     core.clients.sessions_mut().put_back(session);
 }
 
-fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) {
+fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) {
     let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
     let registry = Rc::clone(core.execution.registry());
     let Found::Command(command) = registry.find(&arguments) else {
         return;
     };
     if let Err(denied) = session.user.check(command, &arguments) {
-        if !is_key_ready(core, command, blocked.database, key) {
+        if !is_key_ready(core.shard.keyspace(), command, blocked.database, key) {
             session.blocked = Some(blocked);
             return;
         }
@@ -233,7 +237,7 @@ fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key:
         return;
     }
     session.blocked = None;
-    stop_waiting(core, session.id, &blocked);
+    stop_waiting(&mut core.shard, session.id, &blocked);
     let error = executed.error.map(|error| error.to_string());
     record_blocked_call(core, session, &blocked, error.as_deref());
     session.apply_reply_mode(reply_start);
@@ -241,12 +245,15 @@ fn try_again_with(core: &mut Core, session: &mut Session, blocked: Blocked, key:
     session.wake();
 }
 
-/// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose group may be gone.
-fn is_key_ready(core: &Core, command: &Registered, database: DatabaseIndex, key: &[u8]) -> bool {
-    let stored = core
-        .shard
-        .keyspace()
-        .stored(database, core.shard.keyspace().key(key));
+/// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose
+/// group may be gone.
+fn is_key_ready(
+    keyspace: &Keyspace,
+    command: &Registered,
+    database: DatabaseIndex,
+    key: &[u8],
+) -> bool {
+    let stored = keyspace.stored(database, keyspace.key(key));
     command.full_name == "xreadgroup"
         || matches!(
             (command.spec.group, stored.map(Entry::value)),
@@ -258,7 +265,7 @@ fn is_key_ready(core: &Core, command: &Registered, database: DatabaseIndex, key:
 
 /// Ends a wait with a refusal instead of running the command.
 fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
-    stop_waiting(core, session.id, blocked);
+    stop_waiting(&mut core.shard, session.id, blocked);
     session.blocked_call = BlockedCall::default();
     let reply_start = session.out.reply.len();
     dispatch::write_refusal(core.process.stats_mut(), session, refusal);
@@ -292,24 +299,22 @@ fn record_blocked_call(
         failures.set(failures.get() + u64::from(failed));
         return;
     }
-    let how = CallFlags {
+    let call_flags = CallFlags {
         failed,
         ..CallFlags::default()
     };
-    call::count(core, session, command, &arguments, nanos, how);
-    if let Some(passed) = &session.passed {
-        passed.note_run(command, nanos, how, "");
+    call::count(core, session, command, &arguments, nanos, call_flags);
+    if let Some(forwarded) = &session.passed {
+        forwarded.note_run(command, nanos, call_flags, "");
     }
 }
 
-fn stop_waiting(core: &mut Core, id: SessionId, blocked: &Blocked) {
+/// Removes a session from the wait queues of its keys.
+fn stop_waiting(shard: &mut Shard, id: SessionId, blocked: &Blocked) {
     for key in &blocked.keys {
-        core.shard
-            .keyspace_mut()
-            .interest
-            .release(blocked.database, key);
+        shard.keyspace_mut().interest.release(blocked.database, key);
     }
-    core.shard
+    shard
         .blocked_mut()
         .remove(id, blocked.database, &blocked.keys);
 }
@@ -320,20 +325,21 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
         return;
     };
     if core.shard.replication().awaits_lease() {
-        // Another node may be the leader and have an element. Wait until the lease is renewed or lost.
+        // Another node may be the leader and have an element. Wait until the lease is renewed or
+        // lost.
         blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
         session.blocked = Some(blocked);
         return;
     }
-    stop_waiting(core, session.id, &blocked);
+    stop_waiting(&mut core.shard, session.id, &blocked);
     record_blocked_call(core, session, &blocked, None);
     let reply_start = session.out.reply.len();
     blocked.on_timeout.write(&mut session.out.reply);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
-    let need = core.shard.keyspace().dirty.need_of_all();
-    let need = dispatch::refuse_if_stale(core, session, reply_start, need);
+    let required_seq = core.shard.keyspace().dirty.need_of_all();
+    let required_seq = dispatch::refuse_if_stale(core, session, reply_start, required_seq);
     session.apply_reply_mode(reply_start);
-    completion::end_command(core, session, need);
+    completion::end_command(core, session, required_seq);
 }
 
 /// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).
@@ -346,20 +352,20 @@ pub(crate) fn unblock_with(core: &mut Core, id: SessionId, write: impl FnOnce(&m
     unblock_after_commit(core, 0, id, write);
 }
 
-/// Ends a session's wait with a reply that depends on batch `need`.
+/// Ends a session's wait with a reply that depends on batch `required_seq`.
 pub(crate) fn unblock_after_commit(
     core: &mut Core,
-    need: u64,
+    required_seq: u64,
     id: SessionId,
     write: impl FnOnce(&mut Reply),
 ) {
-    unblock(core, need, id, None, write);
+    unblock(core, required_seq, id, None, write);
 }
 
 /// Ends a session's wait. `error` is the text of the reply if the command is to count as failed.
 fn unblock(
     core: &mut Core,
-    need: u64,
+    required_seq: u64,
     id: SessionId,
     error: Option<&str>,
     write: impl FnOnce(&mut Reply),
@@ -368,12 +374,12 @@ fn unblock(
         return;
     };
     if let Some(blocked) = session.blocked.take() {
-        stop_waiting(core, id, &blocked);
+        stop_waiting(&mut core.shard, id, &blocked);
         record_blocked_call(core, &mut session, &blocked, error);
         let reply_start = session.out.reply.len();
         write(&mut session.out.reply);
         session.apply_reply_mode(reply_start);
-        completion::end_command(core, &mut session, need);
+        completion::end_command(core, &mut session, required_seq);
         session.wake();
     }
     core.clients.sessions_mut().put_back(session);
@@ -392,25 +398,26 @@ pub(crate) fn unblock_as_timed_out(core: &mut Core, id: SessionId) {
 /// Removes a session from the wait queues without a reply.
 pub(crate) fn forget_blocked(core: &mut Core, session: &mut Session) {
     if let Some(blocked) = session.blocked.take() {
-        stop_waiting(core, session.id, &blocked);
+        stop_waiting(&mut core.shard, session.id, &blocked);
         session.blocked_call = BlockedCall::default();
     }
 }
 
-/// Sessions that wait for what the next leader may bring: those of commands about this node go on waiting.
-fn blocked_by_data(core: &Core) -> Vec<SessionId> {
+/// The blocked sessions whose commands belong on the next leader. Local commands, scripts and
+/// migrations keep waiting here.
+fn blocked_on_data(core: &Core) -> Vec<SessionId> {
     let waits = |id: &SessionId| {
         let session = core.clients.sessions().get(*id);
         let Some(blocked) = session.and_then(|session| session.blocked.as_ref()) else {
             return false;
         };
-        let words: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
-        // A change of the cluster goes on whoever leads, or is told that it does not.
-        let is_own = |command: &Registered| {
+        let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
+        // A membership change gets its own answer, whichever node leads.
+        let stays_here = |command: &Registered| {
             command.has(Flags::LOCAL) || command.has(Flags::OUTLASTS_LEADERSHIP)
         };
-        let is_own = matches!(core.execution.registry().find(&words), Found::Command(command) if is_own(command));
-        !is_own
+        let found = core.execution.registry().find(&arguments);
+        !matches!(found, Found::Command(command) if stays_here(command))
             && !core.execution.scripts().runs_for(*id)
             && !core.transfers.migrations().is_running_for(*id)
     };
@@ -419,19 +426,20 @@ fn blocked_by_data(core: &Core) -> Vec<SessionId> {
     ids
 }
 
-/// Has the next leader execute the commands that wait here.
+/// Moves all commands that are blocked on data to the next leader.
 pub(crate) fn move_all_to_leader(core: &mut Core) {
-    for id in blocked_by_data(core) {
+    for id in blocked_on_data(core) {
         move_to_leader(core, id);
     }
 }
 
-/// Has the next leader execute the command with which this session waits.
+/// Moves a session's blocked command to the next leader. A forwarded command goes back to its
+/// follower.
 pub(crate) fn move_to_leader(core: &mut Core, id: SessionId) {
     let Some(mut session) = core.clients.sessions_mut().take(id) else {
         return;
     };
-    let command = session.blocked.as_mut().map(Blocked::take_rest);
+    let command = session.blocked.as_mut().map(Blocked::take_for_retry);
     forget_blocked(core, &mut session);
     match command {
         Some(command) if session.is_forwarded() => {
@@ -453,9 +461,9 @@ pub(crate) fn move_to_leader(core: &mut Core, id: SessionId) {
     core.clients.sessions_mut().put_back(session);
 }
 
-/// Ends the commands that wait for data with this error.
+/// Fails all commands that are blocked on data.
 pub(crate) fn fail_all(core: &mut Core, error: &str) {
-    for id in blocked_by_data(core) {
+    for id in blocked_on_data(core) {
         unblock_with_error(core, id, error);
     }
 }
@@ -466,9 +474,12 @@ mod tests {
 
     #[test]
     fn a_retried_command_keeps_only_its_remaining_timeout() {
-        let rest_of = |text: &str| {
+        let retried = |text: &str| {
             let mut blocked = Blocked {
-                command: text.split(' ').map(|word| word.as_bytes().into()).collect(),
+                command: text
+                    .split(' ')
+                    .map(|argument| argument.as_bytes().into())
+                    .collect(),
                 database: DatabaseIndex(0),
                 keys: Vec::new(),
                 // Already expired, so the smallest nonzero timeout remains.
@@ -476,21 +487,23 @@ mod tests {
                 on_timeout: OnTimeout::Null,
                 is_work: false,
             };
-            let words = blocked.take_rest();
-            let words = words.iter().map(|word| String::from_utf8_lossy(word));
-            words.collect::<Vec<_>>().join(" ")
+            let arguments = blocked.take_for_retry();
+            let arguments = arguments
+                .iter()
+                .map(|argument| String::from_utf8_lossy(argument));
+            arguments.collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(rest_of("BLPOP a b 5"), "BLPOP a b 0.001");
-        assert_eq!(rest_of("blmpop 5 1 a LEFT"), "blmpop 0.001 1 a LEFT");
-        let read = rest_of("XREAD COUNT 1 BLOCK 500 STREAMS block 0");
+        assert_eq!(retried("BLPOP a b 5"), "BLPOP a b 0.001");
+        assert_eq!(retried("blmpop 5 1 a LEFT"), "blmpop 0.001 1 a LEFT");
+        let read = retried("XREAD COUNT 1 BLOCK 500 STREAMS block 0");
         assert_eq!(read, "XREAD COUNT 1 BLOCK 1 STREAMS block 0");
-        let group = rest_of("XREADGROUP GROUP block c BLOCK 9 STREAMS s >");
+        let group = retried("XREADGROUP GROUP block c BLOCK 9 STREAMS s >");
         assert_eq!(group, "XREADGROUP GROUP block c BLOCK 1 STREAMS s >");
-        let later = rest_of("XREADGROUP NOACK BLOCK 9 GROUP block c STREAMS block >");
+        let later = retried("XREADGROUP NOACK BLOCK 9 GROUP block c STREAMS block >");
         assert_eq!(
             later,
             "XREADGROUP NOACK BLOCK 1 GROUP block c STREAMS block >"
         );
-        assert_eq!(rest_of("RAFT REMOVE 1"), "RAFT REMOVE 1");
+        assert_eq!(retried("RAFT REMOVE 1"), "RAFT REMOVE 1");
     }
 }

@@ -1,5 +1,6 @@
-//! DEBUG RELOAD and LOADAOF: all data through a snapshot and back, while nobody notices; and a file
-//! from elsewhere, which goes through the log like any other write.
+//! Writes that the server makes on its own behalf: for imports, MIGRATE, DEBUG, and changes to
+//! scripts, libraries and users. They go through the Raft log like a client's writes, but skip
+//! admission, and their replies are discarded.
 
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Replacement};
 use holdfast_engine::{Caller, CommandError, saved};
@@ -11,40 +12,40 @@ use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::shard::Shard;
 
-/// What becomes of the data that are there.
+/// What an import does with the existing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Present {
-    /// They are removed first.
+    /// It is flushed first.
     Flushed,
-    /// They stay; keys that arrive take the place of those of the same name.
+    /// It is kept. Imported keys replace those with the same name.
     Merged,
 }
 
-/// Puts what a file holds into the keyspace, as effects in the log.
+/// Copies a loaded RDB file into the keyspace through the log (DEBUG RELOAD).
 ///
 /// # Errors
-/// A command that puts a key failed; those before it are executed.
+/// A write failed. The writes before it stay in effect.
 pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(), CommandError> {
     if present == Present::Flushed {
         execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
         record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
     }
-    let arriving = from.keyspace();
-    for library in arriving.scripts.libraries() {
+    let source = from.keyspace();
+    for library in source.scripts.libraries() {
         record(
             &mut core.shard,
             &[b"FUNCTION", b"LOAD", b"REPLACE", &library.code],
         )?;
     }
-    for (_, body) in arriving.scripts.scripts() {
+    for (_, body) in source.scripts.scripts() {
         record(&mut core.shard, &[b"SCRIPT", b"LOAD", body])?;
     }
-    for (name, rules) in arriving.users.iter() {
+    for (name, rules) in source.users.iter() {
         acl::record_user(core, name, rules)?;
     }
-    for number in 0..arriving.databases_count() {
+    for number in 0..source.databases_count() {
         let database = DatabaseIndex(number);
-        for entry in arriving.iter(database) {
+        for entry in source.iter(database) {
             restore(core, database, entry)?;
         }
     }
@@ -53,7 +54,7 @@ pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(
 
 fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<(), CommandError> {
     let mut writer = DumpWriter::new(Compression::Lzf);
-    saved::write_value(entry.value(), writer.value()).expect("memory takes every write");
+    saved::write_value(entry.value(), writer.value()).expect("writing to memory cannot fail");
     let payload = writer.finish();
     let ttl = entry.expires_at_ms().unwrap_or(0).to_string();
     let command: &[&[u8]] = &[
@@ -67,10 +68,10 @@ fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<()
     execute(core, database, command)
 }
 
-/// Executes a command of the engine on the server's own behalf; its reply goes nowhere.
+/// Executes an engine command and logs its effects.
 ///
 /// # Errors
-/// The command's own.
+/// The command failed.
 pub fn execute(
     core: &mut Core,
     database: DatabaseIndex,
@@ -79,7 +80,7 @@ pub fn execute(
     let registry = std::rc::Rc::clone(core.execution.registry());
     let name = command.first().copied().unwrap_or_default();
     let Some(Run::Engine(handler)) = registry.command(name).map(|found| found.run) else {
-        unreachable!("{name:?} is a command of the engine");
+        unreachable!("{name:?} is not an engine command");
     };
     let mut engine = core.shard.engine();
     let mut reply = Reply::new(Protocol::Resp2);

@@ -18,15 +18,13 @@ use std::time::Duration;
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-use holdfast_lua::{FunctionRegistry, Job, Limits, Outcome, Vm};
+use holdfast_lua::{FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
 use crate::client::registry::Registered;
 use crate::client::session::SessionId;
 use crate::node::core::Core;
 use run::ScriptFlags;
 use suspended::Suspended;
-
-use holdfast_lua::Kind;
 
 /// How many scripts EVAL caches for EVALSHA. The oldest is evicted, as in Redis 7.4.
 const EVALUATED_MAX: usize = 500;
@@ -74,11 +72,11 @@ impl Scripts {
 
     /// Takes out the VM of this kind, or creates it.
     pub(crate) fn take(&mut self, kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
-        let place = match kind {
+        let stored = match kind {
             Kind::Eval => &mut self.eval,
             Kind::Function => &mut self.functions,
         };
-        let vm = place.take().map_or_else(|| new_vm(kind, limits), Ok)?;
+        let vm = stored.take().map_or_else(|| new_vm(kind, limits), Ok)?;
         vm.set_limits(limits);
         Ok(vm)
     }
@@ -204,8 +202,8 @@ pub(crate) fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
 }
 
 /// Whether a command line may lead to writes by a script (`CLIENT PAUSE … WRITE`).
-pub(crate) fn may_write(core: &Core, command: &Registered, words: &[&[u8]]) -> bool {
-    let wanted = words.get(1).copied().unwrap_or_default();
+pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    let wanted = arguments.get(1).copied().unwrap_or_default();
     let flags = match command.spec.name {
         "eval" => ScriptFlags::of_script(wanted).ok(),
         "evalsha" => ScriptSha::read(wanted).and_then(|sha| known_flags(core, &sha)),
@@ -220,6 +218,7 @@ pub(crate) fn may_write(core: &Core, command: &Registered, words: &[&[u8]]) -> b
     !flags.unwrap_or_default().no_writes
 }
 
+/// Takes out the function VM, or creates it. The caller puts it back.
 pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
@@ -245,6 +244,7 @@ pub(crate) fn sync_libraries(core: &mut Core) -> Result<(), CommandError> {
     })
 }
 
+/// Runs `body` with the function VM taken out.
 pub(crate) fn with_vm<R>(
     core: &mut Core,
     body: impl FnOnce(&mut Core, &mut Vm) -> Result<R, CommandError>,

@@ -14,19 +14,22 @@ use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::shard::watch;
 
+/// What a queued argument counts for in addition to its bytes.
+const ARGUMENT_OVERHEAD_BYTES: usize = 16;
+
 const TOO_LARGE: &str =
     "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
 
-/// A transaction in the middle of which a script takes long.
+/// The progress of EXEC. It is kept while a script in the transaction is suspended.
 #[derive(Debug)]
-pub(crate) struct Rest {
+pub(crate) struct Progress {
     commands: Vec<OwnedCommand>,
     next: usize,
-    /// What the batch held when the transaction began.
+    /// The size of the open batch when the transaction began.
     effects_bytes_before: usize,
-    /// The batch that its reply depends on.
-    pub(crate) need: u64,
-    /// The part of its reply that is made.
+    /// The batch that the reply depends on.
+    pub(crate) required_seq: u64,
+    /// The reply so far, while a script is suspended.
     pub(crate) partial: Vec<u8>,
 }
 
@@ -44,7 +47,7 @@ pub(crate) fn queue(
     transaction.note(command);
     transaction.bytes += arguments
         .iter()
-        .map(|argument| argument.len() + 16)
+        .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
         .sum::<usize>();
     if transaction.bytes > bytes_max {
         dispatch::write_refusal(
@@ -74,52 +77,57 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<OwnedCommand>) {
     let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
-    let rest = Rest {
+    let progress = Progress {
         commands,
         next: 0,
         effects_bytes_before: core.shard.replication().effects.bytes(),
-        need: 0,
+        required_seq: 0,
         partial: Vec::new(),
     };
-    resume(core, session, rest, reply_start);
+    resume(core, session, progress, reply_start);
 }
 
-/// Runs the commands that are left. If a script among them is suspended, the rest waits with it.
-pub(crate) fn resume(core: &mut Core, session: &mut Session, mut rest: Rest, reply_start: usize) {
+/// Runs the remaining commands. If a script among them is suspended, EXEC resumes when it ends.
+pub(crate) fn resume(
+    core: &mut Core,
+    session: &mut Session,
+    mut progress: Progress,
+    reply_start: usize,
+) {
     let registry = Rc::clone(core.execution.registry());
     let caller = Caller {
         may_block: false,
         no_touch: session.no_touch,
         ..Caller::default()
     };
-    while let Some(command) = rest.commands.get(rest.next) {
+    while let Some(command) = progress.commands.get(progress.next) {
         let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-        // It was found when it was queued.
+        // The lookup succeeded when the command was queued.
         if let Found::Command(found) = registry.find(&arguments) {
-            if let Err(text) = check(core, session, &rest, found, &arguments) {
+            if let Err(text) = check(core, session, &progress, found, &arguments) {
                 refuse(core, session, found, &text);
-                rest.next += 1;
+                progress.next += 1;
                 continue;
             }
-            let need = call::call(core, session, found, &arguments, caller);
-            rest.need = rest.need.max(need);
+            let required_seq = call::call(core, session, found, &arguments, caller);
+            progress.required_seq = progress.required_seq.max(required_seq);
         }
-        rest.next += 1;
+        progress.next += 1;
         if let Some(suspended) = &mut core.execution.scripts_mut().suspended {
-            rest.partial = session.out.reply.bytes_from(reply_start).into_owned();
+            progress.partial = session.out.reply.bytes_from(reply_start).into_owned();
             session.out.reply.truncate(reply_start);
-            suspended.is_followed_by(rest);
+            suspended.set_transaction(progress);
             return;
         }
     }
-    session.need = rest.need;
+    session.need = progress.required_seq;
 }
 
-/// Whether a queued command may still run; if not, the text of its error.
+/// Checks that a queued command may still run. The error is the text of its reply.
 fn check(
     core: &mut Core,
     session: &Session,
-    rest: &Rest,
+    progress: &Progress,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), String> {
@@ -138,9 +146,10 @@ fn check(
             denied.text_at_exec()
         ));
     }
-    // What is logged as it is given was bounded when it was queued; SORT, SPOP or a script may log far more.
+    // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
+    // more.
     let in_batch = core.shard.replication().effects.bytes();
-    let written = in_batch.saturating_sub(rest.effects_bytes_before);
+    let written = in_batch.saturating_sub(progress.effects_bytes_before);
     if written > core.config.transactions.effects_bytes_max
         && inspect::may_write(core, command, arguments)
     {
@@ -149,12 +158,9 @@ fn check(
     Ok(())
 }
 
-/// Answers for a queued command that does not run.
+/// Writes the error for a queued command that does not run.
 fn refuse(core: &mut Core, session: &mut Session, command: &Registered, text: &str) {
     core.process.stats_mut().count_error_for(session, text);
-    command.calls.reject();
-    if let Some(passed) = &session.passed {
-        passed.note_rejected(command);
-    }
+    session.count_rejected(command);
     session.out.reply.error(text);
 }

@@ -1,9 +1,11 @@
-//! `maxmemory`: makes room by evicting keys as logged DELs.
+//! `maxmemory`: frees memory by evicting keys. Each eviction is logged as a DEL.
 //!
-//! Before each command keys are evicted, for one [`SLICE`] at most. If that is not enough a task goes on with it, and commands
-//! that need memory wait where they are, while all others are served. So the limit is passed by one command's needs at most.
+//! Before each command, keys are evicted for at most one [`SLICE`]. If that is not enough, a task
+//! continues. Meanwhile commands that need memory are parked and all others are served, so the
+//! limit is exceeded by at most one command's allocations.
 //!
-//! What always holds: only a leader evicts, only between commands, and not while the reaper is freeing what may be enough.
+//! Only a leader evicts, only between commands, and not while a pending lazy free may release
+//! enough memory.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -20,35 +22,35 @@ use crate::shard::Shard;
 use crate::shard::replication::Phase;
 use crate::shard::snapshots::capture;
 
-/// For how long keys are evicted before others are served: as long as a connection's share of a turn.
+/// How long eviction runs before clients are served again. Equal to a connection's time slice.
 const SLICE: Duration = Duration::from_micros(200);
-/// Evictions between two looks at the clock.
+/// How many keys are evicted between two clock reads.
 const STEP_COUNT: usize = 16;
-/// How long eviction rests when the log cannot keep up with its DELs.
+/// How long eviction pauses when the log cannot keep up with its DELs.
 const LOG_PAUSE: Duration = Duration::from_millis(10);
 
 /// Whether there is memory for a command that needs some.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Headroom {
-    /// There is, or this node does not decide on that now.
+    /// There is enough, or this node does not enforce the limit at the moment.
     #[default]
     Enough,
-    /// It is being made: the command waits.
+    /// Eviction is in progress, and the command waits.
     Coming,
     /// Nothing is left to evict: the command is refused.
     Lacking,
 }
 
-/// How far eviction is.
+/// The state of eviction.
 #[derive(Debug, Default)]
 pub(crate) struct Eviction {
-    /// What was found last: for a command that runs, before it began.
+    /// The result of the last check. During a command, that is the check before it began.
     headroom: Headroom,
-    /// The task evicts, and commands leave it to that.
+    /// Whether the task is evicting. Commands leave eviction to it meanwhile.
     has_backlog: bool,
     backlog_begins: Rc<Notify>,
-    /// To reach a limit that was lowered by much takes seconds, for which writes do not wait. They keep below this many bytes
-    /// instead, which fall towards the limit.
+    /// A temporary limit that falls towards `maxmemory`. Reaching a much lower `maxmemory` takes
+    /// seconds, and writes below this limit need not wait for it.
     interim_bytes_max: usize,
 }
 
@@ -59,7 +61,7 @@ impl Eviction {
     }
 }
 
-/// Makes room before a command, as far as that is quickly done.
+/// Evicts keys before a command, for at most one slice.
 #[inline]
 pub(crate) fn make_room(core: &mut Core) -> Headroom {
     core.process.eviction_mut().headroom = if must_evict(core) {
@@ -70,39 +72,40 @@ pub(crate) fn make_room(core: &mut Core) -> Headroom {
     core.process.eviction().headroom
 }
 
-/// There is another `maxmemory` in force, or this node begins to decide on it: a lower one does not wait for the next command.
+/// Starts to enforce `maxmemory` without waiting for a command, after the option has changed or
+/// this node has become the leader.
 pub(crate) fn on_limit_changed(core: &mut Core) {
     if (1..core.process.startup_bytes()).contains(&core.config.maxmemory) {
         tracing::warn!(
             empty_bytes = core.process.startup_bytes(),
-            "`maxmemory` is less than an empty node needs: no key fits"
+            "maxmemory is below the memory use of an empty node, so no key can be stored"
         );
     }
     core.process.eviction_mut().interim_bytes_max = counted_bytes(&core.shard);
     core.process.eviction().backlog_begins.notify_one();
 }
 
-/// Lets memory fall below the limit though no command comes. Called by each tick.
+/// Starts eviction if memory is over the limit, even without commands. Called on each cron tick.
 pub(crate) fn check_limit(core: &Core) {
     if must_evict(core) {
         core.process.eviction().backlog_begins.notify_one();
     }
 }
 
-/// Evicts what commands had no time for.
+/// The task that continues an eviction that did not fit into a command's slice.
 pub(crate) async fn run(shared: Shared) {
     let backlog_begins = Rc::clone(&shared.borrow().process.eviction().backlog_begins);
     let has_freed = shared.borrow().process.lazy_free().freed_signal();
     loop {
         backlog_begins.notified().await;
-        while go_on_evicting(&mut shared.borrow_mut()) {
+        while continue_evicting(&mut shared.borrow_mut()) {
             if shared.borrow().process.lazy_free().pending_count() > 0 {
                 has_freed.notified().await;
             }
             if shared.borrow().shard.replication().is_full() {
                 tokio::time::sleep(LOG_PAUSE).await;
             }
-            // The runtime looks at the sockets before it comes back.
+            // `yield_now` also polls the sockets before this task runs again.
             tokio::task::yield_now().await;
         }
     }
@@ -113,7 +116,7 @@ fn must_evict(core: &Core) -> bool {
     is_over_limit(core)
         && core.shard.phase() == Phase::Leading
         && !core.is_quiesced()
-        // A copy has the keys that its primary has.
+        // A replica of a Redis server keeps exactly its primary's keys.
         && !core.has_primary()
         // The DELs would use up the log's reserve, and writes are refused anyway.
         && !core.shard.replication().is_log_full()
@@ -124,7 +127,7 @@ fn is_over_limit(core: &Core) -> bool {
     core.config.maxmemory > 0 && is_above(core, core.config.maxmemory)
 }
 
-/// A command's part of the work.
+/// Evicts for one slice on behalf of a command, unless the task is already evicting.
 fn begin_evicting(core: &mut Core) -> Headroom {
     if core.execution.is_inside_command() {
         return core.process.eviction().headroom;
@@ -137,11 +140,11 @@ fn begin_evicting(core: &mut Core) -> Headroom {
         core.process.eviction_mut().has_backlog = true;
         core.process.eviction().backlog_begins.notify_one();
     }
-    room_meanwhile(core)
+    headroom_during_backlog(core)
 }
 
-/// One slice of the task. Says whether it needs another.
-fn go_on_evicting(core: &mut Core) -> bool {
+/// Runs one slice of the task. Returns whether another is needed.
+fn continue_evicting(core: &mut Core) -> bool {
     let bytes_before = counted_bytes(&core.shard).max(core.process.eviction().interim_bytes_max);
     let mut headroom = Headroom::Enough;
     if must_evict(core) {
@@ -151,13 +154,13 @@ fn go_on_evicting(core: &mut Core) -> bool {
     }
     core.process.eviction_mut().has_backlog = headroom == Headroom::Coming;
     if core.process.eviction().has_backlog {
-        // Half of what was freed is for writers.
+        // Writers may use half of the freed memory.
         let freed_bytes = bytes_before.saturating_sub(counted_bytes(&core.shard));
         let interim = &mut core.process.eviction_mut().interim_bytes_max;
         *interim = interim.saturating_sub(freed_bytes / 2);
-        headroom = room_meanwhile(core);
+        headroom = headroom_during_backlog(core);
     } else if headroom == Headroom::Lacking || !is_over_limit(core) {
-        // Otherwise eviction is only put off, as during a pause.
+        // Otherwise eviction is only postponed, for example by CLIENT PAUSE.
         core.process.eviction_mut().interim_bytes_max = 0;
     }
     core.process.eviction_mut().headroom = headroom;
@@ -167,8 +170,8 @@ fn go_on_evicting(core: &mut Core) -> bool {
     core.process.eviction().has_backlog
 }
 
-/// What commands find while the task is at work.
-fn room_meanwhile(core: &Core) -> Headroom {
+/// The headroom for commands while the task is evicting.
+fn headroom_during_backlog(core: &Core) -> Headroom {
     let evicts = core.config.maxmemory_policy != EvictionPolicy::NoEviction;
     if evicts && !is_above(core, core.process.eviction().interim_bytes_max) {
         Headroom::Enough
@@ -191,9 +194,10 @@ fn evict_slice(core: &mut Core) -> Headroom {
     headroom
 }
 
-/// Evicts a key, or says how things stand if none is to go now.
+/// Evicts one key and returns `None`, or returns the headroom if no key is to be evicted now.
 fn evict_one(core: &mut Core) -> Option<Headroom> {
-    // Before memory is looked at: what the reaper finished between the two would be in neither.
+    // Read this before the memory use. In the other order, a lazy free that ends in between would
+    // show in neither, and a key would be evicted needlessly.
     let is_freeing = core.process.lazy_free().pending_count() > 0;
     if !is_above(core, core.config.maxmemory) {
         return Some(Headroom::Enough);
@@ -211,27 +215,27 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
 }
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {
-    // The first is cheaper to know.
+    // The first test is the cheaper one.
     crate::platform::allocator::used_bytes() > bytes_max && counted_bytes(&core.shard) > bytes_max
 }
 
-/// What counts against `maxmemory`.
+/// The memory that counts against `maxmemory`.
 pub(crate) fn counted_bytes(shard: &Shard) -> usize {
-    // In this order: what the log lets go of between the two would else look like data, and keys
-    // would be evicted for it.
+    // Read this first. In the other order, memory that the log frees in between would count as data
+    // and cause evictions.
     let uncounted = uncounted_bytes(shard);
     crate::platform::allocator::used_bytes().saturating_sub(uncounted)
 }
 
-/// What does not count, as evicting keys would not make it smaller: the log's copies of recent entries, room for messages that
-/// wait for them and for the streams of replicas, and a snapshot's copies of keys that wait to be written (a fork's do not count in Redis, either).
-/// All have bounds of their own.
+/// The memory that does not count against `maxmemory`, because eviction would not reduce it: the
+/// log's copies of recent entries, held push messages, replica streams, and the key copies that a
+/// snapshot has yet to write (Redis does not count a fork's either). Each has its own limit.
 pub(crate) fn uncounted_bytes(shard: &Shard) -> usize {
     log_bytes(shard) + crate::platform::allocator::exempt_bytes() + capture::backlog_bytes(shard)
 }
 
-/// Bytes of the log in memory. The batches in flight and the log's tail are both an end of the same
-/// log and share their bytes: the longer of the two holds the other.
+/// The log's memory. The batches in flight and the cached tail are both suffixes of the log and
+/// share their bytes, so only the longer one counts.
 fn log_bytes(shard: &Shard) -> usize {
     let replication = shard.replication();
     let in_flight = replication.in_flight_bytes();

@@ -1,15 +1,15 @@
-//! Active expiry: when keys and fields are removed that nobody looks at.
+//! Active expiry: removes expired keys and hash fields that no command touches.
 //!
-//! Each tick of the core removes what is due, for one [`SLICE`]. If more is left, a task goes on slice by slice, and the
-//! sockets are served between two. That task is one among all connections, so many writers could outrun it: while there is a
-//! backlog each of them removes more than it has written. A command that names a hash with many due fields has them removed in
-//! slices too, before it runs.
+//! Each cron tick removes expired keys for one [`SLICE`]. If more remain, a task continues slice by
+//! slice, and the sockets are served in between. Many writers could outrun that one task, so during
+//! a backlog each writer removes more keys than it has written. If a command names a hash with many
+//! expired fields, they are removed in slices before the command runs.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::Engine;
+use holdfast_engine::{Engine, Keyspace};
 use tokio::sync::Notify;
 
 use crate::client::keys;
@@ -21,40 +21,42 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, inspect};
 use crate::platform::latency::Event;
 
-/// For how long keys are removed before others are served.
+/// How long expiry runs before clients are served again.
 const SLICE: Duration = Duration::from_micros(600);
-/// The pause between two slices. Without it a backlog takes a processor and all syncs of the disk, though nobody waits for it.
-const REST: Duration = Duration::from_millis(1);
-/// Keys and fields that are removed between two looks at the clock.
+/// The pause between two slices. Without it, a backlog that nobody waits for would occupy a CPU and
+/// all of the disk's syncs.
+const SLICE_PAUSE: Duration = Duration::from_millis(1);
+/// How many keys and fields are removed between two clock reads.
 const STEP_COUNT: usize = 32;
-/// What a writer removes of a backlog for each key that it has changed.
+/// During a backlog, how many expired keys a writer removes for each key that it has changed.
 const REMOVED_PER_CHANGE: usize = 2;
-/// Due fields of one hash that are removed in one share of a turn, for a command that names it: some tenths of a millisecond.
-const FIELDS_PER_SHARE: usize = 512;
+/// How many expired fields of a hash are removed per time slice for a command that names it. That
+/// takes a few tenths of a millisecond.
+const FIELDS_PER_SLICE: usize = 512;
 
-/// How far active expiry is.
+/// The state of active expiry.
 #[derive(Debug, Default)]
 pub(crate) struct Expiry {
-    /// More is due, and does not wait for the next tick.
+    /// Whether expired keys remain that the task removes without waiting for the next tick.
     has_backlog: bool,
     /// `DEBUG SET-ACTIVE-EXPIRE 0`: keys expire only when a command meets them.
     pub(crate) is_disabled: bool,
     backlog_begins: Rc<Notify>,
 }
 
-/// Works backlogs off.
+/// The task that removes a backlog of expired keys.
 pub(crate) async fn run(shared: Shared) {
     let backlog_begins = Rc::clone(&shared.borrow().process.expiry().backlog_begins);
     loop {
         backlog_begins.notified().await;
         while shared.borrow().process.expiry().has_backlog {
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(SLICE_PAUSE).await;
             expire_in_steps(&mut shared.borrow_mut(), STEP_COUNT, SLICE);
         }
     }
 }
 
-/// Removes what is due, or begins to. Called by each tick.
+/// Runs one slice of expiry, and leaves any backlog to the task. Called on each cron tick.
 pub(crate) fn expire_due(core: &mut Core) {
     expire_in_steps(core, STEP_COUNT, SLICE);
     if core.process.expiry().has_backlog {
@@ -62,7 +64,8 @@ pub(crate) fn expire_due(core: &mut Core) {
     }
 }
 
-/// A connection has changed so many keys in its share of a turn: it does its part of a backlog.
+/// During a backlog, removes expired keys in proportion to the changes of a connection's time
+/// slice.
 pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
     if core.process.expiry().has_backlog && changes_count > 0 {
         let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
@@ -74,16 +77,16 @@ pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
     }
 }
 
-/// Whether a command would first have to remove more fields of a hash than others should wait for. Then some of them are removed, and
-/// its session waits until that is committed.
+/// Whether a command must wait because a hash that it names has too many expired fields to remove
+/// at once. If so, one slice of them is removed, and the session is parked until that commits.
 #[inline]
 pub(crate) fn holds(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
-    words: &[&[u8]],
+    arguments: &[&[u8]],
 ) -> bool {
-    // Where this node may not write unasked, the command itself does what is right there.
+    // If background writes are not allowed, the command handles expired fields itself.
     if !core.shard.keyspace().may_have_due_fields(session.database)
         || !core.may_write_in_background()
     {
@@ -93,11 +96,11 @@ pub(crate) fn holds(
         return false;
     }
     if session.expiring.is_empty() {
-        // Once for all slices: a transaction may be long.
-        session.expiring = hashes_with_many_due(core, session, command, words);
+        // Search only before the first slice, because a transaction may be long.
+        session.expiring = hashes_with_many_due(core, session, command, arguments);
     }
     while let Some(name) = session.expiring.pop_first() {
-        if has_many_due(core, session, &name) {
+        if has_many_due(core.shard.keyspace(), session, &name) {
             expire_for_waiter(core, session, &name);
             session.expiring.insert(name);
             return true;
@@ -110,18 +113,18 @@ fn hashes_with_many_due(
     core: &Core,
     session: &Session,
     command: &Registered,
-    words: &[&[u8]],
+    arguments: &[&[u8]],
 ) -> BTreeSet<Box<[u8]>> {
     let mut found = BTreeSet::new();
     inspect::any_about_to_run(
         core.execution.registry(),
         session,
         command,
-        words,
-        |command, words| {
-            let places = keys::accesses(command, words).into_iter();
-            for &name in places.filter_map(|(at, _)| words.get(at)) {
-                if !found.contains(name) && has_many_due(core, session, name) {
+        arguments,
+        |command, arguments| {
+            let positions = keys::accesses(command, arguments).into_iter();
+            for &name in positions.filter_map(|(at, _)| arguments.get(at)) {
+                if !found.contains(name) && has_many_due(core.shard.keyspace(), session, name) {
                     found.insert(Box::from(name));
                 }
             }
@@ -131,21 +134,18 @@ fn hashes_with_many_due(
     found
 }
 
-fn has_many_due(core: &Core, session: &Session, name: &[u8]) -> bool {
-    let key = core.shard.keyspace().key(name);
-    core.shard
-        .keyspace()
-        .has_more_due_fields_than(session.database, key, FIELDS_PER_SHARE)
+fn has_many_due(keyspace: &Keyspace, session: &Session, name: &[u8]) -> bool {
+    keyspace.has_more_due_fields_than(session.database, keyspace.key(name), FIELDS_PER_SLICE)
 }
 
-/// Removes a share of a hash's due fields, and parks the session.
+/// Removes one slice of a hash's expired fields, and parks the session.
 #[cold]
 fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     let began = Instant::now();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     let Engine { keyspace, effects } = core.shard.engine();
     let key = keyspace.key(name);
-    keyspace.expire_fields(effects, session.database, key, FIELDS_PER_SHARE);
+    keyspace.expire_fields(effects, session.database, key, FIELDS_PER_SLICE);
     completion::propagate(core);
     blocking::serve_touched_keys(core);
     push::deliver_pending(core, session);
@@ -153,7 +153,8 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     core.process.stats_mut().record_task_time(began.elapsed());
 }
 
-/// Removes `step_count` keys and fields, and as many again until none is due or `time` is over.
+/// Removes expired keys and fields, `step_count` at a time, until none remain or `time` has passed.
+/// It always takes one step.
 fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     if core.process.expiry().is_disabled
         || core.process.debug().cron_is_paused
@@ -173,7 +174,7 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
             break is_done;
         }
     };
-    // On a full disk the DELs take from the log's reserve: a slice a tick is enough of that.
+    // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
     core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().is_log_full();
     blocking::serve_touched_keys(core);
     let took = began.elapsed();

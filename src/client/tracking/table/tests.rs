@@ -1,4 +1,4 @@
-//! Who hears of which changes. Called by `cargo test`.
+//! Tests which sessions the tracking table notifies of which changes.
 
 use std::cell::{Cell, RefCell};
 
@@ -19,7 +19,7 @@ fn options(mode: Mode, no_loop: bool) -> Rc<TrackingOptions> {
     })
 }
 
-fn told(due: Vec<Due>) -> Vec<(u64, String)> {
+fn invalidated(due: Vec<Invalidation>) -> Vec<(u64, String)> {
     let keys = |keys: Option<Vec<Bytes>>| match keys {
         Some(keys) => String::from_utf8_lossy(&keys.join(&b' ')).into_owned(),
         None => "all".to_owned(),
@@ -28,7 +28,7 @@ fn told(due: Vec<Due>) -> Vec<(u64, String)> {
 }
 
 #[test]
-fn a_reader_hears_once_of_a_change_and_not_of_its_own_if_it_wants_so() {
+fn a_reader_is_notified_once_and_noloop_skips_its_own_writes() {
     let mut table = Tracking::default();
     table.add(READER, options(Mode::Keys(Choice::All), true));
     table.add(OTHER, options(Mode::Keys(Choice::All), false));
@@ -38,16 +38,16 @@ fn a_reader_hears_once_of_a_change_and_not_of_its_own_if_it_wants_so() {
     assert_eq!((table.keys_count(), table.items_count()), (1, 2));
     table.invalidate(b"a", Some(READER));
     table.invalidate(b"a", Some(OTHER));
-    assert_eq!(told(table.take_due()), [(2, "a".to_owned())]);
+    assert_eq!(invalidated(table.take_due()), [(2, "a".to_owned())]);
     table.remember(b"a", OTHER, |_| true);
     table.invalidate_all();
     table.invalidate(b"a", None);
     let all = "all".to_owned();
-    assert_eq!(told(table.take_due()), [(1, all.clone()), (2, all)]);
+    assert_eq!(invalidated(table.take_due()), [(1, all.clone()), (2, all)]);
 }
 
 #[test]
-fn prefixes_hear_of_all_keys_of_a_turn_at_once() {
+fn a_broadcast_has_all_changed_keys_of_a_prefix() {
     let mut table = Tracking::default();
     let prefixes = |prefixes: &[&[u8]]| {
         let prefixes = prefixes.iter().map(|&prefix| prefix.into());
@@ -67,27 +67,27 @@ fn prefixes_hear_of_all_keys_of_a_turn_at_once() {
     assert!(table.has_broadcast() && !table.has_due());
     let want = [(2, "a1"), (1, "a1 a2"), (1, "b1")];
     let want = want.map(|(id, keys)| (id, keys.to_owned()));
-    assert_eq!(told(table.take_broadcast()), want);
+    assert_eq!(invalidated(table.take_broadcast()), want);
     assert!(!table.has_broadcast());
     table.remove(OTHER);
     assert_eq!(table.prefixes_count(), 2);
 }
 
 #[test]
-fn keys_beyond_the_limit_are_forgotten_and_told() {
+fn keys_beyond_the_limit_are_evicted_and_invalidated() {
     let mut table = Tracking::default();
     table.add(READER, options(Mode::Keys(Choice::All), true));
     for number in 0..10_u8 {
         table.remember(&[number], READER, |_| true);
     }
-    table.forget_beyond(0);
+    table.evict_beyond(0);
     assert_eq!(table.keys_count(), 10);
-    table.forget_beyond(3);
+    table.evict_beyond(3);
     assert_eq!((table.keys_count(), table.take_due().len()), (3, 7));
 }
 
 #[test]
-fn sessions_that_are_gone_do_not_pile_up() {
+fn closed_sessions_do_not_accumulate() {
     let mut table = Tracking::default();
     table.add(READER, options(Mode::Keys(Choice::All), false));
     for number in 10..10_000 {

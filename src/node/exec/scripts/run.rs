@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use holdfast_config::Config;
 use holdfast_engine::command::Flags;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError};
@@ -35,7 +36,7 @@ const ARGUMENTS_INLINE: usize = 16;
 /// The flags of a script or function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScriptFlags {
-    /// It has no shebang, so only the checks of each command apply.
+    /// The script has no shebang, so only the checks of each command apply.
     pub is_plain: bool,
     pub no_writes: bool,
     pub allow_oom: bool,
@@ -54,19 +55,19 @@ impl ScriptFlags {
                 ..Self::default()
             });
         };
-        let words = header.flags.unwrap_or_default();
-        Self::read(&words).map_err(HeaderError::ScriptFlag)
+        let names = header.flags.unwrap_or_default();
+        Self::read(&names).map_err(HeaderError::ScriptFlag)
     }
 
     /// Parses flag names. The error is the first unknown one.
-    pub(crate) fn read(words: &[Vec<u8>]) -> Result<Self, String> {
+    pub(crate) fn read(names: &[Vec<u8>]) -> Result<Self, String> {
         let mut flags = Self::default();
-        for word in words {
-            match word.as_slice() {
+        for name in names {
+            match name.as_slice() {
                 b"no-writes" => flags.no_writes = true,
                 b"allow-oom" => flags.allow_oom = true,
                 b"allow-stale" => flags.allow_stale = true,
-                // Without a cluster there is one slot for all.
+                // There are no hash slots, so these have no effect.
                 b"no-cluster" | b"allow-cross-slot-keys" => {}
                 other => return Err(String::from_utf8_lossy(other).into_owned()),
             }
@@ -83,13 +84,13 @@ pub(crate) struct Start<'a> {
     /// Its name in error messages.
     pub name: &'a str,
     pub flags: ScriptFlags,
-    /// It was called by a `_RO` command.
+    /// Whether a `_RO` command called the script.
     pub is_read_only: bool,
     /// Keys and arguments.
     pub arguments: &'a [&'a [u8]],
     /// The whole command.
     pub command: &'a [&'a [u8]],
-    /// The batch that its text depends on.
+    /// The batch that the script's source depends on.
     pub required_seq: u64,
 }
 
@@ -97,13 +98,13 @@ pub(crate) struct Start<'a> {
 #[derive(Debug)]
 pub(crate) struct Running {
     pub kind: Kind,
-    /// Its caller.
+    /// The session that called the script.
     pub caller: SessionId,
     /// The session for its commands, with its own database and protocol.
     pub session: Session,
     /// The batch that its reply depends on.
-    pub need: u64,
-    /// It has called a write command, so it can no longer be killed.
+    pub required_seq: u64,
+    /// Whether the script has called a write command. It can no longer be killed then.
     pub wrote: bool,
     pub started: Instant,
     is_read_only: bool,
@@ -144,7 +145,7 @@ pub(crate) fn start(
         kind: start.kind,
         caller: session.id,
         session: session.for_script(),
-        need: start.required_seq,
+        required_seq: start.required_seq,
         wrote: false,
         started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
@@ -158,13 +159,13 @@ pub(crate) fn start(
         name: start.name,
         arguments: start.arguments,
         protocol: session.out.reply.protocol(),
-        slice_ends: core.execution.command_began() + busy_threshold(core),
+        slice_ends: core.execution.command_began() + busy_threshold(&core.config),
     };
     vm.start(start.job, invocation);
     let step = advance(core, &mut vm, &mut running);
     match step {
         Step::Done => {
-            session.need = session.need.max(running.need);
+            session.need = session.need.max(running.required_seq);
             let outcome = vm.outcome();
             let result = finish(session, &vm, outcome);
             core.execution.scripts_mut().put_back(running.kind, vm);
@@ -200,9 +201,9 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
 }
 
 /// How long a script runs before other clients get BUSY. The setting 0 means never.
-fn busy_threshold(core: &Core) -> Duration {
+fn busy_threshold(config: &Config) -> Duration {
     const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
-    match core.config.busy_reply_threshold_ms {
+    match config.busy_reply_threshold_ms {
         0 => NEVER,
         ms => Duration::from_millis(ms).min(NEVER),
     }
@@ -231,7 +232,7 @@ pub(crate) fn error(outcome: Outcome) -> CommandError {
 }
 
 /// Applies `rename-command`. A disabled command becomes an empty command line.
-fn as_meant<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
+fn translate_renamed<'l, 'w>(core: &Core, named: &'l mut [&'w [u8]]) -> &'l [&'w [u8]] {
     core.config.acl.renames.translate(named).unwrap_or_default()
 }
 
@@ -250,9 +251,9 @@ pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> St
 impl Running {
     /// Executes the command that the script has called.
     fn execute(&mut self, core: &mut Core, vm: &Vm) {
-        let words = vm.command();
-        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
-        let arguments = as_meant(core, &mut named);
+        let called = vm.command();
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = called.iter().collect();
+        let arguments = translate_renamed(core, &mut named);
         let mut reply = vm.command_reply();
         let registry = Rc::clone(core.execution.registry());
         match self.admit(core, &registry, arguments) {
@@ -270,9 +271,9 @@ impl Running {
                 }
                 let bytes_before = allocated_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let need = call::call(core, &mut self.session, command, arguments, caller);
+                let required_seq = call::call(core, &mut self.session, command, arguments, caller);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                self.need = self.need.max(need);
+                self.required_seq = self.required_seq.max(required_seq);
                 self.grown_bytes += allocated_besides(&reply).wrapping_sub(bytes_before);
             }
             Err(text) => {
@@ -296,10 +297,7 @@ impl Running {
         };
         let checked = self.check_command(core, command, arguments);
         if checked.is_err() {
-            command.calls.reject();
-            if let Some(passed) = &self.session.passed {
-                passed.note_rejected(command);
-            }
+            self.session.count_rejected(command);
         }
         checked.map(|()| command)
     }
@@ -343,13 +341,13 @@ impl Running {
         }
         self.check_size(core, command, arguments)?;
         if core.shard.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
-            return Err("CLUSTERDOWN this node does not lead any more");
+            return Err("CLUSTERDOWN this node is no longer the leader");
         }
         Ok(())
     }
 
-    /// Checks the limits on effects and on memory growth. A command cannot be undone, so the last one
-    /// admitted may overshoot. Earlier writes stay, as after any other script error.
+    /// Checks the limits on effects and on memory growth. A command cannot be undone, so the last
+    /// one admitted may overshoot. Earlier writes stay, as after any other script error.
     fn check_size(
         &self,
         core: &Core,
@@ -376,9 +374,9 @@ impl Running {
 
     /// Answers `redis.acl_check_cmd`.
     fn check(&self, core: &Core, vm: &Vm) {
-        let words = vm.command();
-        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = words.iter().collect();
-        let arguments = as_meant(core, &mut named);
+        let called = vm.command();
+        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = called.iter().collect();
+        let arguments = translate_renamed(core, &mut named);
         let permission = match core.execution.registry().find(arguments) {
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,

@@ -14,7 +14,7 @@ use holdfast_net::Stream;
 use super::run::{self, Running, Step, advance};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::transaction::{self, Rest};
+use crate::node::exec::transaction::{self, Progress};
 use crate::node::exec::{blocking, completion, dispatch};
 
 /// How long a suspended script runs before the sockets are served again.
@@ -28,10 +28,10 @@ pub(crate) struct Suspended {
     pub(crate) running: Running,
     /// The script's or function's name.
     pub(crate) name: String,
-    /// The command that called it.
+    /// The command that called the script.
     pub(crate) command: OwnedCommand,
-    /// The transaction that it is part of.
-    rest: Option<Rest>,
+    /// The enclosing transaction, if any.
+    transaction: Option<Progress>,
     stream: Rc<Stream>,
 }
 
@@ -42,8 +42,8 @@ impl Suspended {
             stream: Rc::clone(&running.session.stream),
             running,
             name: name.to_owned(),
-            command: command.iter().map(|&word| word.into()).collect(),
-            rest: None,
+            command: command.iter().map(|&argument| argument.into()).collect(),
+            transaction: None,
         }
     }
 
@@ -52,12 +52,12 @@ impl Suspended {
         self.running.kind
     }
 
-    /// Sets the rest of the transaction, which continues when the script ends.
-    pub(crate) fn is_followed_by(&mut self, rest: Rest) {
-        self.rest = Some(rest);
+    /// Stores the progress of the enclosing EXEC, which resumes when the script ends.
+    pub(crate) fn set_transaction(&mut self, progress: Progress) {
+        self.transaction = Some(progress);
     }
 
-    /// Makes it fail at its next step.
+    /// Makes the script fail at its next step.
     pub(crate) fn kill(&self) {
         self.vm.abort(KILLED);
     }
@@ -92,19 +92,20 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let Suspended {
         vm,
         running,
-        rest,
+        transaction: progress,
         stream,
         ..
     } = suspended;
     let user = Rc::clone(&running.session.user);
+    // The caller may have disconnected. The script and its transaction still finish.
     let present = core.clients.sessions_mut().take(running.caller);
     let is_present = present.is_some();
     let mut session =
         present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
     blocking::forget_blocked(core, &mut session);
     let reply_start = session.out.reply.len();
-    if let Some(rest) = &rest {
-        session.out.reply.raw(&rest.partial);
+    if let Some(progress) = &progress {
+        session.out.reply.raw(&progress.partial);
     }
     let outcome = vm.outcome();
     if let Err(error) = run::finish(&mut session, &vm, outcome) {
@@ -113,15 +114,15 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     }
     core.execution.scripts_mut().put_back(running.kind, vm);
     session.need = 0;
-    let mut need = running.need;
-    if let Some(mut rest) = rest {
-        rest.need = rest.need.max(need);
-        transaction::resume(core, &mut session, rest, reply_start);
-        need = std::mem::take(&mut session.need);
+    let mut required_seq = running.required_seq;
+    if let Some(mut progress) = progress {
+        progress.required_seq = progress.required_seq.max(required_seq);
+        transaction::resume(core, &mut session, progress, reply_start);
+        required_seq = std::mem::take(&mut session.need);
     }
     if is_present {
-        let need = dispatch::refuse_if_stale(core, &mut session, reply_start, need);
-        dispatch::finish(core, &mut session, reply_start, need);
+        let required_seq = dispatch::refuse_if_stale(core, &mut session, reply_start, required_seq);
+        dispatch::finish(core, &mut session, reply_start, required_seq);
         session.wake();
         core.clients.sessions_mut().put_back(session);
     } else {
@@ -144,8 +145,8 @@ pub(crate) fn discard(core: &mut Core) {
 /// The task that resumes suspended scripts.
 pub(crate) async fn run(shared: Shared) {
     loop {
-        wait_for_one(&shared).await;
-        while goes_on(&shared) {
+        wait_for_suspension(&shared).await;
+        while needs_another_slice(&shared) {
             // Tokio's `yield_now` also polls the sockets before this task runs again.
             tokio::task::yield_now().await;
         }
@@ -153,13 +154,13 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 /// Runs the suspended script for one slice. Returns whether it needs another.
-fn goes_on(shared: &Shared) -> bool {
+fn needs_another_slice(shared: &Shared) -> bool {
     let mut core = shared.borrow_mut();
     !core.process.is_draining() && run_slice(&mut core)
 }
 
 /// Waits until a script is suspended.
-async fn wait_for_one(shared: &Shared) {
+async fn wait_for_suspension(shared: &Shared) {
     std::future::poll_fn(|context: &mut Context<'_>| {
         let mut core = shared.borrow_mut();
         if !core.process.is_draining() && core.execution.scripts().is_busy() {
