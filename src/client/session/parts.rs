@@ -1,0 +1,192 @@
+//! The parts of a session's state: its modes, blocked command, transaction and subscriptions.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::OnTimeout;
+use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
+use indexmap::IndexSet;
+
+use super::OwnedCommand;
+use crate::client::registry::Registered;
+
+/// Whether and when the connection is closed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Closing {
+    /// The connection stays open.
+    #[default]
+    No,
+    /// After all queued replies have been sent. No more input is read.
+    AfterReplies,
+    /// Immediately. Queued replies are dropped.
+    Now,
+}
+
+/// The mode set by CLIENT REPLY.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReplyMode {
+    /// Replies are sent.
+    #[default]
+    On,
+    /// No replies at all.
+    Off,
+    /// The command after this one gets no reply.
+    SkipNext,
+    /// This command gets no reply.
+    Skip,
+}
+
+/// Where a session's reads are executed when its node is a follower.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Reads {
+    /// On the leader.
+    #[default]
+    Leader,
+    /// On this node, which may lag behind the leader.
+    Stale,
+    /// On this node, once it has applied every write that was acknowledged before the read.
+    Linearizable,
+}
+
+/// A command that is blocked on keys or on background work.
+#[derive(Debug)]
+pub struct Blocked {
+    /// The command to retry.
+    pub command: OwnedCommand,
+    /// The database that was selected when the command blocked.
+    pub database: DatabaseIndex,
+    /// The keys that the command waits for.
+    pub keys: Vec<Box<[u8]>>,
+    /// When the command times out.
+    pub deadline: Option<Instant>,
+    /// The reply on timeout.
+    pub on_timeout: OnTimeout,
+    /// Whether the command waits for background work, such as a save, which needs no other client
+    /// to finish.
+    pub is_work: bool,
+}
+
+/// What the statistics need to record a blocked command when its wait ends.
+#[derive(Debug, Default)]
+pub(crate) struct BlockedCall {
+    /// The arguments as the client sent them, if the handler has rewritten them (`$` of XREAD).
+    pub(crate) original: Option<OwnedCommand>,
+    /// The execution time of all attempts so far, without the time spent waiting.
+    pub(crate) nanos: u64,
+}
+
+/// The commands between MULTI and EXEC.
+#[derive(Debug, Default)]
+pub struct Transaction {
+    /// The queued commands.
+    pub commands: Vec<OwnedCommand>,
+    /// Whether a command was refused while being queued. EXEC then fails.
+    pub is_broken: bool,
+    /// The size of the commands, counted against `holdfast-transaction-bytes-max`.
+    pub bytes: usize,
+    /// The requirements of all commands. EXEC is refused if any of them would be.
+    pub needs: Requirements,
+}
+
+impl Transaction {
+    /// Adds the requirements of a queued command.
+    pub(crate) const fn note(&mut self, command: &Registered) {
+        let more = Requirements::of(command);
+        self.needs.memory |= more.memory;
+        self.needs.writing |= more.writing;
+        self.needs.fresh_data |= more.fresh_data;
+        self.needs.whole_data |= more.whole_data;
+    }
+}
+
+/// What a command requires of the node's state.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Requirements {
+    /// Memory use is below `maxmemory`.
+    pub memory: bool,
+    /// The node accepts writes.
+    pub writing: bool,
+    /// The link to the primary, if there is one, is up.
+    pub fresh_data: bool,
+    /// No import is loading.
+    pub whole_data: bool,
+}
+
+impl Requirements {
+    /// The requirements of one command.
+    pub(crate) const fn of(command: &Registered) -> Self {
+        Self {
+            memory: command.has(Flags::DENY_OOM),
+            writing: command.has(Flags::WRITE),
+            fresh_data: !command.has(Flags::STALE),
+            whole_data: !command.has(Flags::LOADING),
+        }
+    }
+}
+
+/// What a session is subscribed to.
+#[derive(Debug, Default)]
+pub struct Subscriptions {
+    /// Channels, in order of subscription.
+    pub channels: IndexSet<Box<[u8]>>,
+    /// Patterns, in order of subscription.
+    pub patterns: IndexSet<Box<[u8]>>,
+    /// Shard channels, in order of subscription.
+    pub shard_channels: IndexSet<Box<[u8]>>,
+}
+
+impl Subscriptions {
+    /// The number of channels and patterns, as replies to SUBSCRIBE report it.
+    pub fn count(&self) -> usize {
+        self.channels.len() + self.patterns.len()
+    }
+
+    /// Whether there is no subscription of any kind.
+    pub fn is_empty(&self) -> bool {
+        self.count() == 0 && self.shard_channels.is_empty()
+    }
+}
+
+/// A watched key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watched {
+    /// The key's database.
+    pub database: DatabaseIndex,
+    /// The key.
+    pub key: Box<[u8]>,
+    /// Whether the key existed when it was watched. If so, its expiry counts as a change.
+    pub was_alive: bool,
+}
+
+/// The period and the batch in which a pipelining writer was last counted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WriterMark {
+    pub(crate) period: Option<Instant>,
+    pub(crate) batch: u64,
+}
+
+/// When a client last accepted output or waited for the server. The idle check samples this once
+/// a second, so that sending needs no clock read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OutputActivity {
+    last_seen: Instant,
+    /// Whether the socket has accepted bytes since the last sample.
+    pub(super) has_sent: bool,
+}
+
+impl OutputActivity {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            last_seen: now,
+            has_sent: false,
+        }
+    }
+
+    /// Takes a sample. Returns for how long there has been no activity.
+    pub(crate) fn sample(&mut self, now: Instant, waits_for_server: bool) -> Duration {
+        if std::mem::take(&mut self.has_sent) || waits_for_server {
+            self.last_seen = now;
+        }
+        now.duration_since(self.last_seen)
+    }
+}
