@@ -109,7 +109,9 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
     let shard = Shard::new(keyspace, replication);
     let mut core = Core::new(config.clone(), shard, Execution::new(commands::FAMILIES));
     if let Some(peers) = peers {
-        core.clients.sessions_mut().use_id_range_of(identity.node_id);
+        core.clients
+            .sessions_mut()
+            .use_id_range_of(identity.node_id);
         core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
     let segments = raft.status().wal.segments_count.saturating_sub(1);

@@ -3,7 +3,7 @@
 use holdfast_engine::command::{Begin, Categories, Find, KeySpec, Spec};
 use holdfast_resp::Reply;
 
-use crate::client::keys::access_flags;
+use crate::client::keys;
 use crate::client::registry::Registered;
 
 /// Flags that Redis does not report.
@@ -95,7 +95,7 @@ fn access_flags(keys: &KeySpec) -> Vec<&'static str> {
     if keys.not_key {
         names.push("not_key");
     } else {
-        names = access_flags(keys.access);
+        names = keys::access_flags(keys.access);
     }
     names.extend(keys.incomplete.then_some("incomplete"));
     names.extend(keys.variable_flags.then_some("variable_flags"));

@@ -24,7 +24,6 @@ use crate::client::output_limits::{close_for_output, exceeds_output_limit, outpu
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
-use crate::node::forward::retry;
 use crate::node::tasks::expiry;
 use crate::shard::watch;
 use commands::check_query_buffer;

@@ -14,7 +14,7 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::forward::route;
+use crate::node::forward::retry;
 use crate::node::tasks::commit;
 
 /// The most commands in one time slice.
