@@ -1,4 +1,5 @@
-//! Identifies the command arguments that are secrets. The slow log and MONITOR show `(redacted)` instead.
+//! Identifies the command arguments that are secrets. The slow log and MONITOR show `(redacted)`
+//! instead.
 
 /// The replacement for a secret.
 pub const REDACTED: &[u8] = b"(redacted)";

@@ -12,8 +12,8 @@ use crate::client::registry::Registered;
 use crate::client::session::{OwnedCommand, Session};
 use crate::platform::rates::{Rates, Traffic};
 
-/// How many error codes get a counter of their own. Further codes count only in the total, so that scripts cannot grow
-/// the table without bound.
+/// How many error codes get a counter of their own. Further codes count only in the total, so that
+/// scripts cannot grow the table without bound.
 const ERROR_CODES_MAX: usize = 128;
 /// Longer error codes are truncated.
 const ERROR_CODE_BYTES_MAX: usize = 256;
@@ -117,7 +117,8 @@ impl Stats {
         }
     }
 
-    /// Counts an error reply to a session, and reports it to the follower if the session is forwarded.
+    /// Counts an error reply to a session, and reports it to the follower if the session is
+    /// forwarded.
     pub fn count_error_for(&mut self, session: &Session, text: &str) {
         self.count_error(text);
         if let Some(passed) = &session.passed {
@@ -125,7 +126,8 @@ impl Stats {
         }
     }
 
-    /// Counts a command's error and returns its text. Returns `None` for a script error that is already counted.
+    /// Counts a command's error and returns its text. Returns `None` for a script error that is
+    /// already counted.
     pub fn count_error_of(&mut self, error: &CommandError) -> Option<String> {
         let was_counted = matches!(error, CommandError::Script { counted: true, .. });
         let text = (!was_counted).then(|| error.to_string())?;

@@ -1,4 +1,5 @@
-//! Checks a command's name, keys and channels against one selector, and words the resulting denials.
+//! Checks a command's name, keys and channels against one selector, and words the resulting
+//! denials.
 
 use super::selector::{Access, Selector};
 use crate::client::keys;

@@ -1,8 +1,9 @@
 //! Users defined in the configuration, by `user` lines or by `aclfile`.
 //!
-//! The Raft log is the source of truth for users. A definition is written to it once, when a node that has the
-//! definition first becomes leader, and is then recognized by its digest. Later ACL SETUSER and DELUSER commands
-//! therefore survive a restart, and an edited definition takes effect at the next start.
+//! The Raft log is the source of truth for users. A definition is written to it once, when a node
+//! that has the definition first becomes leader, and is then recognized by its digest. Later ACL
+//! SETUSER and DELUSER commands therefore survive a restart, and an edited definition takes effect
+//! at the next start.
 
 use std::collections::BTreeMap;
 use std::path::Path;

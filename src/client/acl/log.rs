@@ -1,5 +1,5 @@
-//! The ACL LOG: denied commands and failed authentications, newest first. Each node keeps its own. A denial that
-//! repeats within a minute increments the count of the existing entry.
+//! The ACL LOG: denied commands and failed authentications, newest first. Each node keeps its own.
+//! A denial that repeats within a minute increments the count of the existing entry.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! A user's permissions: the enabled flag, passwords and selectors. They are parsed from ACL rules and formatted as
-//! rules again for `ACL LIST`, the Raft log and snapshots.
+//! A user's permissions: the enabled flag, passwords and selectors. They are parsed from ACL rules
+//! and formatted as rules again for `ACL LIST`, the Raft log and snapshots.
 
 use holdfast_config::ChannelDefault;
 use holdfast_engine::command::LinkedKey;
@@ -15,7 +15,8 @@ pub(crate) struct Permissions {
     pub(super) is_enabled: bool,
     /// Any password is accepted.
     pub(super) is_nopass: bool,
-    /// The `sanitize-payload` flag. It is only stored and shown: RESTORE always validates its payload.
+    /// The `sanitize-payload` flag. It is only stored and shown: RESTORE always validates its
+    /// payload.
     sanitize_flag: Option<&'static str>,
     pub(super) passwords: Vec<PasswordHash>,
     /// The selector for the rules outside parentheses.
@@ -155,7 +156,8 @@ impl Permissions {
         })
     }
 
-    /// Whether one selector allows both the command line and the keys that it reaches through links.
+    /// Whether one selector allows both the command line and the keys that it reaches through
+    /// links.
     pub(crate) fn allows_linked_keys(
         &self,
         command: &Registered,

@@ -1,5 +1,5 @@
-//! A selector: one set of command, key and channel rules. A command may run if one selector of its user allows the
-//! command and all of its keys and channels.
+//! A selector: one set of command, key and channel rules. A command may run if one selector of its
+//! user allows the command and all of its keys and channels.
 
 use holdfast_engine::command::{Categories, Flags};
 use holdfast_engine::pattern;

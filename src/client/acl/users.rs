@@ -1,5 +1,5 @@
-//! The user table. All sessions of a user share one [`User`], so a rule change applies to them at once. The table is
-//! rebuilt from the rule strings in the keyspace whenever those change.
+//! The user table. All sessions of a user share one [`User`], so a rule change applies to them at
+//! once. The table is rebuilt from the rule strings in the keyspace whenever those change.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -95,7 +95,8 @@ pub struct Users {
     default: Rc<User>,
     /// The version of the stored rules that the table was built from.
     version: Option<u64>,
-    /// The Raft log defines users but has not been replayed yet. Nobody can authenticate until it has.
+    /// The Raft log defines users but has not been replayed yet. Nobody can authenticate until it
+    /// has.
     pub(crate) is_loading: bool,
     has_marker_file: bool,
     /// The users defined in configuration files.
@@ -145,7 +146,8 @@ impl Users {
             .filter(|user| user.permissions().accepts(password))
     }
 
-    /// Updates the table from the stored rules and the configuration. Returns the changed and deleted users.
+    /// Updates the table from the stored rules and the configuration. Returns the changed and
+    /// deleted users.
     pub(crate) fn sync(
         &mut self,
         store: &UserStore,
@@ -183,8 +185,8 @@ impl Users {
         changed
     }
 
-    /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds the default user if
-    /// neither defines it.
+    /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds
+    /// the default user if neither defines it.
     fn effective_rules(&self, store: &UserStore, config: &Config) -> RulesByUser {
         if self.is_loading {
             return RulesByUser::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
@@ -205,7 +207,8 @@ impl Users {
         self.version == Some(stored.version())
     }
 
-    /// Creates the marker file that tells the next start to refuse logins until the Raft log is replayed.
+    /// Creates the marker file that tells the next start to refuse logins until the Raft log is
+    /// replayed.
     pub(crate) fn write_marker(&mut self, stored: &UserStore, dir: &Path) {
         if self.has_marker_file || stored.iter().len() == 0 {
             return;
