@@ -23,7 +23,7 @@ _SMALL = (
 )
 # A disk on which some of the writes are always under way: else a power loss finds nothing to take.
 _SYNC_US = 2000
-_DEADLY = re.compile(r"panicked|ALARM(?!: no snapshot was made|: the clock is far ahead)|diverged|assertion|this node cannot go on")
+_DEADLY = re.compile(r"panicked|ALARM(?!: the snapshot failed|: the system clock is far ahead)|diverged|assertion|this node must exit")
 
 
 class Node:

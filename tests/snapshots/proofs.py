@@ -41,7 +41,7 @@ def spoiled(flavour, dice):
             time.sleep(0.01)
         expect(facts["rdb_last_bgsave_status"], "err", "the spoiled snapshot")
         expect("was read back and is not what was written" in str(facts["snapshot_last_error"]), True, str(facts))
-        expect("ALARM: no snapshot was made" in server.log_path.read_text(errors="replace"), True, "an alarm in the log")
+        expect("ALARM: the snapshot failed" in server.log_path.read_text(errors="replace"), True, "an alarm in the log")
         expect(facts["log_purged_index"], before["log_purged_index"], "what the log has forgotten")
         expect((snapshots(server), unfinished.exists()), (kept, False), "the files")
         server.kill()

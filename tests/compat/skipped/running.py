@@ -236,7 +236,7 @@ def signals_that_save(place):
         link = place.client(server.start())
         with _failing_saves(server):
             os.kill(server.pid, signal.SIGTERM)
-            said = "the process stays" if place.flavour.name == "holdfast" else "can't exit"
+            said = "the final snapshot failed" if place.flavour.name == "holdfast" else "can't exit"
             expect(wait_for(lambda: said in server.log_path.read_text(), 20), True, "whether the failure is logged")
             expect(link.get("a"), "saved", "a read after that")
             os.kill(server.pid, signal.SIGINT)
