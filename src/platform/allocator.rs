@@ -1,5 +1,6 @@
-//! The global allocator: mimalloc, plus a count of allocated bytes for `used_memory` and `maxmemory`. Each thread
-//! counts locally and flushes to the global counter in large steps, which avoids contention on one cache line.
+//! The global allocator: mimalloc, plus a count of allocated bytes for `used_memory` and
+//! `maxmemory`. Each thread counts locally and flushes to the global counter in large steps, which
+//! avoids contention on one cache line.
 
 #![expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 
@@ -28,15 +29,16 @@ thread_local! {
 #[derive(Debug)]
 pub struct Counting;
 
-// SAFETY: the signatures match those of the linked mimalloc, and any thread may call these functions at any time.
+// SAFETY: the signatures match those of the linked mimalloc, and any thread may call these
+// functions at any time.
 unsafe extern "C" {
     safe fn mi_thread_init();
     safe fn mi_collect(force: bool);
 }
 
-/// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on whichever thread
-/// calls it a second after the pages were freed. That is usually the command thread, which stalls for 6 to 10 ms after
-/// a DEL of a million fields.
+/// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on
+/// whichever thread calls it a second after the pages were freed. That is usually the command
+/// thread, which stalls for 6 to 10 ms after a DEL of a million fields.
 ///
 /// # Errors
 /// The thread cannot be started.
@@ -112,7 +114,8 @@ fn unflushed_bytes() -> isize {
 }
 
 fn count(change: isize) {
-    // An exiting thread may have lost its thread-local count. Its changes go straight to the global counter.
+    // An exiting thread may have lost its thread-local count. Its changes go straight to the global
+    // counter.
     let left = UNFLUSHED.try_with(|unflushed| {
         let total = unflushed.get() + change;
         let is_large = total.abs() >= FLUSH_THRESHOLD_BYTES;

@@ -1,7 +1,9 @@
 //! The latency monitor behind LATENCY LATEST, HISTORY and DOCTOR: events that took at least
-//! `latency-monitor-threshold`. A threshold of 0 disables it. `histogram` has the per-command distributions.
+//! `latency-monitor-threshold`. A threshold of 0 disables it. `histogram` has the per-command
+//! distributions.
 //!
-//! Dispatch records commands. Periodic tasks record expiry, eviction and the Raft log's slowest fsync.
+//! Dispatch records commands. Periodic tasks record expiry, eviction and the Raft log's slowest
+//! fsync.
 
 pub mod histogram;
 

@@ -1,7 +1,8 @@
-//! Lazy free: drops large values on a background thread so that commands do not wait for deallocation.
+//! Lazy free: drops large values on a background thread so that commands do not wait for
+//! deallocation.
 //!
-//! The command thread sends the values that the keyspace discards. INFO reports them as `lazyfree_pending_objects` and
-//! `lazyfreed_objects`.
+//! The command thread sends the values that the keyspace discards. INFO reports them as
+//! `lazyfree_pending_objects` and `lazyfreed_objects`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -20,7 +20,8 @@ use holdfast_config::LevelControl;
 /// The queue to the writer thread, once logging is set up.
 static QUEUE: OnceLock<LogQueue> = OnceLock::new();
 
-/// Openraft's messages below the error level are meant for its developers, so only the debug levels show them.
+/// Openraft's messages below the error level are meant for its developers, so only the debug levels
+/// show them.
 fn filter(level: LogLevel) -> Targets {
     let (own, openraft) = match level {
         LogLevel::Debug | LogLevel::Verbose => (LevelFilter::DEBUG, LevelFilter::DEBUG),

@@ -1,6 +1,6 @@
-//! A log-linear histogram of one command's execution times. Each power of two has 16 buckets, so a percentile is
-//! accurate to about 6 %. Recording costs a shift and an increment. The buckets are allocated when the command first
-//! runs.
+//! A log-linear histogram of one command's execution times. Each power of two has 16 buckets, so a
+//! percentile is accurate to about 6 %. Recording costs a shift and an increment. The buckets are
+//! allocated when the command first runs.
 
 use std::cell::{Cell, OnceCell};
 
@@ -48,8 +48,8 @@ impl Histogram {
         self.count.set(0);
     }
 
-    /// The `(microseconds, cumulative count)` pairs of LATENCY HISTOGRAM. Boundaries double, and one at which the count
-    /// does not grow is omitted.
+    /// The `(microseconds, cumulative count)` pairs of LATENCY HISTOGRAM. Boundaries double, and
+    /// one at which the count does not grow is omitted.
     pub fn cumulative(&self) -> Vec<(u64, u64)> {
         let mut pairs = Vec::new();
         let (mut seen, mut shown) = (0, 0);

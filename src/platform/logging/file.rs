@@ -1,5 +1,5 @@
-//! The server log's file. It is reopened within a second of being renamed or deleted, so it can be rotated by renaming,
-//! as in Redis.
+//! The server log's file. It is reopened within a second of being renamed or deleted, so it can be
+//! rotated by renaming, as in Redis.
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -18,7 +18,8 @@ const ROTATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct LogFile {
     path: PathBuf,
     file: File,
-    /// The mode of a new file under the operator's umask. The server later changes the umask for its data files.
+    /// The mode of a new file under the operator's umask. The server later changes the umask for
+    /// its data files.
     mode: u32,
     checked_at: Option<Instant>,
 }

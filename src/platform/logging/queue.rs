@@ -1,7 +1,8 @@
-//! Writes the server log on a background thread, so that commands do not wait for the disk or the terminal.
+//! Writes the server log on a background thread, so that commands do not wait for the disk or the
+//! terminal.
 //!
-//! Lines are written in order. A thread that logs an error waits briefly until the line is written, because the process
-//! may be about to exit.
+//! Lines are written in order. A thread that logs an error waits briefly until the line is written,
+//! because the process may be about to exit.
 
 use std::io::{self, Write};
 use std::sync::Arc;
