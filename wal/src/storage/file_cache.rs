@@ -62,7 +62,10 @@ impl FileCache {
     ) -> io::Result<Arc<CachedFile>> {
         let mut entries = lock(&self.entries);
         entries.retain(|entry| entry.file.strong_count() > 0);
-        let descriptors = open_evicting(&entries, &path, options, direct_flags)?;
+        // No file is closed for lack of descriptors here. The caller can report the failure, but a
+        // writer that cannot reopen its segment can only wait.
+        close_surplus(&entries);
+        let descriptors = open_descriptors(&path, options, direct_flags)?;
         let file = Arc::new(CachedFile {
             direct_flags,
             inode: inode_of(&descriptors.buffered)?,
@@ -144,7 +147,15 @@ fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descripto
     let path = path.ok_or(io::ErrorKind::NotFound)?;
     let mut options = OpenOptions::new();
     options.read(true).write(true);
-    let descriptors = Arc::new(open_evicting(entries, path, &options, file.direct_flags)?);
+    close_surplus(entries);
+    let descriptors = loop {
+        match open_descriptors(path, &options, file.direct_flags) {
+            Err(error)
+                if Shortage::of(&error) == Shortage::Descriptors
+                    && open_files(entries).iter().any(|file| close_if_clean(file)) => {}
+            opened => break Arc::new(opened?),
+        }
+    };
     if inode_of(&descriptors.buffered)? != file.inode {
         return Err(io::Error::other("another process has replaced the file"));
     }
@@ -152,32 +163,31 @@ fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descripto
     Ok(descriptors)
 }
 
-/// Opens a file after closing others: those beyond the limit, and more if the process is out of descriptors.
-fn open_evicting(
-    entries: &[CacheEntry],
+/// The files that are open, the least recently used first.
+fn open_files(entries: &[CacheEntry]) -> Vec<Arc<CachedFile>> {
+    let files = entries.iter().filter_map(|entry| entry.file.upgrade());
+    let mut open: Vec<_> = files.filter(|it| lock(&it.descriptors).is_some()).collect();
+    open.sort_by_cached_key(|file| file.last_use.load(Ordering::Relaxed));
+    open
+}
+
+/// Closes files until one more can be opened within [`OPEN_FILES_MAX`].
+fn close_surplus(entries: &[CacheEntry]) {
+    let open = open_files(entries);
+    let surplus_count = (open.len() + 1).saturating_sub(OPEN_FILES_MAX);
+    let closed = open.iter().filter(|file| close_if_clean(file));
+    closed.take(surplus_count).for_each(drop);
+}
+
+fn open_descriptors(
     path: &Path,
     options: &OpenOptions,
     direct_flags: Option<OFlags>,
 ) -> io::Result<Descriptors> {
-    let files = entries.iter().filter_map(|entry| entry.file.upgrade());
-    let mut open: Vec<_> = files.filter(|it| lock(&it.descriptors).is_some()).collect();
-    open.sort_by_cached_key(|file| file.last_use.load(Ordering::Relaxed));
-    let surplus_count = (open.len() + 1).saturating_sub(OPEN_FILES_MAX);
-    let mut close_oldest = open.iter().filter(|file| close_if_clean(file));
-    close_oldest.by_ref().take(surplus_count).for_each(drop);
-    loop {
-        let opened = options.open(path).and_then(|buffered| {
-            let direct = direct_flags.map(|flags| open_direct(path, flags));
-            let direct = direct.transpose()?;
-            Ok(Descriptors { buffered, direct })
-        });
-        match opened {
-            Err(error)
-                if Shortage::of(&error) == Shortage::Descriptors
-                    && close_oldest.next().is_some() => {}
-            result => return result,
-        }
-    }
+    let buffered = options.open(path)?;
+    let direct = direct_flags.map(|flags| open_direct(path, flags));
+    let direct = direct.transpose()?;
+    Ok(Descriptors { buffered, direct })
 }
 
 /// Returns whether it closed the file. A thread in the middle of a call keeps the descriptors until it is done.
