@@ -137,7 +137,7 @@ struct Interpreter<'l> {
     slots: Slots,
     scripts: HashMap<ScriptSha, Slot>,
     libraries: Libraries<'l>,
-    /// The memory limit that is in force.
+    /// The memory limit that is in force; 0 while none is.
     memory_bytes_max: usize,
     /// The size of mlua's auxiliary stack, which does not count against the limit.
     reserved_bytes: usize,
@@ -238,6 +238,10 @@ impl<'l> Interpreter<'l> {
         let halfway = self.live_bytes.midpoint(heap_bytes_max);
         let due = halfway.min(2 * self.live_bytes + KEPT_GARBAGE_BYTES_MAX);
         if self.lua.used_memory() > due {
+            // The collector itself allocates when it shrinks the string table, and would fail on a
+            // full heap. The next job sets the limit again.
+            drop(self.lua.set_memory_limit(0));
+            self.memory_bytes_max = 0;
             drop(self.lua.gc_collect());
             self.live_bytes = self.lua.used_memory();
         }
