@@ -172,6 +172,7 @@ const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch)
 const HELP: Command<ServerHandler> = Command::<ServerHandler>::new("help", Group::Connection, help)
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
+    .flags(Flags::KEEPS_CACHING_CHOICE)
     .categories(Categories::NONE)
     .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 

@@ -379,3 +379,37 @@ pub(crate) fn log_written_bytes(shard: &Shard) -> u64 {
 
 #[cfg(test)]
 mod rollback_tests;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn generation(index: u64) -> Generation {
+        Generation {
+            index,
+            path: std::path::PathBuf::new(),
+        }
+    }
+
+    #[test]
+    fn the_log_reaches_back_to_the_older_of_two_snapshots() {
+        let mut snapshots = Snapshots::default();
+        assert_eq!(snapshots.published(generation(10), 2), None);
+        assert_eq!(snapshots.published(generation(20), 2), Some(10));
+        assert_eq!(snapshots.published(generation(20), 2), Some(10));
+        assert_eq!(snapshots.published(generation(35), 2), Some(20));
+        assert_eq!(snapshots.published(generation(40), 1), Some(40));
+        let mut restarted = Snapshots::default();
+        restarted.loaded(generation(40), [1; 16]);
+        assert_eq!(restarted.published(generation(50), 2), Some(40));
+    }
+
+    #[test]
+    fn a_snapshot_older_than_one_from_the_leader_purges_nothing() {
+        let mut snapshots = Snapshots::default();
+        snapshots.published(generation(10), 2);
+        snapshots.loaded(generation(60), [1; 16]);
+        assert_eq!(snapshots.published(generation(50), 2), None);
+        assert_eq!(snapshots.published(generation(70), 2), Some(60));
+    }
+}

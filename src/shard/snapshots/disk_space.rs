@@ -88,3 +88,24 @@ pub(super) fn keep_newest_only(shard: &mut Shard, dir: &Path) {
         purge(shard, dir, index, Some(index));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_expected_to_grow_with_the_data_and_not_to_shrink() {
+        let data = |memory_bytes, keys_count| DataSize {
+            memory_bytes,
+            keys_count,
+        };
+        let sample = SizeSample {
+            file_bytes: 1000,
+            data: Some(data(2000, 10)),
+        };
+        assert_eq!(sample.expected_bytes(data(4000, 10)), 2000);
+        assert_eq!(sample.expected_bytes(data(3500, 30)), 3000);
+        assert_eq!(sample.expected_bytes(data(2500, 1_000_000)), 2500);
+        assert_eq!(sample.expected_bytes(data(10, 1)), 1000);
+    }
+}
