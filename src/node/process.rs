@@ -44,7 +44,7 @@ pub struct Shutdown {
 }
 
 /// Background work that the DEBUG command has switched off.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DebugSwitches {
     /// `DEBUG PAUSE-CRON 1`: the cron task does nothing but check the lease.
     pub cron_is_paused: bool,

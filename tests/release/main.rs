@@ -8,4 +8,5 @@ mod client;
 mod fixtures;
 mod interface;
 mod nodes;
+mod rust_paths;
 mod stored_data;
