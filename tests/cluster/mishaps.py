@@ -104,7 +104,7 @@ def the_end_of_a_leader_waits_for_no_failover(binary):
         cluster.kill(dead)
         cluster.client(old).execute_command("FAILOVER", "TO", "127.0.0.1", cluster.ports[dead], "TIMEOUT", 600_000)
         assert cluster.terminate(old) == 0
-        assert "leadership was handed over" in cluster.log(old).read_text()
+        assert "leadership was transferred" in cluster.log(old).read_text()
 
 
 def the_end_of_a_leader_is_handed_over_amid_a_script(binary):
@@ -118,7 +118,7 @@ def the_end_of_a_leader_is_handed_over_amid_a_script(binary):
             link.send_command("EVAL", waits, 0, seconds)
             eventually(lambda: _refusal(cluster.client(old), "PING") or link.can_read())  # noqa: B023
             assert cluster.terminate(old) == 0
-            assert "leadership was handed over" in cluster.log(old).read_text()
+            assert "leadership was transferred" in cluster.log(old).read_text()
             assert seconds > 1 or link.read_response() == "done"
 
 

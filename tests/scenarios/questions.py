@@ -1,4 +1,4 @@
-"""What readers of Redis ask about its sharp edges, as far as one node can show it: README, *Ten questions*.
+"""What readers of Redis ask about its sharp edges, as far as one node can show it: docs/guarantees.md.
 
 Caller: `__main__.py`.
 """
