@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use holdfast_formats::rdb::{Compression, DumpWriter, restore};
 use proptest::prelude::*;
+use proptest::test_runner::FileFailurePersistence;
 
 use super::*;
 use crate::digest;
@@ -174,6 +175,10 @@ fn written_and_read(stream: &StreamValue) -> Value {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_failure_persistence(
+        FileFailurePersistence::Direct("values/stream/tests.proptest-regressions"),
+    ))]
+
     #[test]
     fn a_stream_does_what_the_model_does(steps in prop::collection::vec(step(), 1..120)) {
         let (mut stream, mut model) = (StreamValue::new(), Model::default());
