@@ -35,7 +35,7 @@ pub enum Refusal {
     Denied(String),
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
-    #[error("CLUSTERDOWN this node is not the leader, and no leader is known")]
+    #[error("CLUSTERDOWN no leader is known: an election is in progress, or there is no quorum")]
     NoLeader,
     #[error(
         "EXECABORT Transaction discarded: '{0}' must run on this follower, but the other commands must run on the leader"

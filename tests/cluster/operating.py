@@ -253,7 +253,7 @@ def a_transfer_goes_on_where_it_broke(binary):
         eventually(lambda: any(file.stat().st_size > _SNAPSHOT_BYTES / 2 for file in directory.glob("incoming-*")), _SECONDS_MAX)
         cluster.kill(follower)
         cluster.start(follower)
-        eventually(lambda: re.search(r"receiving a snapshot.* there=[1-9]", cluster.log(follower).read_text()), _SECONDS_MAX)
+        eventually(lambda: re.search(r"receiving a snapshot.* resumed_at=[1-9]", cluster.log(follower).read_text()), _SECONDS_MAX)
 
 
 def a_replacement_whose_newcomer_dies_is_answered(binary):

@@ -318,14 +318,14 @@ pub(crate) async fn receive(
     let name = offer.file_name(&caller.info.dir_id);
     let (dir, size) = (local.options.dir.clone(), offer.size);
     let mut incoming = run_blocking(move || Incoming::open(&dir, &name, size)).await?;
-    let there = incoming.length;
+    let resumed_at = incoming.length;
     tracing::info!(
         size,
-        there,
+        resumed_at,
         index = offer.position.index,
         "receiving a snapshot"
     );
-    link.push(kind::SNAPSHOT_ACCEPT, 0, |out| out.put_u64_le(there))?;
+    link.push(kind::SNAPSHOT_ACCEPT, 0, |out| out.put_u64_le(resumed_at))?;
     link.flush().await?;
     loop {
         let frame = tokio::time::timeout(PART_MAX, link.next())
@@ -435,7 +435,7 @@ mod tests {
     #[test]
     fn what_was_not_synced_is_received_again() {
         let dir = tempfile::tempdir().expect("a directory");
-        let there = |length: u64| {
+        let resumed_at = |length: u64| {
             let file = File::create(dir.path().join("incoming-1.tmp")).expect("a file");
             file.set_len(length).expect("it has no content");
             let incoming = Incoming::open(dir.path(), "incoming-1.tmp", 3 * SYNC_BYTES);
@@ -444,11 +444,15 @@ mod tests {
             assert_eq!(found, incoming.length);
             incoming.length
         };
-        assert_eq!(there(0), 0);
-        assert_eq!(there(SYNC_BYTES), 0, "its sync may have failed");
-        assert_eq!(there(SYNC_BYTES + 1), SYNC_BYTES);
-        assert_eq!(there(3 * SYNC_BYTES), 2 * SYNC_BYTES);
-        assert_eq!(there(3 * SYNC_BYTES + 1), 0, "it is longer than the offer");
+        assert_eq!(resumed_at(0), 0);
+        assert_eq!(resumed_at(SYNC_BYTES), 0, "its sync may have failed");
+        assert_eq!(resumed_at(SYNC_BYTES + 1), SYNC_BYTES);
+        assert_eq!(resumed_at(3 * SYNC_BYTES), 2 * SYNC_BYTES);
+        assert_eq!(
+            resumed_at(3 * SYNC_BYTES + 1),
+            0,
+            "it is longer than the offer"
+        );
     }
 
     #[test]
