@@ -120,6 +120,8 @@ pub enum CommandError {
     SortScores,
     #[error("ERR the result of this command is larger than holdfast-command-output-max allows")]
     OutputTooLarge,
+    #[error("ERR the effects of this command are larger than holdfast-script-memory-max allows")]
+    ScriptEffectsTooLarge,
     #[error("ERR invalid first DB index")]
     InvalidFirstDatabase,
     #[error("ERR invalid second DB index")]

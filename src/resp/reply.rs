@@ -66,6 +66,12 @@ impl Reply {
         self.bytes_max = bytes_max;
     }
 
+    /// The limit that [`Self::set_bytes_max`] has set.
+    #[must_use]
+    pub const fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
     /// Whether a string was ever left out. Then nothing of the buffer may be sent any more.
     #[must_use]
     #[inline]

@@ -105,6 +105,32 @@ fn replies_of_called_commands_are_limited() {
 }
 
 #[test]
+fn effects_that_repeat_names_are_refused_before_anything_changes() {
+    let node = start();
+    let mut client = node.client();
+    let fill = "for i = 1, 2000 do redis.call('xadd', 's', i, 'f', 'v') end \
+        redis.call('xgroup', 'create', 's', 'g', 0) \
+        return #redis.call('xreadgroup', 'group', 'g', 'c', 'count', 1000, 'streams', 's', '>')[1][2]";
+    assert_eq!(eval(&mut client, fill), "1000");
+    let before = client.ask("DEBUG DIGEST");
+    for command in [
+        "'xreadgroup', 'group', 'g', 'c', 'streams', unpack(repeated)",
+        "'xreadgroup', 'group', 'g', long_name, 'streams', 's', '>'",
+        "'xclaim', 's', 'g', long_name, 0, unpack(ids)",
+        "'xautoclaim', 's', 'g', long_name, 0, 0, 'count', 1000",
+    ] {
+        let script = format!(
+            "local long_name, ids, repeated = ('x'):rep(2^20), {{}}, {{}} \
+             for i = 1, 1000 do ids[i] = i end \
+             for i = 1, 7000 do repeated[i] = i <= 3500 and 's' or '0' end \
+             return redis.call({command})"
+        );
+        assert_fails(&mut client, &script, MEMORY_MAX);
+        assert_eq!(client.ask("DEBUG DIGEST"), before, "{command}");
+    }
+}
+
+#[test]
 fn keyspace_growth_is_limited_and_earlier_writes_stay() {
     let node = start();
     let mut client = node.client();

@@ -6,7 +6,7 @@
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
-use super::effects::{self, Place, Position};
+use super::effects::{self, PendingBudget, Place, Position};
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
@@ -277,6 +277,9 @@ fn xclaim(
         takes_unowned: options.force,
         just_ids: options.just_ids,
     };
+    if let Some(mut budget) = PendingBudget::of(context.caller, reply) {
+        budget.spend(place, consumer, wanted.iter())?;
+    }
     let stream = with_group(context.get_mut::<StreamValue>(place.key)?, place)?;
     let claimed = claim.take(stream, place.group, &wanted);
     claim.write(stream, &claimed, reply);
@@ -336,8 +339,12 @@ fn xautoclaim(
         takes_unowned: false,
         just_ids,
     };
+    let budget = PendingBudget::of(context.caller, reply);
     let stream = with_group(context.read_mut::<StreamValue>(place.key)?, place)?;
     let (wanted, cursor) = claim.choose(stream, place.group, start, count_max);
+    if let Some(mut budget) = budget {
+        budget.spend(place, consumer, wanted.iter())?;
+    }
     let claimed = claim.take(stream, place.group, &wanted);
     reply.array(3);
     ids::write(reply, cursor);

@@ -3,21 +3,57 @@
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
+use holdfast_resp::Reply;
 
 use super::{counter, ids};
-use crate::context::WriteContext;
+use crate::context::{Caller, WriteContext};
+use crate::error::CommandError;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::values::stream::{Group, Pending};
 
 /// Ids in one effect, at most.
 const IDS_MAX: usize = 1_000;
+/// About what the effect for one pending entry takes, besides the names in it.
+const PENDING_EFFECT_BYTES: usize = 200;
 
 /// A group of a stream, by its names.
 #[derive(Clone, Copy)]
 pub(super) struct Place<'a> {
     pub(super) key: Key<'a>,
     pub(super) group: &'a [u8],
+}
+
+/// Limits the effects of one command in a script. Each pending entry is logged with the names of
+/// its stream, group and consumer, so a short command can log gigabytes.
+#[derive(Debug)]
+pub(super) struct PendingBudget {
+    left_bytes: usize,
+}
+
+impl PendingBudget {
+    /// In a script, the effects get the limit that the reply has. `None` outside scripts.
+    pub(super) fn of(caller: Caller, reply: &Reply) -> Option<Self> {
+        let left_bytes = reply.bytes_max();
+        caller.in_script.then_some(Self { left_bytes })
+    }
+
+    /// Accounts for the entries that are about to be assigned to a consumer.
+    pub(super) fn spend(
+        &mut self,
+        place: Place<'_>,
+        consumer: &[u8],
+        entries: impl Iterator,
+    ) -> Result<(), CommandError> {
+        let names_bytes = place.key.bytes.len() + place.group.len() + consumer.len();
+        for _ in entries {
+            let left_bytes = self
+                .left_bytes
+                .checked_sub(PENDING_EFFECT_BYTES + names_bytes);
+            self.left_bytes = left_bytes.ok_or(CommandError::ScriptEffectsTooLarge)?;
+        }
+        Ok(())
+    }
 }
 
 /// How far a group has come.

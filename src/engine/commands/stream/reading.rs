@@ -5,7 +5,7 @@
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::{Protocol, Reply};
 
-use super::effects::{self, Place, Position};
+use super::effects::{self, PendingBudget, Place, Position};
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
@@ -311,6 +311,9 @@ fn xreadgroup(
         };
         streams.push((key, from));
     }
+    if let Some(budget) = PendingBudget::of(context.caller, reply) {
+        check_effects(context, budget, &streams, &reader, wanted.count)?;
+    }
     let found_any = write_streams(reply, |reply| {
         let written = streams.iter().filter(|&&(key, from)| {
             let place = Place {
@@ -328,6 +331,44 @@ fn xreadgroup(
     });
     if !found_any {
         wanted.wait(context, reply, &[]);
+    }
+    Ok(())
+}
+
+/// Refuses a read that would log too much, before anything has been delivered.
+fn check_effects(
+    context: &mut WriteContext<'_>,
+    mut budget: PendingBudget,
+    streams: &[(Key<'_>, From)],
+    reader: &Reader<'_>,
+    count_max: usize,
+) -> Result<(), CommandError> {
+    for &(key, from) in streams {
+        let stream = context.looking().get::<StreamValue>(key)?;
+        let Some((stream, group)) = stream.and_then(|it| Some((it, it.group(reader.group)?)))
+        else {
+            continue;
+        };
+        let place = Place {
+            key,
+            group: reader.group,
+        };
+        match (
+            from,
+            group.last_id.next(),
+            group.find_consumer(reader.consumer),
+        ) {
+            (From::New, Some(first), _) if !reader.no_ack => {
+                let new = stream.range(first, StreamId::MAX, Direction::Forward);
+                budget.spend(place, reader.consumer, new.take(count_max))?;
+            }
+            (From::Id(after), _, Some(consumer)) => {
+                let first = after.next().unwrap_or(StreamId::MAX);
+                let own = group.consumer(consumer).pending_from(first);
+                budget.spend(place, reader.consumer, own.take(count_max))?;
+            }
+            _ => {}
+        }
     }
     Ok(())
 }
