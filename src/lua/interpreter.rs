@@ -73,7 +73,7 @@ fn try_run(
             while let Some(job) = mailbox.job.take().filter(|job| !matches!(job, Job::Quit)) {
                 let outcome = interpreter.perform(job);
                 mailbox.outcome.replace(Some(outcome));
-                mailbox.used_bytes.set(lua.used_memory());
+                mailbox.used_bytes.set(interpreter.heap_bytes());
                 yielder.suspend(Request::Done);
             }
             Ok(())
@@ -184,6 +184,11 @@ impl<'l> Interpreter<'l> {
             reserved_bytes: lua.used_memory().saturating_sub(bytes_before),
             live_bytes: lua.used_memory(),
         })
+    }
+
+    /// The part of the heap that counts against the memory limit.
+    fn heap_bytes(&self) -> usize {
+        self.lua.used_memory().saturating_sub(self.reserved_bytes)
     }
 
     fn perform(&mut self, job: Job) -> Outcome {
