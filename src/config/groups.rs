@@ -88,7 +88,7 @@ pub struct StartupFlags {
     pub accept_data_loss: bool,
     /// `--rejoin`: set the old data aside and join the cluster as an empty node.
     pub rejoin: bool,
-    /// `--force-new-cluster`: form a new cluster from this node alone.
+    /// `--force-new-cluster`: form a new cluster with this node as its only member.
     pub force_new_cluster: bool,
     /// `--force-new-cluster` was given, even if it is ignored as a repeat.
     pub names_force: bool,
