@@ -108,7 +108,7 @@ fn write_fields(session: &mut Session, fields: &Fields) {
     }
 }
 
-fn node_fields(name: String, id: String, address: &Address, flags: &str) -> Fields {
+fn node_fields(core: &Core, name: String, id: String, address: &Address, flags: &str) -> Fields {
     vec![
         ("name", name),
         ("ip", address.host.clone()),
@@ -122,9 +122,7 @@ fn node_fields(name: String, id: String, address: &Address, flags: &str) -> Fiel
         ("last-ping-reply", "0".to_owned()),
         (
             "down-after-milliseconds",
-            crate::client::forwarding::LEADER_WAIT_MAX
-                .as_millis()
-                .to_string(),
+            core.shard.raft().leader_timeout().as_millis().to_string(),
         ),
     ]
 }
@@ -185,6 +183,7 @@ fn master_fields(core: &Core, port_kind: Port) -> Fields {
     let others = topology::other_members(core, port_kind).len();
     let quorum = (status.voters.len() / 2 + 1).to_string();
     let mut fields = node_fields(
+        core,
         sentinel::master_name(&core.config),
         id_of(leader),
         &address,
@@ -231,14 +230,14 @@ fn replicas(
     session.out.reply.array(nodes.len());
     for (id, address) in nodes {
         let peer = status.peers.iter().find(|peer| peer.id == id);
-        let is_down = peer.is_some_and(|peer| !is_responsive(peer));
+        let is_down = peer.is_some_and(|peer| !is_responsive(core.shard.raft(), peer));
         let flags = if is_down {
             "slave,s_down,disconnected"
         } else {
             "slave"
         };
         let name = format!("{}:{}", address.host, address.port);
-        let mut fields = node_fields(name, id_of(id), &address, flags);
+        let mut fields = node_fields(core, name, id_of(id), &address, flags);
         fields.extend([
             ("role-reported", "slave".to_owned()),
             ("master-link-down-time", "0".to_owned()),
@@ -269,7 +268,7 @@ fn sentinels(
     let name = sentinel::master_name(&core.config);
     session.out.reply.array(others.len());
     for (id, address) in others {
-        let mut fields = node_fields(id_of(id), id_of(id), &address, "sentinel");
+        let mut fields = node_fields(core, id_of(id), id_of(id), &address, "sentinel");
         fields.extend([
             ("last-hello-message", "0".to_owned()),
             ("voted-leader", "?".to_owned()),
@@ -293,7 +292,10 @@ fn check_quorum(
     }
     // Only the leader knows which peers are unreachable.
     let peers = core.shard.raft().status().peers;
-    let silent_count = peers.iter().filter(|peer| !is_responsive(peer)).count();
+    let silent_count = peers
+        .iter()
+        .filter(|peer| !is_responsive(core.shard.raft(), peer))
+        .count();
     let nodes = (topology::other_members(core, port_kind).len() + 1).saturating_sub(silent_count);
     session.out.reply.simple(format!(
         "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"

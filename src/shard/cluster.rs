@@ -14,7 +14,7 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, PeerStatus, Status,
+    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, PeerStatus, Raft, Status,
     TcpAccept, TcpDial,
 };
 use tracing::warn;
@@ -226,17 +226,19 @@ fn cluster_identity(dir: &Path, identity: &Identity) -> Arc<Belonging> {
 }
 
 /// Whether a peer has answered the leader recently.
-pub(crate) fn is_responsive(peer: &PeerStatus) -> bool {
+pub(crate) fn is_responsive(raft: &Raft, peer: &PeerStatus) -> bool {
     peer.silence
-        .is_some_and(|silence| silence < crate::client::forwarding::LEADER_WAIT_MAX)
+        .is_some_and(|silence| silence < raft.leader_timeout())
 }
 
 /// The other voters that have answered recently and have free disk space.
-pub(crate) fn healthy_voters(status: &Status) -> impl Iterator<Item = &PeerStatus> {
-    status
-        .peers
-        .iter()
-        .filter(|peer| is_responsive(peer) && !peer.is_full && status.voters.contains(&peer.id))
+pub(crate) fn healthy_voters<'a>(
+    raft: &Raft,
+    status: &'a Status,
+) -> impl Iterator<Item = &'a PeerStatus> {
+    status.peers.iter().filter(|peer| {
+        is_responsive(raft, peer) && !peer.is_full && status.voters.contains(&peer.id)
+    })
 }
 
 #[cfg(test)]

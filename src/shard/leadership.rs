@@ -178,7 +178,7 @@ pub(crate) fn transfer_if_disk_is_bad(shard: &mut Shard, sync_max: Duration) {
 fn disk_problem(replication: &Replication, sync_max: Duration) -> Option<&'static str> {
     let status = replication.raft().status();
     // Unless the other voters form a quorum, any leader would wait for this disk.
-    if healthy_voters(&status).count() <= status.voters.len() / 2 {
+    if healthy_voters(replication.raft(), &status).count() <= status.voters.len() / 2 {
         return None;
     }
     if replication.is_log_full() {

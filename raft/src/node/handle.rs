@@ -339,6 +339,12 @@ impl Raft {
         self.shared.leader_contact.silence()
     }
 
+    /// How long a leader or a follower may be silent before it counts as gone: the election timeout.
+    #[must_use]
+    pub fn leader_timeout(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.shared.raft.config().election_timeout_max)
+    }
+
     /// The latest membership in the log, committed or not.
     #[must_use]
     pub fn membership(&self) -> crate::Membership {

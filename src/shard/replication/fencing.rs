@@ -49,7 +49,7 @@ impl Replication {
     /// The other voters that could lead, those with the longest log first.
     pub(crate) fn successors(&self) -> Vec<u64> {
         let status = self.raft.status();
-        let mut healthy: Vec<_> = healthy_voters(&status).collect();
+        let mut healthy: Vec<_> = healthy_voters(&self.raft, &status).collect();
         healthy.sort_by_key(|peer| std::cmp::Reverse(peer.matched_index));
         healthy.iter().map(|peer| peer.id).collect()
     }

@@ -6,8 +6,6 @@ use std::time::Duration;
 use holdfast_raft::{Node, Raft};
 use tokio::time::Instant;
 
-use crate::client::forwarding::LEADER_WAIT_MAX;
-
 /// The leader that Raft last reported.
 #[derive(Debug)]
 pub(super) struct Leader {
@@ -60,7 +58,7 @@ impl Leader {
     /// The leader if it is another node that was heard from recently.
     pub(super) fn live(&self, raft: &Raft) -> Option<&(u64, Node)> {
         let leader = self.other.as_ref()?;
-        (self.absent_for(raft) < LEADER_WAIT_MAX).then_some(leader)
+        (self.absent_for(raft) < raft.leader_timeout()).then_some(leader)
     }
 
     /// How long no other leader has been known or heard from.
