@@ -266,6 +266,9 @@ fn shutdown(
         super::persistence::block_for_save(core, session, args, after);
         return Ok(());
     }
+    if now {
+        core.process.skip_grace();
+    }
     core.process.request_clean_shutdown(snapshot, "SHUTDOWN");
     session.closing = Closing::AfterReplies;
     Ok(())

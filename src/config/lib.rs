@@ -192,6 +192,8 @@ pub struct Config {
     pub on_sigterm: LastSnapshot,
     /// `shutdown-on-sigint`.
     pub on_sigint: LastSnapshot,
+    /// `holdfast-shutdown-grace-ms`.
+    pub shutdown_grace: Duration,
     /// `enable-debug-command`.
     pub debug_command: Permission,
     /// `enable-protected-configs`.
@@ -294,6 +296,7 @@ impl Config {
             pid_file: None,
             on_sigterm: LastSnapshot::None,
             on_sigint: LastSnapshot::None,
+            shutdown_grace: Duration::ZERO,
             debug_command: Permission::No,
             protected_configs: Permission::No,
             hz: 0,

@@ -110,6 +110,14 @@ impl Listening {
             .flatten()
     }
 
+    /// Closes all sockets, because the process is about to exit.
+    pub(crate) fn close(&mut self) {
+        for port in self.sockets.keys().copied().collect::<Vec<_>>() {
+            let sockets = Vec::new();
+            self.install(Listeners { port, sockets });
+        }
+    }
+
     /// Replaces the sockets of one port, and hands them to the task that accepts connections.
     pub(crate) fn install(&mut self, listeners: Listeners) {
         self.sockets.insert(listeners.port, listeners.tcp());

@@ -31,6 +31,7 @@ pub(crate) struct Process {
     listening: Option<Listening>,
     shutdown: Option<Shutdown>,
     saves_at_exit: bool,
+    skips_grace: bool,
     is_draining: bool,
 }
 
@@ -65,6 +66,7 @@ impl Process {
             listening: None,
             shutdown: None,
             saves_at_exit: false,
+            skips_grace: false,
             is_draining: false,
             startup_bytes: allocator::used_bytes(),
         }
@@ -104,6 +106,15 @@ impl Process {
     /// Whether a snapshot is to be taken before the process exits.
     pub(crate) const fn saves_at_exit(&self) -> bool {
         self.saves_at_exit
+    }
+
+    /// Makes the shutdown close connections at once, instead of between their commands.
+    pub(crate) const fn skip_grace(&mut self) {
+        self.skips_grace = true;
+    }
+
+    pub(crate) const fn skips_grace(&self) -> bool {
+        self.skips_grace
     }
 
     /// Stops executing commands, so that all executed ones can be answered before the exit.

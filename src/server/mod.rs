@@ -148,9 +148,8 @@ async fn serve(
         primary::clear_replica_marker(&config.dir).map_err(ServerError::Directory)?;
     }
     let event_task = tasks::spawn_node_tasks(shared, &config, events, generation.clone());
-    if let Some(listener) = unix_listener {
-        tokio::task::spawn_local(accept(Rc::clone(shared), listener));
-    }
+    let unix_acceptor =
+        unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
     tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
     let shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().shard.loading_mut().failure.take();
@@ -158,7 +157,7 @@ async fn serve(
         let path = generation.map(|generation| generation.path);
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
-    shutdown::run(shared).await;
+    shutdown::run(shared, unix_acceptor).await;
     event_task.abort();
     Ok(shutdown)
 }

@@ -1,14 +1,18 @@
-//! Graceful shutdown: waits for the request, transfers leadership, takes the final snapshot, and
-//! delivers the pending replies.
+//! Graceful shutdown: waits for the request, transfers leadership, lets the clients leave
+//! (`grace`), takes the final snapshot, and delivers the pending replies.
+
+mod grace;
 
 use std::io;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_config::{Config, LastSnapshot};
+use holdfast_net::Stream;
 use rustix::io::{Errno, ioctl_fionread};
 use rustix::net::shutdown;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 use crate::client::session::{Closing, Session};
@@ -74,16 +78,27 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
     }
 }
 
-/// Shuts down gracefully. Returns when the process may exit.
-pub(super) async fn run(shared: &Shared) {
+/// Shuts down gracefully. Returns when the process may exit. `unix_acceptor` is the task that
+/// accepts on the Unix socket.
+pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
+    let was_leader = shared.borrow().shard.phase() == Phase::Leading;
     admin::transfer_before_exit(shared).await;
+    let stop_accepting = |core: &mut Core| {
+        if let Some(listening) = core.process.listening_mut() {
+            listening.close();
+        }
+        if let Some(task) = unix_acceptor {
+            task.abort();
+        }
+    };
+    let half_closed = grace::run(shared, was_leader, stop_accepting).await;
     // Start draining only now, so that commands which waited for the transfer are forwarded to the
     // new leader.
     shared.borrow_mut().process.start_draining();
     save_at_exit(shared).await;
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     drain(shared, deadline).await;
-    linger(shared, deadline).await;
+    linger(shared, half_closed, deadline).await;
 }
 
 /// Takes the final snapshot, if one was requested. A failure loses nothing, because the log holds
@@ -150,11 +165,12 @@ async fn drain(shared: &Shared, deadline: Instant) {
 /// Closing a socket with unread input resets the connection, which discards the replies that the
 /// kernel has not sent yet. So half-close such sockets, and discard their input until the client
 /// closes or pauses for [`STALL_MAX`].
-async fn linger(shared: &Shared, deadline: Instant) {
-    let mut sending = Vec::new();
+async fn linger(shared: &Shared, half_closed: Vec<Rc<Stream>>, deadline: Instant) {
+    let mut sending = half_closed;
+    sending.retain(|stream| has_unread_input(stream));
     for session in shared.borrow_mut().clients.sessions_mut().iter_mut() {
         let stream = &session.stream;
-        if stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0)) {
+        if has_unread_input(stream) {
             // The connection's task must not parse the fragments between discarded reads.
             session.closing = Closing::Now;
             stream.end();
@@ -179,9 +195,20 @@ async fn linger(shared: &Shared, deadline: Instant) {
     }
 }
 
-/// Shuts down as configured for this signal. A second signal, or a busy script, skips the snapshot.
+fn has_unread_input(stream: &Stream) -> bool {
+    stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
+}
+
+/// Shuts down as configured for this signal. A second signal skips the snapshot and the grace
+/// period; a busy script skips the snapshot.
 fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
     let snapshot = policy(&core.config);
+    let option = format!("shutdown-on-{}", name.to_ascii_lowercase());
+    let flags = core.config.settings.text(&option).unwrap_or_default();
+    let is_urgent = flags.split(|&byte| byte == b' ').any(|flag| flag == b"now");
+    if is_urgent || core.process.shutdown().is_some() {
+        core.process.skip_grace();
+    }
     if core.process.shutdown().is_some()
         || core.shard.snapshots().delays_shutdown()
         || core.execution.scripts().is_busy()

@@ -4,6 +4,7 @@ mod banner;
 mod descriptors;
 mod directory;
 mod modes;
+mod shutdown;
 
 use std::fs::{self, File};
 use std::net::TcpListener;

@@ -1,5 +1,7 @@
 //! Options for the process: the server log, shutdown, latency statistics, scripts and ACL files.
 
+use std::time::Duration;
+
 use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
 use crate::parsers;
 use crate::{ChannelDefault, LastSnapshot, LogFormat, LogLevel};
@@ -108,6 +110,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Like `shutdown-on-sigterm`, for SIGINT.",
         |config, value| {
             config.on_sigint = LastSnapshot::of(&value.string());
+            Ok(())
+        },
+    ),
+    integer("holdfast-shutdown-grace-ms", 0, INT_MAX, "1500").sets(
+        "How long an exiting cluster node keeps serving, so that it can close each connection between two commands.",
+        |config, value| {
+            config.shutdown_grace = Duration::from_millis(value.number.unsigned_abs());
             Ok(())
         },
     ),

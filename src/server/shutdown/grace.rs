@@ -1,0 +1,220 @@
+//! The grace period of a cluster node that is about to exit: it keeps serving as a follower, and
+//! closes each client connection at a point where no request can be in flight.
+//!
+//! A pooling client checks a connection for EOF before it sends, and reconnects without an error.
+//! That works only if EOF arrives no later than the last reply. So every socket is corked
+//! (`TCP_CORK`), and the last reply leaves in the same segment as the FIN.
+//!
+//! A connection is ended as if its client had half-closed it: what has been read is answered, a
+//! blocked command takes no element, and nothing further is executed. Resending is therefore safe.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use holdfast_net::Stream;
+use rustix::net::{Shutdown, shutdown, sockopt};
+use tracing::info;
+
+use super::{STALL_MAX, has_unread_input};
+use crate::client::session::{Session, SessionId};
+use crate::node::core::{Core, Shared};
+use crate::shard::replication::Phase;
+
+/// A client that has been silent this long is idle. It is no round number, so that a client on a
+/// timer does not send at the moment of the close.
+const IDLE_MIN: Duration = Duration::from_millis(350);
+/// How long a last reply is withheld, in case its command was only the start of a pipeline.
+const PIPELINE_GAP_MAX: Duration = Duration::from_millis(10);
+/// Commands that libraries follow with another one without checking the connection in between.
+const PREAMBLE_COMMANDS: [&str; 10] = [
+    "auth", "client", "command", "config", "hello", "info", "ping", "readonly", "script", "select",
+];
+/// After this many replies, such commands are the client's own work and no preamble.
+const PREAMBLE_REPLIES_MAX: usize = 12;
+
+/// A client connection that is to be closed.
+struct Departure {
+    stream: Rc<Stream>,
+    /// Whether the cork may be withholding output.
+    is_withholding: bool,
+    /// How many times output was let through without closing.
+    flushes_count: usize,
+}
+
+/// The connections of a node in its grace period.
+struct Grace {
+    began: Instant,
+    open: BTreeMap<SessionId, Departure>,
+    half_closed: Vec<Rc<Stream>>,
+}
+
+/// Serves until all clients have left or the grace period ends. Calls `stop_accepting` at the
+/// start, or on a former leader once no client can still be on its way with the old address.
+/// Returns the sockets that it has half-closed.
+pub(super) async fn run(
+    shared: &Shared,
+    was_leader: bool,
+    stop_accepting: impl FnOnce(&mut Core),
+) -> Vec<Rc<Stream>> {
+    let mut grace = Grace {
+        began: Instant::now(),
+        open: BTreeMap::new(),
+        half_closed: Vec::new(),
+    };
+    if !is_useful(&shared.borrow(), was_leader) {
+        return Vec::new();
+    }
+    info!("shutting down: closing client connections between their commands");
+    let mut stop_accepting = Some(stop_accepting);
+    loop {
+        {
+            let core = &mut *shared.borrow_mut();
+            let elapsed = grace.began.elapsed();
+            let is_over = elapsed >= period(core);
+            if let Some(stop) =
+                stop_accepting.take_if(|_| !was_leader || elapsed >= IDLE_MIN || is_over)
+            {
+                stop(core);
+            }
+            grace.step(core);
+            if is_over || grace.open.is_empty() && stop_accepting.is_none() {
+                break;
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    grace.end_remaining(shared).await
+}
+
+/// Whether clients have another node to go to.
+fn is_useful(core: &Core, was_leader: bool) -> bool {
+    let is_clean = core.process.shutdown().is_some_and(|it| it.exit_code == 0);
+    let has_other_voters = core.shard.raft().status().voters.len() > 1;
+    let has_leader = core.shard.replication().live_leader().is_some();
+    is_clean
+        && core.shard.phase() != Phase::Leading
+        && (has_leader || was_leader && has_other_voters)
+}
+
+fn period(core: &Core) -> Duration {
+    match core.process.skips_grace() {
+        true => Duration::ZERO,
+        false => core.config.shutdown_grace,
+    }
+}
+
+impl Grace {
+    fn step(&mut self, core: &mut Core) {
+        let now = Instant::now();
+        // Until the next leader is known, a client that reconnects could be told of none.
+        let has_leader = core.shard.replication().live_leader().is_some();
+        for session in core.clients.sessions_mut().iter_mut() {
+            if session.is_forwarded() {
+                continue;
+            }
+            let has_sent = session.output_activity.sample(now, false).is_zero();
+            let Some(departure) = self.open.get_mut(&session.id) else {
+                self.open.insert(session.id, Departure::cork(session));
+                continue;
+            };
+            departure.is_withholding |= has_sent;
+            let silence = now.saturating_duration_since(session.active.max(self.began));
+            let is_watch_broken = core.shard.watches().has_failed(session.id);
+            let is_busy = !has_leader || is_watch_broken || !is_at_rest(session);
+            if is_busy || departure.is_withholding && departure.is_in_preamble(session) {
+                departure.flush();
+            } else if silence >= departure.silence_min() && !has_unread_input(&session.stream) {
+                stop_reading(session);
+            }
+        }
+        self.half_close_ended(core);
+    }
+
+    /// Sends the FIN, and with it the withheld reply, on each connection whose session has ended.
+    fn half_close_ended(&mut self, core: &Core) {
+        self.open.retain(|id, departure| {
+            let is_open = core.clients.sessions().get(*id).is_some();
+            if !is_open {
+                // This fails only if the client has already gone.
+                let stream = &departure.stream;
+                let _ = stream.with_socket(|socket| shutdown(socket, Shutdown::Write));
+                self.half_closed.push(Rc::clone(stream));
+            }
+            is_open
+        });
+    }
+
+    /// Ends the connections that found no good moment, and waits until their last commands have
+    /// been answered or cancelled at the leader.
+    async fn end_remaining(mut self, shared: &Shared) -> Vec<Rc<Stream>> {
+        for id in self.open.keys() {
+            if let Some(session) = shared.borrow_mut().clients.sessions_mut().get_mut(*id) {
+                stop_reading(session);
+            }
+        }
+        let deadline = Instant::now() + STALL_MAX;
+        while !self.open.is_empty() && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            self.half_close_ended(&shared.borrow());
+        }
+        for departure in self.open.values() {
+            set_cork(&departure.stream, false);
+        }
+        self.half_closed
+    }
+}
+
+impl Departure {
+    fn cork(session: &Session) -> Self {
+        set_cork(&session.stream, true);
+        Self {
+            stream: Rc::clone(&session.stream),
+            is_withholding: false,
+            flushes_count: 0,
+        }
+    }
+
+    /// Lets the withheld output through.
+    fn flush(&mut self) {
+        if std::mem::take(&mut self.is_withholding) {
+            set_cork(&self.stream, false);
+            set_cork(&self.stream, true);
+            self.flushes_count += 1;
+        }
+    }
+
+    fn is_in_preamble(&self, session: &Session) -> bool {
+        let container = session.last_command.split('|').next().unwrap_or_default();
+        self.flushes_count < PREAMBLE_REPLIES_MAX && PREAMBLE_COMMANDS.contains(&container)
+    }
+
+    /// How long the client must have sent nothing before its connection is closed.
+    const fn silence_min(&self) -> Duration {
+        match self.is_withholding {
+            true => PIPELINE_GAP_MAX,
+            false => IDLE_MIN,
+        }
+    }
+}
+
+/// Whether everything that the client has sent is answered, and it is in no transaction.
+fn is_at_rest(session: &Session) -> bool {
+    let upstream = session.upstream.as_deref();
+    session.input_bytes == 0
+        && session.out.is_empty()
+        && session.blocked.is_none()
+        && session.transaction.is_none()
+        && session.watched.is_empty()
+        && !upstream.is_some_and(|upstream| upstream.has_pending() || upstream.watches())
+}
+
+fn stop_reading(session: &mut Session) {
+    session.has_hung_up = true;
+    session.wake();
+}
+
+/// Has no effect on a Unix socket, where the reply and EOF arrive one after the other.
+fn set_cork(stream: &Stream, is_corked: bool) {
+    let _ = stream.with_socket(|socket| sockopt::set_tcp_cork(socket, is_corked));
+}
