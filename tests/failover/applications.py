@@ -63,7 +63,7 @@ class Launcher:
         """Clients and workers that know only this node."""
         application = self._application("pinned", [self.cluster.ports[node]])
         name, url = application.name, f"redis://127.0.0.1:{self.cluster.ports[node]}"
-        celery = ["celery", "--app", "jobs", "worker", "--concurrency", "1", "--queues", f"{name}-celery", "-n", name]
+        celery = ["celery", "--app", "tasks", "worker", "--concurrency", "1", "--queues", f"{name}-celery", "-n", name]
         application.start_worker("Celery", [sys.executable, "-m", *celery])
         application.start_worker("RQ", [sys.executable, "-m", "rq.cli", "worker", "--url", url, f"{name}-rq"])
         return application

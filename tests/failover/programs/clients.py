@@ -14,7 +14,7 @@ TRIAL = json.loads(os.environ["TRIAL"])
 LIBRARY = f"redis-py {redis.VERSION[0]}"
 PAUSE_SECONDS = TRIAL["pause_ms"] / 1000
 MESSAGE_PAUSE_SECONDS = 0.1
-JOB_PAUSE_SECONDS = 0.4
+JOB_PAUSE_SECONDS = 0.5
 LAST_MESSAGE_SECONDS_MAX = 10
 ONCE_TTL_MS = 120_000
 
@@ -143,9 +143,10 @@ def producers(client):
     """Imports here, because the other modes also run without these packages."""
     import jobs
     import rq
+    import tasks
 
     return [
-        Producer("Celery", lambda queue, number: jobs.record_task.apply_async((queue, number), queue=queue)),
+        Producer("Celery", lambda queue, number: tasks.record.apply_async((queue, number), queue=queue)),
         Producer("RQ", lambda queue, number: rq.Queue(queue, connection=client).enqueue(jobs.record, queue, number)),
     ]
 
