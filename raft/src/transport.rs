@@ -8,7 +8,7 @@
 //! | `frame`, `message` | the wire format |
 //! | `handshake`, `pending_handshakes` | mutual authentication, and its connection limit |
 //! | `local_node` | this node's identity; connecting to peers |
-//! | `address_book`, `clocks`, `membership_status` | what handshakes exchange |
+//! | `announced`, `address_book`, `clocks`, `membership_status` | what handshakes exchange |
 //! | `client` | outgoing Raft requests |
 //! | `server` | incoming Raft requests |
 //! | `admission`, `position_check` | which peers and requests are accepted |
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) mod address_book;
 pub(crate) mod admission;
+pub(crate) mod announced;
 pub(crate) mod client;
 mod clocks;
 pub(crate) mod forwarding;

@@ -49,6 +49,7 @@ use database::Database;
 
 use crate::error::CommandError;
 use crate::hashing::HashSeed;
+use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
 use crate::number;
 use crate::scripts::ScriptStore;
@@ -129,6 +130,7 @@ pub struct Keyspace {
     random: Cell<u64>,
     now_ms: i64,
     mode: Mode,
+    format_level: FormatLevel,
     /// Reads hide expired keys and hash fields but do not remove them. Set on a follower, during a
     /// client pause, and while data arrives from another server, which may still extend a TTL.
     pub hides_only: bool,
@@ -183,6 +185,7 @@ impl Keyspace {
             random: Cell::new(random | 1),
             now_ms: 0,
             mode: Mode::Execute,
+            format_level: FormatLevel::ONE,
             hides_only: false,
             encodings,
             string_bytes_max: 512 * 1024 * 1024,
@@ -238,6 +241,15 @@ impl Keyspace {
 
     pub(crate) fn set_mode(&mut self, mode: Mode) {
         self.mode = mode;
+    }
+
+    /// The format level at this point in the log. On the leader, that includes the open batch.
+    pub const fn format_level(&self) -> FormatLevel {
+        self.format_level
+    }
+
+    pub(crate) fn raise_format_level(&mut self, level: FormatLevel) {
+        self.format_level = self.format_level.max(level);
     }
 
     /// How many databases there are.
@@ -692,6 +704,7 @@ impl Keyspace {
         self.scripts.clear_scripts();
         self.scripts.clear_libraries();
         self.users.replace_by(UserStore::default());
+        self.format_level = FormatLevel::ONE;
         self.dirty.clear();
         self.notices.clear();
         self.observed.take_need();

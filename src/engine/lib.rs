@@ -8,6 +8,7 @@
 //! | `commands/` | the handlers, grouped by command family |
 //! | `context`, `execute` | the interface that handlers use, and the code that runs one |
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
+//! | `control`, `level` | effects that are not data commands, and the format level |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
 //! | `value`, `values/` | the data types |
@@ -24,12 +25,14 @@ pub mod command;
 pub mod commands;
 pub mod comparison;
 pub mod context;
+pub mod control;
 pub mod digest;
 pub mod effects;
 pub mod error;
 pub mod execute;
 pub mod hashing;
 pub mod keyspace;
+pub mod level;
 pub mod lineage;
 pub mod notify;
 pub mod number;

@@ -9,8 +9,9 @@ use thiserror::Error;
 
 use crate::batch::{BatchError, BatchHeader};
 use crate::commands::CommandTable;
-use crate::comparison::{self, ComparisonError};
+use crate::comparison::ComparisonError;
 use crate::context::Caller;
+use crate::control::{self, is_control};
 use crate::effects::{Effects, Piece, next_piece};
 use crate::error::CommandError;
 use crate::execute::Engine;
@@ -71,9 +72,12 @@ pub fn check_entry(table: &CommandTable, entry: &Bytes) -> Result<(), EntryError
     let mut at = 0;
     while header.parts == 1 && at < body.len() {
         at = group.read(&body, at, u32::MAX)?;
-        let is_known = |words: &&[&[u8]]| is_comparison(words) || table.find(words).is_some();
-        if let Some(words) = group.commands().find(|words| !is_known(words)) {
-            return Err(unknown(words).into());
+        for words in group.commands() {
+            if is_control(words) {
+                control::check(words)?;
+            } else if table.find(words).is_none() {
+                return Err(unknown(words).into());
+            }
         }
     }
     Ok(())
@@ -116,8 +120,8 @@ fn replay_all(
         }
         count += group.ends.len();
         for arguments in group.commands() {
-            if is_comparison(arguments) {
-                comparison::check(keyspace, group.database, arguments)?;
+            if is_control(arguments) {
+                control::apply(keyspace, group.database, arguments)?;
                 continue;
             }
             reply.truncate(0);
@@ -185,10 +189,6 @@ impl<'a> Group<'a> {
             .zip(&self.ends)
             .map(|(start, &end)| self.arguments.get(start..end).unwrap_or_default())
     }
-}
-
-fn is_comparison(arguments: &[&[u8]]) -> bool {
-    arguments.first() == Some(&comparison::EFFECT)
 }
 
 fn unknown(arguments: &[&[u8]]) -> ReplayError {

@@ -9,6 +9,8 @@ use std::any::Any;
 use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+
+use crate::transport::announced::Announced;
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf,
 };
@@ -57,6 +59,7 @@ pub(crate) struct Link {
     input: BytesMut,
     output: BytesMut,
     frame_bytes_max: usize,
+    announced: Announced,
 }
 
 impl std::fmt::Debug for Link {
@@ -78,12 +81,22 @@ impl Link {
             input: BytesMut::new(),
             output: BytesMut::new(),
             frame_bytes_max: HANDSHAKE_BYTES_MAX,
+            announced: Announced::default(),
         }
     }
 
     /// Raises the frame size limit once the peer is authenticated.
     pub(crate) fn trust(&mut self) {
         self.frame_bytes_max = FRAME_BYTES_MAX;
+    }
+
+    /// What the peer announced in the handshake.
+    pub(crate) const fn announced(&self) -> Announced {
+        self.announced
+    }
+
+    pub(super) const fn set_announced(&mut self, announced: Announced) {
+        self.announced = announced;
     }
 
     /// Returns the raw stream, and the bytes already read after the last frame.

@@ -1,7 +1,7 @@
 //! The handshake: two nodes prove that they know the cluster secret, and identify themselves.
 //!
-//! 1. Caller: HELLO (version, purpose, both ids, a nonce).
-//! 2. Answerer: CHALLENGE (its nonce, and a proof over both messages).
+//! 1. Caller: HELLO (version, purpose, both ids, a nonce, and what it has [`Announced`]).
+//! 2. Answerer: CHALLENGE (its nonce, a proof over HELLO and that nonce, and its announcement).
 //! 3. Caller: PROOF (its [`NodeInfo`] and its own proof).
 //! 4. Answerer: WELCOME (its [`NodeInfo`] and a proof), or REFUSED with a reason.
 //!
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
 use crate::ClusterId;
+use crate::transport::announced::Announced;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
@@ -34,12 +35,16 @@ struct Hello {
     from: u64,
     to: u64,
     nonce: Nonce,
+    #[serde(flatten)]
+    announced: Announced,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Challenge {
     nonce: Nonce,
     proof: Proof,
+    #[serde(flatten)]
+    announced: Announced,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -169,7 +174,7 @@ pub(crate) async fn call(
     secret: &[u8],
     (from, to): (u64, u64),
     purpose: Purpose,
-    info: NodeInfo,
+    (announced, info): (Announced, NodeInfo),
 ) -> io::Result<NodeInfo> {
     let hello = to_json(&Hello {
         version: PROTOCOL_VERSION,
@@ -177,6 +182,7 @@ pub(crate) async fn call(
         from,
         to,
         nonce: nonce()?,
+        announced,
     });
     let mut transcript = Transcript::new(secret);
     transcript.add(&hello);
@@ -185,6 +191,7 @@ pub(crate) async fn call(
     let (challenge, _) = receive::<Challenge>(link, kind::CHALLENGE).await?;
     transcript.add(&challenge.nonce);
     transcript.check(OF_ANSWERER, &challenge.proof)?;
+    link.set_announced(challenge.announced);
 
     transcript.add(&to_json(&info));
     let proof = transcript.proof(OF_CALLER);
@@ -202,7 +209,11 @@ pub(crate) async fn call(
 ///
 /// # Errors
 /// The caller's secret, version or protocol differs, or the connection breaks.
-pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller, Answer)> {
+pub(crate) async fn answer(
+    link: &mut Link,
+    secret: &[u8],
+    announced: Announced,
+) -> io::Result<(Caller, Answer)> {
     let (hello, frame) = receive::<Hello>(link, kind::HELLO).await?;
     if hello.version != PROTOCOL_VERSION {
         let reason = format!(
@@ -217,7 +228,12 @@ pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller
     let nonce = nonce()?;
     transcript.add(&nonce);
     let proof = transcript.proof(OF_ANSWERER);
-    send(link, kind::CHALLENGE, &to_json(&Challenge { nonce, proof })).await?;
+    let challenge = Challenge {
+        nonce,
+        proof,
+        announced,
+    };
+    send(link, kind::CHALLENGE, &to_json(&challenge)).await?;
 
     let (introduction, _) = receive::<Introduction>(link, kind::PROOF).await?;
     transcript.add(&to_json(&introduction.info));
@@ -225,6 +241,7 @@ pub(crate) async fn answer(link: &mut Link, secret: &[u8]) -> io::Result<(Caller
         send(link, kind::REFUSED, b"another cluster secret").await?;
         return Err(error);
     }
+    link.set_announced(hello.announced);
     let caller = Caller {
         id: hello.from,
         to: hello.to,
@@ -289,10 +306,17 @@ mod tests {
         let (one, other) = tokio::io::duplex(1 << 16);
         let calling = tokio::spawn(async move {
             let mut link = Link::new(Box::new(one));
-            call(&mut link, caller, (1, 2), Purpose::Append, info(1)).await
+            call(
+                &mut link,
+                caller,
+                (1, 2),
+                Purpose::Append,
+                (Announced::default(), info(1)),
+            )
+            .await
         });
         let mut link = Link::new(Box::new(other));
-        let answered = match answer(&mut link, answerer).await {
+        let answered = match answer(&mut link, answerer, Announced::default()).await {
             Ok((caller, answer)) => answer.welcome(&mut link, info(2)).await.map(|()| caller),
             Err(error) => Err(error),
         };
@@ -345,11 +369,16 @@ mod tests {
             from: 1,
             to: 2,
             nonce: nonce().expect("randomness"),
+            announced: Announced::default(),
         };
         send(&mut calling, kind::HELLO, &to_json(&hello))
             .await
             .expect("room");
-        assert!(answer(&mut Link::new(Box::new(other)), b"").await.is_err());
+        assert!(
+            answer(&mut Link::new(Box::new(other)), b"", Announced::default())
+                .await
+                .is_err()
+        );
         let refused = receive::<Challenge>(&mut calling, kind::CHALLENGE).await;
         let message = refused.map(drop).expect_err("another version").to_string();
         assert!(message.contains("node 1 version 999"), "{message}");
@@ -368,7 +397,11 @@ mod tests {
                 .await
                 .expect("room");
             drop(raw);
-            assert!(answer(&mut Link::new(Box::new(other)), b"").await.is_err());
+            assert!(
+                answer(&mut Link::new(Box::new(other)), b"", Announced::default())
+                    .await
+                    .is_err()
+            );
         }
     }
 }

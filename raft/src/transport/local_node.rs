@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::transport::address_book::AddressBook;
+use crate::transport::announced::{Announced, LEVEL_MAX};
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::refusal_log::{RefusalLog, Side};
@@ -42,6 +43,11 @@ impl LocalNode {
     /// The entry for node `id` in the configured node list.
     pub(crate) fn listed(&self, id: u64) -> Option<&Listed> {
         self.options.list.iter().find(|listed| listed.id == id)
+    }
+
+    /// What this node announces in every handshake.
+    pub(super) const fn announced(&self) -> Announced {
+        Announced { level: LEVEL_MAX }
     }
 
     pub(super) fn info(&self, expected_dir_id: Option<[u8; 16]>) -> NodeInfo {
@@ -163,8 +169,8 @@ impl LocalNode {
         let connecting = async {
             let mut link = Link::new(self.options.dial.dial(address).await?);
             let secret = &self.options.secret;
-            let info = self.info(expected_dir_id);
-            let answerer = handshake::call(&mut link, secret, (self.id, to), purpose, info).await?;
+            let own = (self.announced(), self.info(expected_dir_id));
+            let answerer = handshake::call(&mut link, secret, (self.id, to), purpose, own).await?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =
                     "it runs on another data directory than the membership says".to_owned();

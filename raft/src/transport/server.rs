@@ -116,7 +116,8 @@ impl Service {
 
     /// Authenticates and admits a caller. Returns `None` after sending and logging a refusal.
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
-        let (caller, answer) = handshake::answer(link, &self.local.options.secret).await?;
+        let (caller, answer) =
+            handshake::answer(link, &self.local.options.secret, self.local.announced()).await?;
         let admitted = match self.admission.admit(&caller) {
             Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,

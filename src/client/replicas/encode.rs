@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::BytesMut;
+use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
@@ -32,6 +33,7 @@ pub(super) fn encode_unit(
         let (bytes, after) = rest.split_at(len);
         match piece {
             Piece::Database(index) => database = index,
+            Piece::Command if is_control(&arguments) => {}
             // Redis does not replicate users or loaded scripts.
             Piece::Command if matches!(arguments.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
             Piece::Command => commands.push(Effect {

@@ -7,6 +7,7 @@
 
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
 use crate::digest::{self, Digest};
+use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
 use crate::users::UserStore;
 use crate::value::Value;
@@ -83,6 +84,11 @@ impl Replacement {
         self.0.users = users;
     }
 
+    /// Sets the format level, which is otherwise that of the replaced keyspace.
+    pub fn put_format_level(&mut self, level: FormatLevel) {
+        self.0.format_level = level;
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)
@@ -94,6 +100,7 @@ impl Keyspace {
     pub fn replacement(&self) -> Replacement {
         let mut fresh = Self::new(self.databases_count(), self.encodings, self.random());
         fresh.access = self.access.clone();
+        fresh.format_level = self.format_level;
         fresh.set_now_ms(self.now_ms);
         fresh.set_mode(Mode::Replay);
         Replacement(fresh)
@@ -104,6 +111,7 @@ impl Keyspace {
     pub fn install(&mut self, replacement: Replacement) {
         let Replacement(mut fresh) = replacement;
         std::mem::swap(&mut self.databases, &mut fresh.databases);
+        self.format_level = fresh.format_level;
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
         for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::Replacement;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
 use holdfast_engine::users::UserStore;
 use holdfast_formats::rdb::{RdbWriter, Record};
@@ -23,6 +24,8 @@ const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
 pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
     pub(crate) users: UserStore,
+    /// Stored with the log position, so an image has none.
+    pub(crate) format_level: FormatLevel,
 }
 
 impl AuxFields {
@@ -31,6 +34,7 @@ impl AuxFields {
         Self {
             scripts: keyspace.scripts.clone(),
             users: keyspace.users.clone(),
+            format_level: keyspace.format_level(),
         }
     }
 
@@ -82,6 +86,9 @@ impl AuxFields {
 
     /// Checks that `other` has the same contents.
     pub(crate) fn check_same(&self, other: &Self) -> Result<(), InstallError> {
+        if self.format_level != other.format_level {
+            return Err(InstallError::Field("hf-format"));
+        }
         if !self.scripts.holds_the_same(&other.scripts) {
             return Err(InstallError::Field("lua"));
         }

@@ -10,13 +10,13 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use holdfast_engine::batch::BatchId;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::saved::FIELD_DEADLINES;
 use holdfast_formats::rdb::{RdbReader, RdbWriter, Record};
 use holdfast_raft::SnapshotPosition;
 
 use super::InstallError;
 
-const FORMAT: &str = "1";
 /// The prefix of Holdfast's field names.
 const PREFIX: &[u8] = b"hf-";
 /// The field that marks an image written by DEBUG RELOAD.
@@ -65,6 +65,13 @@ impl Fields {
         self.number("hf-log-time")
     }
 
+    /// The snapshot's format level.
+    pub(crate) fn format_level(&self) -> Result<FormatLevel, InstallError> {
+        let level = FormatLevel::parse(self.text("hf-format")?.as_bytes());
+        let level = level.filter(|level| level.is_supported());
+        level.ok_or(InstallError::Field("hf-format"))
+    }
+
     fn text(&self, name: &'static str) -> Result<&str, InstallError> {
         let value = self.0.get(name.as_bytes());
         value
@@ -88,10 +95,14 @@ impl LogPosition {
     ///
     /// # Errors
     /// The stream fails.
-    pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
+    pub(crate) fn write<W: Write>(
+        &self,
+        level: FormatLevel,
+        writer: &mut RdbWriter<W>,
+    ) -> io::Result<()> {
         let batch = self.batch.to_string();
         let seed = format!("{:016x}", self.hash_seed);
-        writer.aux(b"hf-format", FORMAT.as_bytes())?;
+        writer.aux(b"hf-format", level.to_string().as_bytes())?;
         writer.aux(b"hf-log-id", hex(&self.log_id).as_bytes())?;
         writer.aux(b"hf-position", &self.position.to_json())?;
         writer.aux(b"hf-batch", batch.as_bytes())?;
@@ -100,9 +111,7 @@ impl LogPosition {
     }
 
     pub(crate) fn of(fields: &Fields) -> Result<Self, InstallError> {
-        if fields.text("hf-format")? != FORMAT {
-            return Err(InstallError::Field("hf-format"));
-        }
+        fields.format_level()?;
         let log_id = fields.text("hf-log-id")?;
         let log_id =
             crate::storage::identity::parse_hex(log_id).ok_or(InstallError::Field("hf-log-id"))?;

@@ -108,6 +108,7 @@ pub fn load(
     if read.position.hash_seed != encodings.seed.0 {
         return Err(InstallError::Field("hf-hash-seed"));
     }
+    into.put_format_level(read.aux.format_level);
     read.aux.put(&mut into);
     Ok((into, read.position))
 }
@@ -317,6 +318,7 @@ pub(crate) fn read_all<R: Read>(
             size,
         });
     }
+    aux.format_level = fields.format_level()?;
     let read = Metadata {
         position: LogPosition::of(&fields)?,
         summary: Summary::of(&fields)?,

@@ -235,7 +235,7 @@ impl<'j> Encoder<'j> {
     fn begin(job: &'j Job, position: &LogPosition, throttled: ThrottledFile) -> io::Result<Self> {
         let mut writer = RdbWriter::with_block_marks(throttled, job.compression)?;
         super::write_head(&mut writer, false)?;
-        position.write(&mut writer)?;
+        position.write(job.aux.format_level, &mut writer)?;
         job.aux.write(&mut writer)?;
         Ok(Self {
             job,

@@ -7,7 +7,7 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
-use holdfast_engine::comparison;
+use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{self, next_piece};
 use holdfast_engine::replay::ReplayError;
 use holdfast_formats::{DecimalBuffer, parse_i64};
@@ -174,8 +174,8 @@ impl Spill {
             at = at.saturating_add(length);
             match piece {
                 effects::Piece::Database(index) => database = index.0.into(),
-                // No part has all the keys that nodes compare.
-                effects::Piece::Command if words.first() == Some(&comparison::EFFECT) => count += 1,
+                // These change no key, and no partition has all the keys that a digest covers.
+                effects::Piece::Command if is_control(&words) => count += 1,
                 effects::Piece::Command => {
                     self.execute_in(database, &words)?;
                     count += 1;

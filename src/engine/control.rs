@@ -1,0 +1,122 @@
+//! Control effects: the effects in the Raft log that are not data commands.
+//!
+//! Replay applies them here. Anything that treats effects as Redis commands, such as the stream to
+//! a Redis replica, must skip those that [`is_control`] accepts.
+
+use crate::comparison;
+use crate::effects::Effects;
+use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::level::FormatLevel;
+use crate::replay::ReplayError;
+
+/// Raises the format level. Its argument is the new level.
+pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
+/// Holds replies for a follower's clients. It changes no data. Since format level 2.
+pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
+/// Ends the receipts of a forwarding connection. It changes no data. Since format level 2.
+pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
+
+const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED];
+
+/// Whether an effect, given as its name and arguments, is a control effect.
+#[must_use]
+pub fn is_control(words: &[&[u8]]) -> bool {
+    words.first().is_some_and(|name| NAMES.contains(name))
+}
+
+/// On the leader, raises the format level and logs that. A level that is not higher changes nothing.
+pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLevel) {
+    if level > keyspace.format_level() {
+        keyspace.raise_format_level(level);
+        effects.push(DatabaseIndex(0), &[LEVEL, level.to_string().as_bytes()]);
+    }
+}
+
+/// Checks a control effect without applying it.
+pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
+    match words {
+        [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Applies a control effect from the log.
+pub(crate) fn apply(
+    keyspace: &mut Keyspace,
+    database: DatabaseIndex,
+    words: &[&[u8]],
+) -> Result<(), ReplayError> {
+    match words {
+        [comparison::EFFECT, ..] => comparison::check(keyspace, database, words)?,
+        [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn level_of(arguments: &[&[u8]]) -> Result<FormatLevel, ReplayError> {
+    let level = match arguments {
+        [text] => FormatLevel::parse(text),
+        _ => None,
+    };
+    let level = level.ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(&[&[LEVEL], arguments].concat().join(&b' ')).into_owned(),
+    })?;
+    match level.is_supported() {
+        true => Ok(level),
+        false => Err(ReplayError::Unknown {
+            name: format!("HOLDFAST.LEVEL {level}"),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::CommandTable;
+    use crate::replay::replay;
+    use crate::values::encodings::Encodings;
+
+    fn keyspace() -> Keyspace {
+        Keyspace::new(1, Encodings::default(), 1)
+    }
+
+    fn replayed(keyspace: &mut Keyspace, line: &str) -> Result<usize, ReplayError> {
+        let mut effects = Effects::default();
+        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        effects.push(DatabaseIndex(0), &words);
+        replay(keyspace, &CommandTable::default(), &effects.take(), 1)
+    }
+
+    #[test]
+    fn the_level_is_logged_once_and_never_falls() {
+        let (mut leader, mut follower, mut effects) = (keyspace(), keyspace(), Effects::default());
+        for _ in 0..2 {
+            log_level(&mut leader, &mut effects, FormatLevel::TWO);
+        }
+        let count = replay(&mut follower, &CommandTable::default(), &effects.take(), 1);
+        assert_eq!(count.expect("a known level"), 1);
+        replayed(&mut follower, "HOLDFAST.LEVEL 1").expect("a known level");
+        assert_eq!(leader.format_level(), FormatLevel::TWO);
+        assert_eq!(follower.format_level(), FormatLevel::TWO);
+        follower.reset();
+        assert_eq!(follower.format_level(), FormatLevel::ONE);
+    }
+
+    #[test]
+    fn receipts_change_nothing() {
+        let mut keyspace = keyspace();
+        for line in ["HOLDFAST.RECEIPT a 1 2 bytes", "HOLDFAST.RESOLVED a"] {
+            assert_eq!(replayed(&mut keyspace, line).expect("skipped"), 1);
+        }
+        assert_eq!((keyspace.keys_count(), keyspace.changes_count), (0, 0));
+    }
+
+    #[test]
+    fn an_unknown_level_stops_replay() {
+        for arguments in ["", " 0", " x", " 2 2", " 99"] {
+            let line = format!("HOLDFAST.LEVEL{arguments}");
+            assert!(replayed(&mut keyspace(), &line).is_err(), "{line}");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The format level: which effects, snapshot fields and peer messages a cluster may use.
+//!
+//! It is replicated state, and only rises. See `docs/internals/formats.md`.
+
+use std::fmt;
+
+/// A format level. It may be newer than this version supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FormatLevel(pub u32);
+
+impl FormatLevel {
+    /// What release 0.1.0 reads and writes.
+    pub const ONE: Self = Self(1);
+    /// Adds receipts and replicated settings.
+    pub const TWO: Self = Self(2);
+    /// The newest level that this version supports.
+    pub const NEWEST: Self = Self::TWO;
+
+    /// Parses a positive decimal number.
+    #[must_use]
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let number = u32::try_from(crate::number::parse_i64(text)?).ok()?;
+        (number > 0).then_some(Self(number))
+    }
+
+    /// Whether this version can read data of this level.
+    #[must_use]
+    pub const fn is_supported(self) -> bool {
+        self.0 <= Self::NEWEST.0
+    }
+}
+
+impl Default for FormatLevel {
+    fn default() -> Self {
+        Self::ONE
+    }
+}
+
+impl fmt::Display for FormatLevel {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
