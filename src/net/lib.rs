@@ -1,6 +1,7 @@
 //! Sockets and TLS for clients, peers and outgoing connections. This crate does not know commands or options.
 //!
 //! - `stream`    a non-blocking client connection: TCP, TLS or a Unix socket
+//! - `mux`       many streams over one connection, with flow control for each
 //! - `address`   where clients reach a node
 //! - `bind`      listening sockets
 //! - `blocking`  blocking outgoing connections, for MIGRATE and REPLICAOF
@@ -9,9 +10,12 @@
 mod address;
 pub mod bind;
 pub mod blocking;
+pub mod mux;
 mod stream;
 pub mod tls;
+mod virtual_stream;
 
 pub use address::{Address, Port};
 pub use stream::Stream;
 pub use tls::stream::TlsStream;
+pub use virtual_stream::VirtualStream;

@@ -1,16 +1,17 @@
-//! A non-blocking client connection over TCP, TLS or a Unix socket.
+//! A non-blocking client connection over TCP, TLS, a Unix socket or a virtual stream.
 
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use holdfast_raft::PeerStream;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::TlsStream;
+use crate::{TlsStream, VirtualStream};
 
 /// A client's socket.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub enum Stream {
     Unix(UnixStream),
     /// Over TCP with TLS.
     Tls(Box<RefCell<TlsStream>>),
+    /// Without a socket of its own.
+    Virtual(Arc<dyn VirtualStream>),
 }
 
 impl Stream {
@@ -49,6 +52,7 @@ impl Stream {
             Self::Tcp(stream) => stream.try_write(bytes),
             Self::Unix(stream) => stream.try_write(bytes),
             Self::Tls(stream) => stream.borrow_mut().write(bytes),
+            Self::Virtual(stream) => stream.try_write(bytes),
         }
     }
 
@@ -61,6 +65,7 @@ impl Stream {
             Self::Tcp(stream) => stream.try_read_buf(buffer),
             Self::Unix(stream) => stream.try_read_buf(buffer),
             Self::Tls(stream) => stream.borrow_mut().read(buffer),
+            Self::Virtual(stream) => stream.try_read(buffer),
         }
     }
 
@@ -73,6 +78,7 @@ impl Stream {
             Self::Tcp(stream) => stream.try_io(Interest::READABLE, nothing),
             Self::Unix(stream) => stream.try_io(Interest::READABLE, nothing),
             Self::Tls(stream) => return stream.borrow().note_drained(),
+            Self::Virtual(_) => return,
         });
     }
 
@@ -82,6 +88,7 @@ impl Stream {
             Self::Tcp(stream) => stream.poll_read_ready(context),
             Self::Unix(stream) => stream.poll_read_ready(context),
             Self::Tls(stream) => stream.borrow_mut().poll_readable(context),
+            Self::Virtual(stream) => stream.poll_readable(context).map(Ok),
         }
     }
 
@@ -91,6 +98,7 @@ impl Stream {
             Self::Tcp(stream) => stream.poll_write_ready(context),
             Self::Unix(stream) => stream.poll_write_ready(context),
             Self::Tls(stream) => stream.borrow_mut().poll_writable(context),
+            Self::Virtual(stream) => stream.poll_writable(context).map(Ok),
         }
     }
 
@@ -99,6 +107,7 @@ impl Stream {
         match self {
             Self::Tcp(stream) => stream.peer_addr().ok(),
             Self::Tls(stream) => stream.borrow().socket().peer_addr().ok(),
+            Self::Virtual(stream) => stream.addresses().map(|(_, peer)| peer),
             Self::Unix(_) => None,
         }
     }
@@ -108,6 +117,7 @@ impl Stream {
         match self {
             Self::Tcp(stream) => stream.local_addr().ok(),
             Self::Tls(stream) => stream.borrow().socket().local_addr().ok(),
+            Self::Virtual(stream) => stream.addresses().map(|(local, _)| local),
             Self::Unix(_) => None,
         }
     }
@@ -121,12 +131,26 @@ impl Stream {
         Some(address.as_pathname()?.display().to_string())
     }
 
+    /// Whether this is a socket, and not a virtual stream.
+    pub const fn has_socket(&self) -> bool {
+        !matches!(self, Self::Virtual(_))
+    }
+
+    /// Whether the other end of a virtual stream is gone. A socket shows that only when it is read.
+    pub fn is_closed(&self) -> bool {
+        matches!(self, Self::Virtual(stream) if stream.is_closed())
+    }
+
     /// Calls `act` with the underlying socket.
+    ///
+    /// # Panics
+    /// The stream has [no socket](Self::has_socket).
     pub fn with_socket<T>(&self, act: impl FnOnce(BorrowedFd<'_>) -> T) -> T {
         match self {
             Self::Tcp(stream) => act(stream.as_fd()),
             Self::Unix(stream) => act(stream.as_fd()),
             Self::Tls(stream) => act(stream.borrow().socket().as_fd()),
+            Self::Virtual(_) => panic!("a virtual stream has no socket"),
         }
     }
 
@@ -139,20 +163,26 @@ impl Stream {
     pub fn is_handshaking(&self) -> bool {
         match self {
             Self::Tls(stream) => stream.borrow().is_handshaking(),
-            Self::Tcp(_) | Self::Unix(_) => false,
+            Self::Tcp(_) | Self::Unix(_) | Self::Virtual(_) => false,
         }
     }
 
-    /// Sends a TLS `close_notify`. Does nothing without TLS.
+    /// Sends a TLS `close_notify`, or closes a virtual stream. Does nothing to a plain socket.
     pub fn end(&self) {
-        if let Self::Tls(stream) = self {
-            stream.borrow_mut().end();
+        match self {
+            Self::Tls(stream) => stream.borrow_mut().end(),
+            Self::Virtual(stream) => stream.close(),
+            Self::Tcp(_) | Self::Unix(_) => {}
         }
     }
 }
 
 impl AsRawFd for Stream {
+    /// The descriptor, or -1 for a virtual stream.
     fn as_raw_fd(&self) -> RawFd {
+        if !self.has_socket() {
+            return -1;
+        }
         self.with_socket(|socket| socket.as_raw_fd())
     }
 }

@@ -157,7 +157,7 @@ fn set_socket_options(stream: &Stream, keepalive_seconds: u32) -> io::Result<()>
     match stream {
         Stream::Tcp(socket) => set_tcp_options(socket, keepalive_seconds),
         Stream::Tls(stream) => set_tcp_options(stream.borrow().socket(), keepalive_seconds),
-        Stream::Unix(_) => Ok(()),
+        Stream::Unix(_) | Stream::Virtual(_) => Ok(()),
     }
 }
 
