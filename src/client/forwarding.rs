@@ -1,19 +1,20 @@
 //! The state of clients whose commands a follower forwards to the leader. `node::forward` decides
 //! which commands those are.
 //!
-//! - `upstream`: the follower's connection to the leader for one client.
+//! - `trunks`, `trunk`: the multiplexed connections between a follower and its leader.
+//! - `upstream`: the follower's side of one client: its commands and their pending replies.
 //! - `forwarded`: the leader's session for that client.
 //! - `frame`, `report`: what the leader sends back.
+//! - `receipt`: the copy of those frames in the log, which outlives the leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
+//! - `dedicated`: the connection per client that nodes of format level 1 use.
 
+pub(crate) mod dedicated;
 pub(crate) mod forwarded;
 pub(crate) mod frame;
 pub(crate) mod mirror;
+pub(crate) mod receipt;
 pub(crate) mod report;
+pub(crate) mod trunk;
+pub(crate) mod trunks;
 pub(crate) mod upstream;
-
-use std::time::Duration;
-
-/// How long a command waits for a leader to be elected or connected. This is one lease, since no
-/// other node can become leader sooner.
-pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_millis(600);

@@ -12,9 +12,11 @@
 //! | `acl`, `redaction` | users and permissions; secrets that logs must not show |
 //! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
 //! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters and the slow log |
+//! | `blocked_timeout` | the timeout argument of a blocking command |
 //! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
 
 pub mod acl;
+pub(crate) mod blocked_timeout;
 pub(crate) mod describe;
 pub(crate) mod forwarding;
 pub(crate) mod keys;
@@ -37,6 +39,7 @@ use std::collections::VecDeque;
 
 use crate::platform::rates::Traffic;
 use acl::users::Users;
+use forwarding::trunks::Trunks;
 use pause::Pause;
 use pending_pushes::PendingPushes;
 use pubsub::PubSub;
@@ -53,6 +56,7 @@ pub(crate) struct Clients {
     pubsub: PubSub,
     tracking: Tracking,
     replicas: ReplicaLinks,
+    trunks: Trunks,
     /// The sessions in MONITOR mode.
     monitors: Vec<SessionId>,
     pause: Pause,
@@ -73,6 +77,7 @@ impl Clients {
             pubsub: PubSub::default(),
             tracking: Tracking::default(),
             replicas: ReplicaLinks::default(),
+            trunks: Trunks::default(),
             monitors: Vec::new(),
             pause: Pause::default(),
             pending_pushes: PendingPushes::default(),
@@ -165,14 +170,17 @@ impl Clients {
         self.to_wake.append(&mut self.parked);
     }
 
-    /// Wakes every session that may be affected by a change of leader.
+    /// Wakes every session that may be affected by a change of leader. Subscribers go first, so that
+    /// they do not miss what this node's waiting publishers send.
     pub(crate) fn wake_parked_and_forwarding(&mut self) {
-        self.wake_parked_later();
-        for session in self.sessions.iter() {
-            if session.upstream.is_some() {
-                session.wake();
-            }
+        for is_subscriber in [true, false] {
+            let is_next = |session: &&Session| {
+                let upstream = session.upstream.as_ref();
+                upstream.is_some_and(|upstream| upstream.must_resubscribe == is_subscriber)
+            };
+            self.sessions.iter().filter(is_next).for_each(Session::wake);
         }
+        self.wake_parked();
         self.wake_pending();
     }
 
@@ -272,6 +280,14 @@ impl Clients {
 
     pub(crate) const fn replicas_mut(&mut self) -> &mut ReplicaLinks {
         &mut self.replicas
+    }
+
+    pub(crate) const fn trunks(&self) -> &Trunks {
+        &self.trunks
+    }
+
+    pub(crate) const fn trunks_mut(&mut self) -> &mut Trunks {
+        &mut self.trunks
     }
 
     pub(crate) const fn pause(&self) -> &Pause {

@@ -165,6 +165,20 @@ impl PubSub {
         }
     }
 
+    /// Adds all subscriptions of a session, which it may have made at another node.
+    pub(crate) fn register(&mut self, id: SessionId, subscriptions: &Subscriptions) {
+        self.forget(id, subscriptions);
+        for channel in &subscriptions.channels {
+            self.subscribe(ChannelKind::Plain, channel, id);
+        }
+        for channel in &subscriptions.shard_channels {
+            self.subscribe(ChannelKind::Shard, channel, id);
+        }
+        for pattern in &subscriptions.patterns {
+            self.subscribe_pattern(pattern, id);
+        }
+    }
+
     /// Removes all subscriptions of a session.
     pub fn forget(&mut self, id: SessionId, subscriptions: &Subscriptions) {
         for channel in &subscriptions.channels {

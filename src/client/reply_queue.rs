@@ -4,11 +4,13 @@
 //! Positions count bytes from the start of the connection. `sent <= released <= end` always holds.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
 use crate::client::forwarding::frame::{self, FrameKind};
+use crate::client::forwarding::receipt::Journal;
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::platform::allocator::Exemption;
 
@@ -34,6 +36,8 @@ pub struct ReplyQueue {
     held: VecDeque<Held>,
     /// For a forwarded session: the position up to which the output has frame headers.
     framed: Option<u64>,
+    /// For a session on a trunk: where its frames are kept for receipts.
+    journal: Option<Rc<Journal>>,
     /// The kind of output that is being written.
     content: Content,
 }
@@ -70,6 +74,7 @@ impl ReplyQueue {
             reset_at: 0,
             held: VecDeque::new(),
             framed: None,
+            journal: None,
             content: Content::default(),
         }
     }
@@ -81,6 +86,11 @@ impl ReplyQueue {
     /// Frames all further output, because it goes to a follower that forwards for a client.
     pub fn frame(&mut self) {
         self.framed = Some(self.end());
+    }
+
+    /// Copies all further frames to `journal`.
+    pub(crate) fn copy_frames_to(&mut self, journal: &Rc<Journal>) {
+        self.journal = Some(Rc::clone(journal));
     }
 
     /// Like [`ReplyQueue::finish`], and adds a frame header of this kind if the output is framed.
@@ -107,11 +117,29 @@ impl ReplyQueue {
             before.extend_from_slice(&frame::head(kind, length));
             self.reply.insert(start, &before);
             self.framed = Some(self.end());
+            self.journal_from(start);
         }
-        if matches!(kind, FrameKind::Push | FrameKind::Waits) {
+        if kind != FrameKind::Reply {
             self.content = Content::Message;
         }
         self.finish(required_seq, committed)
+    }
+
+    fn journal_from(&self, start: usize) {
+        let Some(journal) = &self.journal else {
+            return;
+        };
+        if self.reply.has_overflowed() {
+            return journal.record_loss();
+        }
+        journal.record(self.reply.len() - start, |copy| {
+            copy.extend_from_slice(&self.reply.bytes_from(start));
+        });
+    }
+
+    /// Whether the next finished reply is that of a read-only command.
+    pub(crate) fn is_read(&self) -> bool {
+        self.content == Content::ReadReply
     }
 
     /// Marks the next finished reply as that of a read-only command.
@@ -202,6 +230,13 @@ impl ReplyQueue {
         !self.held.is_empty()
     }
 
+    /// Whether the held output is more than push messages.
+    pub(crate) fn holds_replies(&self) -> bool {
+        self.held
+            .iter()
+            .any(|held| held.content != Content::Message)
+    }
+
     /// Whether nothing is left to send.
     pub fn is_empty(&self) -> bool {
         self.reply.is_empty()
@@ -227,11 +262,16 @@ impl ReplyQueue {
     /// get `-UNKNOWN`, reads get a definite error, and push messages are dropped. See "Unknown
     /// outcomes" in `docs/internals/invariants.md`.
     pub fn fail_held(&mut self) {
+        if self.held.is_empty() {
+            return;
+        }
         let keep = usize::try_from(self.released - self.sent).unwrap_or(0);
         self.reply.truncate(keep);
         let all_held = std::mem::take(&mut self.held);
         if self.framed.is_some() {
-            // The follower sees the connection close, and fails each pending command itself.
+            // The follower sees the link end, and answers each pending command itself. The journal
+            // keeps the dropped frames, since their batches may still commit.
+            self.journal = None;
             return self.frame();
         }
         let refusal = Refusal::NoLeader.to_string();

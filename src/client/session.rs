@@ -13,7 +13,7 @@ use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 
 use crate::client::acl::User;
-use crate::client::forwarding::forwarded::ForwardedClient;
+use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::registry::Registered;
 use crate::client::replicas::Replica;
@@ -74,7 +74,7 @@ pub struct Session {
     pub transaction: Option<Transaction>,
     /// Where reads are executed when this node is a follower.
     pub reads: Reads,
-    /// On a follower: the connection over which commands are forwarded to the leader.
+    /// On a follower: the link over which commands are forwarded to the leader.
     pub upstream: Option<Box<Upstream>>,
     /// Whether the running command is a retry of one that an earlier leader did not execute.
     pub(crate) is_retrying: bool,
@@ -234,8 +234,27 @@ impl Session {
 
     /// Marks the session as forwarded by a follower. Its output is framed from now on.
     pub(crate) fn mark_forwarded(&mut self, client: ForwardedClient) {
-        self.passed = Some(Rc::new(client));
         self.out.frame();
+        if let Some(on_trunk) = &client.on_trunk {
+            self.out.copy_frames_to(&on_trunk.journal);
+        }
+        self.passed = Some(Rc::new(client));
+    }
+
+    /// Set if a follower forwards this session's commands on a trunk.
+    pub(crate) fn on_trunk(&self) -> Option<&OnTrunk> {
+        self.passed.as_ref()?.on_trunk.as_ref()
+    }
+
+    /// Whether the session is on a trunk of another term than the one in which this node leads.
+    pub(crate) fn is_stale_forwarded(&self, leading_term: Option<u64>) -> bool {
+        self.on_trunk()
+            .is_some_and(|on_trunk| Some(on_trunk.term) != leading_term)
+    }
+
+    /// Whether the session's channel has ended: its follower is gone, or has closed the client.
+    pub(crate) fn has_lost_channel(&self) -> bool {
+        self.is_forwarded() && self.stream.is_closed()
     }
 
     /// Whether the client is a Redis replica, fed either by this node or by the leader through it.
@@ -251,7 +270,7 @@ impl Session {
 
     /// Whether either side is closing the connection.
     pub(crate) fn is_ending(&self) -> bool {
-        self.closing != Closing::No || self.has_hung_up
+        self.closing != Closing::No || self.has_hung_up || self.has_lost_channel()
     }
 
     /// Whether the client is blocked on keys, on this node or on the leader.
@@ -304,6 +323,13 @@ impl Session {
     pub(crate) fn close_now(&mut self) {
         self.closing = Closing::Now;
         self.wake();
+    }
+
+    /// Closes the connection once what is queued has been sent, unless it closes sooner.
+    pub(crate) fn close_after_replies(&mut self) {
+        if self.closing == Closing::No {
+            self.closing = Closing::AfterReplies;
+        }
     }
 
     /// Drops the reply that starts at `reply_start` if CLIENT REPLY has turned it off.

@@ -31,6 +31,7 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];
 const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Group::Server, debug)
     .arity(AtLeast(2))
     .flags(super::ANYTIME.with(Flags::ADMIN).with(Flags::PROTECTED))
+    .flags(Flags::ACTS_OUTSIDE_LOG)
     .doc(
         "1.0.0",
         "Depends on the subcommand",

@@ -25,7 +25,7 @@ const MIGRATE: Command<ServerHandler> =
     Command::<ServerHandler>::new("migrate", Group::Generic, migrate)
         .tips(&["nondeterministic_output"])
         .arity(AtLeast(6))
-        .flags(Flags::WRITE)
+        .flags(Flags::WRITE.with(Flags::ACTS_OUTSIDE_LOG))
         .categories(Categories::DANGEROUS)
         .keys(&[
             KeySpec::TAKE.index(3),

@@ -8,10 +8,11 @@ use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::client::pubsub::{ChannelKind, PubSub};
-use crate::client::session::Session;
+use crate::client::pubsub::{ChannelKind, Message, PubSub};
+use crate::client::session::{Session, SessionId};
 use crate::node::clients::push;
 use crate::node::core::Core;
+use crate::node::forward::reply;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -363,11 +364,11 @@ fn publish(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let (channel, payload) = (args.next()?, args.next()?);
-    let count = push::publish(core, channel, payload);
+    let deliveries = core.clients.pubsub().deliveries(channel, payload);
+    deliver(core, session, deliveries);
     core.clients
         .replicas_mut()
         .publish(&[b"PUBLISH", channel, payload]);
-    write_count(session, count);
     Ok(())
 }
 
@@ -378,11 +379,19 @@ fn spublish(
 ) -> Result<(), CommandError> {
     let (channel, payload) = (args.next()?, args.next()?);
     let deliveries = core.clients.pubsub().shard_deliveries(channel, payload);
+    deliver(core, session, deliveries);
+    Ok(())
+}
+
+/// Delivers a published message, and replies with the number of its receivers.
+fn deliver(core: &mut Core, session: &mut Session, deliveries: Vec<(SessionId, Message)>) {
+    if !deliveries.is_empty() {
+        reply::before_publishing(&mut core.shard, session);
+    }
     write_count(session, deliveries.len());
     for (id, message) in deliveries {
         push::deliver(core, id, message);
     }
-    Ok(())
 }
 
 fn list_channels(

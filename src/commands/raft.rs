@@ -36,7 +36,8 @@ const RAFT: Command<ServerHandler> =
         );
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
-    Command::new(name, Group::Cluster, run).flags(Flags::OUTLASTS_LEADERSHIP)
+    Command::new(name, Group::Cluster, run)
+        .flags(Flags::OUTLASTS_LEADERSHIP.with(Flags::ACTS_OUTSIDE_LOG))
 }
 
 const fn change(

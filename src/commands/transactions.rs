@@ -26,11 +26,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 
 const MULTI: Command<ServerHandler> = command("multi", multi)
     .flags(FLAGS)
-    .flags(
-        Flags::NEVER_QUEUED
-            .with(Flags::ALLOW_LEADERLESS)
-            .with(Flags::SENT_BY_FOLLOWER),
-    )
+    .flags(Flags::NEVER_QUEUED.with(Flags::SENT_BY_FOLLOWER))
     .doc(
         "1.2.0",
         "O(1)",
@@ -55,7 +51,7 @@ const EXEC: Command<ServerHandler> = command("exec", exec)
 
 const DISCARD: Command<ServerHandler> = command("discard", discard)
     .flags(FLAGS)
-    .flags(Flags::NEVER_QUEUED.with(Flags::ALLOW_LEADERLESS))
+    .flags(Flags::NEVER_QUEUED)
     .doc(
         "2.0.0",
         "O(N) in the number of queued commands",
@@ -78,7 +74,7 @@ const WATCH: Command<ServerHandler> = command("watch", watch)
 
 const UNWATCH: Command<ServerHandler> = command("unwatch", unwatch)
     .flags(FLAGS)
-    .flags(Flags::ALLOW_LEADERLESS.with(Flags::SENT_BY_FOLLOWER))
+    .flags(Flags::SENT_BY_FOLLOWER)
     .doc("2.2.0", "O(1)", "Stops watching all keys.", &[]);
 
 fn multi(

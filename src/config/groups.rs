@@ -149,6 +149,15 @@ pub struct TransactionLimits {
     pub effects_bytes_max: usize,
 }
 
+/// How commands reach the leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ForwardingLimits {
+    /// `holdfast-leader-wait-ms`.
+    pub leader_wait: Duration,
+    /// `holdfast-receipt-bytes-max`.
+    pub receipt_bytes_max: usize,
+}
+
 /// Limits on one script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScriptLimits {

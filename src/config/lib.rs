@@ -43,8 +43,8 @@ use options::{Changes, Definition, Meaning, Settings};
 
 pub use export::{ExportOptions, ExportTarget};
 pub use groups::{
-    AclOptions, Announced, ChannelDefault, LagLimits, LastSnapshot, LogArchive, LogFiles,
-    MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits, StartupFlags,
+    AclOptions, Announced, ChannelDefault, ForwardingLimits, LagLimits, LastSnapshot, LogArchive,
+    LogFiles, MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits, StartupFlags,
     TransactionLimits, TransferOptions,
 };
 pub use kind::quote;
@@ -140,6 +140,8 @@ pub struct Config {
     pub held_bytes_max: usize,
     /// Limits on one transaction.
     pub transactions: TransactionLimits,
+    /// How commands reach the leader.
+    pub forwarding: ForwardingLimits,
     /// Options for log segments.
     pub log_files: LogFiles,
     /// Options for import, export and MIGRATE.
@@ -269,6 +271,7 @@ impl Config {
             output_limits: OutputLimits::default(),
             held_bytes_max: 0,
             transactions: TransactionLimits::default(),
+            forwarding: ForwardingLimits::default(),
             log_files: LogFiles::default(),
             transfers: TransferOptions::default(),
             log_archive: LogArchive::default(),

@@ -6,6 +6,7 @@ use crate::node::clients::{idle, pause, replicas, tracking};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::forward::retry;
+use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, snapshot};
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
@@ -32,6 +33,10 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     core.process.stats_mut().sample_rates();
     core.shard.replication_mut().propose_again();
     completion::release_committed(core);
+    resolve::advance(core);
+    if matches!(core.shard.phase(), Phase::Following | Phase::Frozen) {
+        retry::wake_waiting(core);
+    }
     loading::report(&mut core.shard, &core.config);
     snapshot::plan(core);
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
@@ -43,9 +48,6 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     tracking::limit_tracking(core);
     if core.clients.pause().is_overdue() {
         pause::end(core);
-    }
-    if core.shard.phase() == Phase::Following {
-        retry::wake_waiting(core);
     }
     leadership::transfer_if_disk_is_bad(&mut core.shard, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);

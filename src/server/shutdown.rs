@@ -145,7 +145,7 @@ async fn drain(shared: &Shared, deadline: Instant) {
             };
             if core.execution.scripts().is_busy() {
                 // Drop the unfinished script's effects, so that none of them reaches the log.
-                core.shard.replication_mut().effects.take();
+                core.shard.replication_mut().discard_effects();
             }
             commit::seal(&mut core);
             // A former leader has told its clients that the outcome is unknown, and may never learn
@@ -153,7 +153,8 @@ async fn drain(shared: &Shared, deadline: Instant) {
             let is_leading = core.shard.phase() == Phase::Leading;
             let is_busy = is_leading && core.shard.replication().uncommitted_bytes() > 0
                 || !core.execution.scripts().is_busy()
-                    && core.clients.sessions().iter().any(is_waiting);
+                    && core.clients.sessions().iter().any(is_waiting)
+                || is_sending && core.clients.trunks().has_output();
             if !is_busy || Instant::now() >= deadline {
                 return;
             }
@@ -196,7 +197,8 @@ async fn linger(shared: &Shared, half_closed: Vec<Rc<Stream>>, deadline: Instant
 }
 
 fn has_unread_input(stream: &Stream) -> bool {
-    stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
+    stream.has_socket()
+        && stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
 }
 
 /// Shuts down as configured for this signal. A second signal skips the snapshot and the grace

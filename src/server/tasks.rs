@@ -25,6 +25,7 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(admin::run_transfers(Rc::clone(shared)));
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
     local.spawn_local(forward::accept::run(Rc::clone(shared), forwarded));
+    local.spawn_local(forward::trunk::follower::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
 }
 

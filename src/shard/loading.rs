@@ -9,7 +9,6 @@ use holdfast_config::Config;
 use holdfast_engine::keyspace::Replacement;
 use tracing::info;
 
-use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::platform::clock::wall_ms;
 use crate::shard::Shard;
 use crate::shard::replication::Phase;
@@ -117,7 +116,7 @@ pub(crate) fn eta_seconds(shard: &Shard) -> u64 {
 pub(crate) fn awaits_quorum(shard: &Shard, config: &Config) -> bool {
     !config.cluster.is_empty()
         && shard.loading.snapshot_read().is_complete()
-        && shard.replication.leaderless_for() >= LEADER_WAIT_MAX
+        && shard.has_lacked_leader_for(config.forwarding.leader_wait)
 }
 
 /// Logs the progress at intervals. Called by the cron task.

@@ -28,6 +28,8 @@ pub mod snapshots;
 pub mod sync_waits;
 pub mod watch;
 
+use std::time::Duration;
+
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_raft::{Event, Raft};
@@ -86,6 +88,18 @@ impl Shard {
     /// This node's role in the group.
     pub(crate) const fn phase(&self) -> Phase {
         self.replication.phase()
+    }
+
+    /// The term in which this node leads, if it does.
+    pub(crate) fn leading_term(&self) -> Option<u64> {
+        (self.phase() == Phase::Leading).then(|| self.replication.term())
+    }
+
+    /// Whether this node has neither led nor heard a leader for at least `time`.
+    pub(crate) fn has_lacked_leader_for(&self, time: Duration) -> bool {
+        self.phase() != Phase::Leading
+            && self.replication.live_leader().is_none()
+            && self.replication.leaderless_for() >= time
     }
 
     /// The sequence number of the last committed batch.

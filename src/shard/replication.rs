@@ -16,6 +16,7 @@
 //! | `apply` | commits this node's batches and replays those of other leaders |
 //! | `progress` | reports how far execution, commit and apply have come |
 //! | `fencing`, `leader` | watch this leader's lease; track which node leads |
+//! | `receipts` | logs the replies of forwarded writes, and finds them in committed batches |
 //! | `rollback` | rebuilds the keyspace when uncommitted batches were superseded |
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
 //! | `errors` | fatal errors, and the replies while the log cannot grow |
@@ -27,6 +28,7 @@ mod events;
 mod fencing;
 mod leader;
 mod progress;
+pub(crate) mod receipts;
 mod rollback;
 mod snapshots;
 
@@ -46,6 +48,7 @@ use tokio::time::Instant;
 
 use crate::storage::identity::Owner;
 use leader::Leader;
+use receipts::Receipts;
 
 pub(crate) use errors::write_refusal;
 pub use errors::{BatchReadError, ReplicationError};
@@ -97,6 +100,7 @@ pub struct Replication {
     lineage: Lineage,
     /// The effects of the open batch.
     pub effects: Effects,
+    pub(crate) receipts: Receipts,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// The last proposed batch on a leader, else the last valid one. The open batch is executed on
@@ -139,6 +143,7 @@ impl Replication {
             epoch: Epoch::default(),
             lineage: Lineage::default(),
             effects: Effects::default(),
+            receipts: Receipts::default(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             tip: BatchId::default(),

@@ -3,6 +3,8 @@
 mod banner;
 mod descriptors;
 mod directory;
+mod failover;
+mod forwarding;
 mod modes;
 mod shutdown;
 

@@ -20,6 +20,7 @@ use crate::state::quorum_followers::QuorumFollowers;
 use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
+use crate::transport::forwarding;
 use crate::types::codec;
 use crate::types::error::log_failed;
 use crate::types::proposal::{Proposal, Proposals};
@@ -325,12 +326,39 @@ impl Raft {
         introduction: Bytes,
         done: impl FnOnce(std::io::Result<Box<dyn crate::PeerStream>>) + Send + 'static,
     ) {
+        let request = forwarding::Request {
+            to,
+            level_min: 0,
+            introduction,
+        };
+        self.connect(request, |connected| {
+            done(connected.map(|stream| stream.expect("every node has at least level 0")));
+        });
+    }
+
+    /// Like [`Raft::connect_client`], for a connection that forwards many clients. `done` gets
+    /// `None` if node `to` runs a release that cannot accept one.
+    pub fn connect_multiplexed(
+        &self,
+        to: u64,
+        introduction: Bytes,
+        done: impl FnOnce(std::io::Result<Option<Box<dyn crate::PeerStream>>>) + Send + 'static,
+    ) {
+        let request = forwarding::Request {
+            to,
+            level_min: forwarding::MULTIPLEXING_LEVEL,
+            introduction,
+        };
+        self.connect(request, done);
+    }
+
+    fn connect(
+        &self,
+        request: forwarding::Request,
+        done: impl FnOnce(std::io::Result<Option<Box<dyn crate::PeerStream>>>) + Send + 'static,
+    ) {
         // A stopped node drops `done`.
-        drop(
-            self.shared
-                .control
-                .send(Control::Connect(to, introduction, Box::new(done))),
-        );
+        drop((self.shared.control).send(Control::Connect(request, Box::new(done))));
     }
 
     /// The time since this node last heard from a leader. Meaningless on the leader.

@@ -8,7 +8,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_wal::Wal;
 use holdfast_wal::mutants::{Mutant, has};
 use openraft::Config;
@@ -42,8 +41,8 @@ use crate::{Node, Options, RaftError};
 pub(crate) enum Control {
     /// Change the cluster.
     Change(Change, Done),
-    /// Open a forwarding connection to a node, with this client introduction.
-    Connect(u64, Bytes, Connected),
+    /// Open a forwarding connection to a node.
+    Connect(forwarding::Request, Connected),
     /// A snapshot ending at `index` was verified. Entries up to `purge_through` may be purged.
     Snapshot {
         index: u64,
@@ -132,11 +131,11 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                     drop(pause);
                 });
             }
-            Control::Connect(to, introduction, done) => {
+            Control::Connect(request, done) => {
                 let (raft, local) = (raft.clone(), parts.local.clone());
                 tokio::spawn(async move {
-                    let connecting = match membership::member(&raft, to) {
-                        Ok(node) => forwarding::call(local, to, &node, &introduction).await,
+                    let connecting = match membership::member(&raft, request.to) {
+                        Ok(node) => forwarding::call(local, &node, request).await,
                         Err(error) => Err(io::Error::other(error)),
                     };
                     done(connecting);

@@ -1,7 +1,7 @@
-//! Connections that forward one client's commands from a follower to the leader.
+//! Connections that forward clients' commands from a follower to the leader.
 //!
-//! After the handshake and one frame that identifies the client, the stream belongs to the two
-//! servers. This crate does not interpret it.
+//! After the handshake and one frame that says what the connection is for, the stream belongs to
+//! the two servers. This crate does not interpret it.
 
 use std::io;
 
@@ -12,12 +12,12 @@ use crate::transport::frame::{Link, PeerStream, malformed};
 use crate::transport::message::kind;
 use crate::transport::{LocalNode, Purpose};
 
-/// A forwarded client connection from an authenticated peer.
+/// A forwarding connection from an authenticated peer.
 #[derive(Debug)]
 pub struct ClientLink {
     /// The node that the client is connected to.
     pub from: u64,
-    /// The client's introduction, as passed to
+    /// The introduction, as passed to
     /// [`Raft::connect_client`](crate::Raft::connect_client).
     pub introduction: Bytes,
     /// Bytes already read from the stream after the introduction.
@@ -27,27 +27,40 @@ pub struct ClientLink {
     pub stream: Box<dyn PeerStream>,
 }
 
-/// Receives the outcome of opening a forwarding connection.
-pub(crate) type Connected = Box<dyn FnOnce(io::Result<Box<dyn PeerStream>>) + Send>;
+/// The first format level whose nodes accept multiplexed connections.
+pub(crate) const MULTIPLEXING_LEVEL: u32 = 2;
 
-/// Opens a forwarding connection to node `to`.
+/// A request for a forwarding connection.
+pub(crate) struct Request {
+    pub(crate) to: u64,
+    /// The lowest format level that the node must support.
+    pub(crate) level_min: u32,
+    pub(crate) introduction: Bytes,
+}
+
+/// Receives the outcome of opening a forwarding connection.
+pub(crate) type Connected = Box<dyn FnOnce(io::Result<Option<Box<dyn PeerStream>>>) + Send>;
+
+/// Opens a forwarding connection. Returns `None` if the node's format level is too low.
 ///
 /// # Errors
 /// The node is unreachable or refuses.
 pub(crate) async fn call(
     local: Option<LocalNode>,
-    to: u64,
     node: &Node,
-    introduction: &[u8],
-) -> io::Result<Box<dyn PeerStream>> {
+    request: Request,
+) -> io::Result<Option<Box<dyn PeerStream>>> {
     let local = local.ok_or(io::ErrorKind::Unsupported)?;
-    let connecting = local.connect_member(to, node, Purpose::Client);
+    let connecting = local.connect_member(request.to, node, Purpose::Client);
     let (mut link, _) = connecting.await?;
-    link.push(kind::CLIENT, 0, |out| out.put_slice(introduction))?;
+    if link.announced().level < request.level_min {
+        return Ok(None);
+    }
+    link.push(kind::CLIENT, 0, |out| out.put_slice(&request.introduction))?;
     link.flush().await?;
     let (stream, early) = link.into_stream();
     if early.is_empty() {
-        Ok(stream)
+        Ok(Some(stream))
     } else {
         Err(malformed("received a reply before the first command"))
     }

@@ -1,26 +1,42 @@
 //! [`ForwardedClient`]: the leader's state for a client that is connected to another node.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
+use super::receipt::Journal;
 use super::report::{CallFlags, ReportedCall};
 use crate::client::registry::Registered;
 
 /// Above this report size, a script's calls are no longer reported, since it may run forever.
 const SCRIPT_REPORT_BYTES_MAX: usize = 64 << 10;
+/// A report buffer is not kept beyond this size.
+const KEPT_BYTES_MAX: usize = 1 << 10;
 
 /// What the leader's session knows about a forwarded client.
 #[derive(Debug)]
 pub struct ForwardedClient {
     /// The client's own address.
     pub address: String,
+    /// Set if the client has a channel on a trunk, and not a dedicated connection.
+    pub(crate) on_trunk: Option<OnTrunk>,
     /// The calls since the last reply.
     report: RefCell<Vec<u8>>,
 }
 
+/// What the leader knows about a client's channel.
+#[derive(Debug)]
+pub(crate) struct OnTrunk {
+    /// The only term in which the channel's commands may execute. In a later one, the follower may
+    /// have concluded that they never will.
+    pub(crate) term: u64,
+    pub(crate) journal: Rc<Journal>,
+}
+
 impl ForwardedClient {
-    pub(crate) fn new(address: String) -> Self {
+    pub(crate) fn new(address: String, on_trunk: Option<OnTrunk>) -> Self {
         Self {
             address,
+            on_trunk,
             report: RefCell::default(),
         }
     }
@@ -60,8 +76,12 @@ impl ForwardedClient {
         self.note_run(command, 0, how, "");
     }
 
-    /// Takes the report that precedes the current reply.
-    pub(crate) fn take_report(&self) -> Vec<u8> {
-        self.report.take()
+    /// Passes the report that precedes the current reply to `send`, and starts the next one.
+    pub(crate) fn with_report<T>(&self, send: impl FnOnce(&[u8]) -> T) -> T {
+        let mut report = self.report.borrow_mut();
+        let result = send(&report);
+        report.clear();
+        report.shrink_to(KEPT_BYTES_MAX);
+        result
     }
 }

@@ -26,6 +26,8 @@ pub(crate) enum FrameKind {
     /// The payload is empty after CLIENT KILL. Otherwise it is the error with which the leader
     /// refused the client, having executed nothing.
     Killed,
+    /// From here on the leader logs a receipt for each write. Only on a trunk.
+    Receipts,
 }
 
 /// Encodes the header of a frame with a payload of `length` bytes.
@@ -38,6 +40,7 @@ pub(crate) fn head(frame: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
         FrameKind::Report => 5,
         FrameKind::Changed => 6,
         FrameKind::Killed => 7,
+        FrameKind::Receipts => 8,
     };
     let mut head = [kind; HEAD_BYTES];
     if let Some(field) = head.last_chunk_mut() {
@@ -65,6 +68,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
         5 => FrameKind::Report,
         6 => FrameKind::Changed,
         7 => FrameKind::Killed,
+        8 => FrameKind::Receipts,
         _ => return Err(Malformed),
     };
     Ok(Some((frame, length)))
@@ -88,6 +92,7 @@ mod tests {
             FrameKind::Waits,
             FrameKind::Report,
             FrameKind::Killed,
+            FrameKind::Receipts,
         ];
         for frame in frames {
             for length in [0, 1, 300, 1 << 40] {

@@ -7,7 +7,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
 
-/// How a transaction changes its session if it runs at the leader.
+/// How a command or a transaction changes its session if it runs at the leader.
 #[derive(Debug, Default)]
 pub(crate) struct SessionChanges {
     database: Option<DatabaseIndex>,
@@ -16,8 +16,17 @@ pub(crate) struct SessionChanges {
 }
 
 impl SessionChanges {
+    /// The change that the subscribe or unsubscribe command `name` makes.
+    pub(crate) fn of_subscription(name: &'static str, arguments: &[&[u8]]) -> Self {
+        let owned = arguments.iter().map(|&argument| argument.into()).collect();
+        Self {
+            database: None,
+            subscriptions: vec![(name, owned)],
+        }
+    }
+
     /// Returns `None` if the transaction leaves the session unchanged.
-    pub(crate) fn of(
+    pub(crate) fn of_transaction(
         registry: &Registry,
         databases_count: u32,
         session: &Session,
@@ -46,12 +55,17 @@ impl SessionChanges {
             .then_some(session_changes)
     }
 
-    /// Whether the transaction subscribes or unsubscribes.
+    /// The database that is selected afterwards, if that changes.
+    pub(crate) const fn database(&self) -> Option<DatabaseIndex> {
+        self.database
+    }
+
+    /// Whether it subscribes or unsubscribes.
     pub(crate) const fn changes_subscriptions(&self) -> bool {
         !self.subscriptions.is_empty()
     }
 
-    /// Applies the changes to the follower's session, after the transaction has run.
+    /// Applies the changes to the follower's session, once the leader has made them.
     pub(crate) fn mirror(&self, session: &mut Session) {
         session.database = self.database.unwrap_or(session.database);
         for (name, owned) in &self.subscriptions {
@@ -69,7 +83,7 @@ fn selected_database(databases_count: u32, arguments: &[&[u8]]) -> Option<Databa
 }
 
 /// Applies the subscribe or unsubscribe command `name` to the follower's session.
-pub(crate) fn subscriptions(session: &mut Session, name: &str, arguments: &[&[u8]]) {
+fn subscriptions(session: &mut Session, name: &str, arguments: &[&[u8]]) {
     let names = arguments.get(1..).unwrap_or_default();
     let subscriptions = &mut session.subscriptions;
     let list = match name {

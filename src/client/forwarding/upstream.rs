@@ -1,53 +1,54 @@
-//! [`Upstream`]: a follower's connection to the leader for one client, with the commands sent on it
-//! and their pending replies. The client's own task drives it.
+//! [`Upstream`]: a follower's link to the leader for one client, with the commands sent on it and
+//! their pending replies. The client's own task drives it.
 //!
+//! - `link`, `request`: the stream, and what is sent on it.
 //! - `relay`: writes commands, and relays the leader's frames to the client.
-//! - `disconnect`: retries or fails the pending commands when the connection ends.
+//! - `disconnect`: resolves, retries or fails the pending commands when the link ends.
 
 mod disconnect;
+mod link;
 mod relay;
+mod request;
 
 use std::collections::VecDeque;
-use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_net::Stream;
-use holdfast_raft::PeerStream;
 use holdfast_resp::{Protocol, encode_command};
-use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use super::frame::FrameKind;
-use super::mirror::SessionChanges;
 use crate::client::registry::Registry;
-use crate::client::session::{OwnedCommand, Session, SessionId, Transaction};
+use crate::client::session::{OwnedCommand, Session, SessionId};
 
 pub(crate) use disconnect::leave;
+pub(crate) use link::{Disconnect, Link};
 pub(crate) use relay::drive;
+use request::Pending;
+pub(crate) use request::{Effect, Exec, Forwarded, Request, RetriedCommand, Retry};
 
 /// Above this many bytes of unanswered commands, the client's input is not read.
 const COMMANDS_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of pending replies.
 const PENDING_COUNT_MAX: usize = 4096;
-/// The length of `*-1\r\n`, the reply to a transaction that did not run.
-const NIL_BYTES: u64 = 5;
-/// Above this many bytes of unsent output to the client, the leader's frames are not read.
-const UNSENT_BYTES_MAX: usize = 256 << 10;
-const READ_BYTES: usize = 16 << 10;
-/// The backoff after a failed connection attempt.
-const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(50);
-/// The first backoff after `Moved`. It is short because the node may be about to become leader, and
-/// it doubles with each attempt.
-const MOVED_BACKOFF: Duration = Duration::from_millis(2);
+/// The backoff after a leader has declined a client. It starts short because the node may be about
+/// to serve, and doubles with each attempt.
+const BACKOFF_MIN: Duration = Duration::from_millis(2);
+const BACKOFF_MAX: Duration = Duration::from_millis(50);
 
-/// What a connection to the leader needs from the node that it runs on.
+/// What a link to the leader needs from the node that it runs on.
 pub(crate) trait Host {
     /// The node's commands.
     fn registry(&self) -> &Registry;
 
     /// The leader, as far as the node knows.
     fn leader(&self) -> KnownLeader;
+
+    /// How long commands may wait for a leader.
+    fn leader_wait(&self) -> Duration;
+
+    /// Asks the leader for the end marks that clients have begun to wait for.
+    fn request_end_marks(&mut self);
 
     /// Counts an error reply for INFO.
     fn count_error(&mut self, text: &str);
@@ -75,7 +76,7 @@ pub(crate) enum KnownLeader {
     NoneFor(Duration),
 }
 
-/// One client's connection to the leader, and what the follower knows of the session there.
+/// One client's link to the leader, and what the follower knows of the session there.
 #[derive(Debug, Default)]
 pub struct Upstream {
     link: Link,
@@ -87,18 +88,19 @@ pub struct Upstream {
     sent: usize,
     pending: VecDeque<Pending>,
     input: BytesMut,
-    incoming: Option<Incoming>,
-    /// The oldest unanswered command is blocked at the leader.
-    is_blocked: bool,
-    /// The payload of a frame that is buffered until it is complete.
-    buffered: Vec<u8>,
+    /// Since when the oldest unanswered command has been blocked at the leader.
+    blocked_since: Option<Instant>,
     /// The oldest unanswered command, as the leader rewrote it while it was blocked.
     rewritten: Option<OwnedCommand>,
     state: SessionSettings,
+    /// How many unanswered commands may change the session's database or subscriptions.
+    session_changes_count: usize,
     /// The session watches keys at the leader.
     watches: bool,
     /// The session has subscriptions at the leader.
-    pub(crate) is_subscribed: bool,
+    is_subscribed: bool,
+    /// The session has subscriptions that no leader knows of.
+    pub(crate) must_resubscribe: bool,
     /// Client tracking may be on, so the leader may send invalidations.
     pub(crate) is_tracking: bool,
     /// The last command that the leader received was CLIENT CACHING.
@@ -111,16 +113,12 @@ pub struct Upstream {
     pub(crate) has_written: bool,
     /// Commands that a leader did not execute. They run before any new command.
     pub(crate) retries: VecDeque<Retry>,
-    /// The leader has sent a frame on this connection.
+    /// The leader has sent a frame on this link.
     is_known: bool,
-    /// When the connection attempt started.
-    opened: Option<Instant>,
     /// When the next command started to wait for a leader.
     pub(crate) waiting_since: Option<Instant>,
     /// The last node that was unreachable or not the leader.
     backoff: Option<Backoff>,
-    /// When another node was first seen to be the leader.
-    superseded_since: Option<Instant>,
     /// The read index for the parked read, or the error reply that came instead.
     pub(crate) read_index: Option<Result<u64, Vec<u8>>>,
     /// The read that requested the read index has not run yet. For any later read, that index would
@@ -139,117 +137,12 @@ struct Backoff {
     pause: Duration,
 }
 
-#[derive(Debug, Default)]
-enum Link {
-    #[default]
-    None,
-    Connecting(oneshot::Receiver<io::Result<Box<dyn PeerStream>>>),
-    Open(Stream),
-}
-
 /// The settings of the session at the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct SessionSettings {
     database: DatabaseIndex,
     is_resp3: bool,
     no_touch: bool,
-}
-
-/// A request whose reply has not arrived or has not been relayed yet.
-#[derive(Debug)]
-struct Pending {
-    request: Request,
-    /// Its length in `Upstream::commands`.
-    bytes: usize,
-    /// The length of its leading commands that only update the session's settings.
-    state_bytes: usize,
-    /// The replies to those commands, which arrive first.
-    state_replies: usize,
-    /// The replies to MULTI and the queued commands, which arrive next.
-    queued_replies: usize,
-    /// For EXEC: keys were watched.
-    is_watched: bool,
-    /// For EXEC: how the transaction changes the session if it runs.
-    session_changes: Option<Box<SessionChanges>>,
-    /// For EXEC: the start of the reply shows that the transaction ran.
-    has_run: bool,
-    /// For EXEC: a queued command was refused, so the transaction must not run.
-    is_broken: bool,
-}
-
-/// What a pending reply answers.
-#[derive(Debug)]
-pub(crate) enum Request {
-    /// A command of the client.
-    Command {
-        effect: Effect,
-        /// Whether it may block indefinitely.
-        may_block: bool,
-        /// Whether CLIENT REPLY suppresses its reply.
-        is_silent: bool,
-    },
-    /// An admission check. The client gets `reply` unless the leader answers with an error.
-    Admission { reply: Bytes, is_silent: bool },
-    /// A command of the follower itself, whose reply is discarded.
-    Internal,
-    /// RAFT INDEX.
-    ReadIndex,
-    /// RAFT COUNTS.
-    Counts,
-    /// A local reply that keeps its position among the leader's replies.
-    Local(Bytes),
-}
-
-/// What a command may have done if its reply is lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
-    Reads,
-    Writes,
-    /// EXEC, sent together with its transaction.
-    Transaction,
-}
-
-/// A command that was certainly not executed, or a local reply that follows one.
-#[derive(Debug)]
-pub(crate) enum Retry {
-    Command {
-        command: OwnedCommand,
-        transaction: Option<Transaction>,
-        is_silent: bool,
-        /// Keys were watched at a former leader, so the transaction must not run.
-        is_watched: bool,
-    },
-    Local(Bytes),
-}
-
-/// The frame that is being received.
-#[derive(Debug)]
-struct Incoming {
-    kind: FrameKind,
-    remaining: u64,
-    disposition: Disposition,
-    has_started: bool,
-}
-
-/// What to do with the payload of a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Disposition {
-    Relay,
-    Discard,
-    /// Discard it, and fail the connection if it is an error reply.
-    ExpectSuccess,
-    Buffer,
-}
-
-/// Why a connection ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Disconnect {
-    /// The connection could not be established.
-    Unreachable,
-    /// The node answered that it is not the leader.
-    Moved,
-    /// What was sent may have been executed.
-    Broken,
 }
 
 impl Upstream {
@@ -270,23 +163,30 @@ impl Upstream {
         self.pending.is_empty()
     }
 
-    /// Whether a reply is pending for a command that cannot block indefinitely.
+    /// Whether a client that has hung up may still get a reply. On a trunk the leader decides
+    /// whether a blocked command ends, because it may just have served it.
     pub(crate) fn expects_reply(&self) -> bool {
-        let waits = |pending: &Pending| {
-            matches!(
-                pending.request,
-                Request::Command {
-                    may_block: true,
-                    ..
-                }
-            )
+        let is_cancelled = match self.pending.front() {
+            Some(first) => {
+                self.is_dedicated() && first.command().is_some_and(|command| command.may_block)
+            }
+            None => true,
         };
-        self.has_pending() && !self.pending.front().is_some_and(waits)
+        self.has_pending() && !(is_cancelled && self.is_blocked())
     }
 
-    /// Whether the leader has reported that the client's command is blocked.
-    pub(crate) const fn is_blocked(&self) -> bool {
-        self.is_blocked
+    /// Whether the client's command is blocked at the leader, or on its way to the next one.
+    pub(crate) fn is_blocked(&self) -> bool {
+        match (self.pending.front(), self.retries.front()) {
+            (None, Some(Retry::Command(retried))) => retried.blocked_since.is_some(),
+            _ => self.blocked_since.is_some(),
+        }
+    }
+
+    /// Whether an unanswered command may change the session's database or subscriptions. Until its
+    /// reply is here, this node cannot tell what the next command means.
+    pub(crate) const fn awaits_session_change(&self) -> bool {
+        self.session_changes_count > 0
     }
 
     /// The replication state of a client that is a Redis replica of the leader.
@@ -302,16 +202,14 @@ impl Upstream {
         }
     }
 
-    /// Whether another command can be queued. Nothing may follow an unanswered EXEC that changes
-    /// the session, because the resulting state is not known yet.
+    /// Whether another command can be queued.
     pub(crate) fn has_room(&self) -> bool {
-        let is_known = self
-            .pending
-            .back()
-            .is_none_or(|pending| pending.session_changes.is_none());
-        is_known
-            && self.commands.len() < COMMANDS_BYTES_MAX
-            && self.pending.len() < PENDING_COUNT_MAX
+        self.commands.len() < COMMANDS_BYTES_MAX && self.pending.len() < PENDING_COUNT_MAX
+    }
+
+    /// Whether the link has a connection of its own, which nothing else supervises.
+    pub(crate) const fn is_dedicated(&self) -> bool {
+        matches!(self.link, Link::Dedicated(_))
     }
 
     pub(crate) const fn is_connected(&self) -> bool {
@@ -331,36 +229,52 @@ impl Upstream {
     }
 
     /// Starts or extends the backoff for a node that is unreachable or not the leader.
-    fn back_off(&mut self, end: Disconnect) {
+    fn back_off(&mut self) {
         let before = self.backoff.filter(|backoff| backoff.node == self.leader);
-        let pause = match (end, before) {
-            (Disconnect::Moved, None) => MOVED_BACKOFF,
-            (Disconnect::Moved, Some(before)) => (before.pause * 2).min(UNREACHABLE_BACKOFF),
-            _ => UNREACHABLE_BACKOFF,
-        };
         self.backoff = Some(Backoff {
             node: self.leader,
             at: Instant::now(),
-            pause,
+            pause: before.map_or(BACKOFF_MIN, |before| (before.pause * 2).min(BACKOFF_MAX)),
         });
     }
 
-    /// Starts to connect to the leader.
-    pub(crate) fn open(
-        &mut self,
-        leader: u64,
-        connecting: oneshot::Receiver<io::Result<Box<dyn PeerStream>>>,
-    ) {
-        self.link = Link::Connecting(connecting);
+    /// Records that a leader serves the client.
+    fn note_progress(&mut self) {
+        (self.waiting_since, self.backoff) = (None, None);
+    }
+
+    /// Starts to use a link to `leader`, and moves the session's subscriptions there.
+    pub(crate) fn open(&mut self, session: &Session, leader: u64, link: Link) {
+        self.link = link;
         self.leader = leader;
         self.is_known = false;
         self.state = SessionSettings::default();
-        self.opened = Some(Instant::now());
-        self.waiting_since.get_or_insert_with(Instant::now);
+        if !std::mem::take(&mut self.must_resubscribe) {
+            return;
+        }
+        self.is_subscribed = true;
+        let subscriptions = &session.subscriptions;
+        for (name, topics) in [
+            (&b"SUBSCRIBE"[..], &subscriptions.channels),
+            (b"PSUBSCRIBE", &subscriptions.patterns),
+            (b"SSUBSCRIBE", &subscriptions.shard_channels),
+        ] {
+            if !topics.is_empty() {
+                let topics = topics.iter().map(AsRef::as_ref);
+                let command: Vec<&[u8]> = std::iter::once(name).chain(topics).collect();
+                self.push(session, Request::Resubscribe, &[&command]);
+            }
+        }
     }
 
     /// Queues a request, preceded by any commands that bring the leader's session up to date.
     pub(crate) fn push(&mut self, session: &Session, request: Request, commands: &[&[&[u8]]]) {
+        if let (Link::Channel(channel), true) = (&mut self.link, self.pending.is_empty()) {
+            channel.note_all_answered();
+        }
+        if let Request::Command(command) = &request {
+            self.session_changes_count += usize::from(command.session_changes.is_some());
+        }
         let before = self.commands.len();
         let state_replies = self.push_state(session);
         let state_bytes = self.commands.len() - before;
@@ -373,10 +287,6 @@ impl Upstream {
             state_bytes,
             state_replies,
             queued_replies: commands.len() - 1,
-            is_watched: false,
-            session_changes: None,
-            has_run: false,
-            is_broken: false,
         });
     }
 
@@ -430,34 +340,21 @@ impl Upstream {
         }
     }
 
-    /// Records that the EXEC just queued ends the watch at the leader.
-    pub(crate) fn mark_exec_watched(&mut self) {
-        let is_watched = std::mem::take(&mut self.watches);
-        if let Some(last) = self.pending.back_mut() {
-            last.is_watched = is_watched;
-        }
+    /// Ends the watch at the leader, as EXEC does there. Returns whether keys were watched.
+    pub(crate) fn take_watch(&mut self) -> bool {
+        std::mem::take(&mut self.watches)
     }
 
-    /// Records how the EXEC just queued changes the session, and whether it must be aborted.
-    pub(crate) fn describe_exec(
-        &mut self,
-        session_changes: Option<SessionChanges>,
-        is_broken: bool,
-    ) {
-        if let Some(last) = self.pending.back_mut() {
-            last.session_changes = session_changes.map(Box::new);
-            last.is_broken = is_broken;
-        }
-    }
-
-    /// Schedules a formerly blocked command to be dispatched again, before all other retries.
-    pub(crate) fn retry(&mut self, command: OwnedCommand, is_silent: bool) {
-        self.retries.push_front(Retry::Command {
+    /// Schedules a command that was blocked on this node to be dispatched again, before all other
+    /// retries.
+    pub(crate) fn retry_blocked(&mut self, command: OwnedCommand, is_silent: bool) {
+        self.retries.push_front(Retry::Command(RetriedCommand {
             command,
             transaction: None,
             is_silent,
             is_watched: false,
-        });
+            blocked_since: Some(Instant::now()),
+        }));
     }
 
     /// Queues a local reply behind the pending ones.
@@ -468,10 +365,6 @@ impl Upstream {
             state_bytes: 0,
             state_replies: 0,
             queued_replies: 0,
-            is_watched: false,
-            session_changes: None,
-            has_run: false,
-            is_broken: false,
         });
     }
 }

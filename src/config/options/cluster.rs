@@ -49,6 +49,20 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-leader-wait-ms", 0, INT_MAX, "3000").sets(
+        "Milliseconds that a command waits for a leader before it fails. A node that has had no leader for this long fails commands at once.",
+        |config, value| {
+            config.forwarding.leader_wait = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    memory("holdfast-receipt-bytes-max", 0, 64 << 20, "64kb").sets(
+        "Maximum size of the undelivered replies that the leader logs with the write of a follower's client. If the leader fails with more, that client gets `-UNKNOWN`. Applies to new clients.",
+        |config, value| {
+            config.forwarding.receipt_bytes_max = value.size();
+            Ok(())
+        },
+    ),
     integer("holdfast-leader-sync-max", 0, INT_MAX, "1000").sets(
         "Milliseconds that an fsync of the leader's log may take before it transfers leadership; 0 means no limit.",
         |config, value| {

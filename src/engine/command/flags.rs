@@ -71,8 +71,9 @@ impl Flags {
     pub const ALLOW_SUBSCRIBED: Self = Self(1 << 27);
     /// Allowed on the connection of a Redis replica.
     pub const ALLOW_REPLICA: Self = Self(1 << 28);
-    /// Allowed on a leader that is stepping down.
-    pub const ALLOW_LEADERLESS: Self = Self(1 << 29);
+    /// Does something that the log does not show, so a follower cannot find out there whether it
+    /// has run.
+    pub const ACTS_OUTSIDE_LOG: Self = Self(1 << 29);
     /// A follower sends it in order to forward another command, so ACL rules do not apply there.
     pub const SENT_BY_FOLLOWER: Self = Self(1 << 30);
     /// A follower sends it to set up a forwarded session, so it is not refused as BUSY there.

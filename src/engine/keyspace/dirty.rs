@@ -97,6 +97,11 @@ impl DirtyTable {
         self.all = self.filling;
     }
 
+    /// Marks the open batch as one that [`Self::need_of_all`] covers, although no key has changed.
+    pub const fn mark_batch(&mut self) {
+        self.newest = self.filling;
+    }
+
     /// Marks the loaded scripts.
     pub(crate) const fn mark_scripts(&mut self) {
         self.newest = self.filling;

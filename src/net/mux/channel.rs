@@ -36,6 +36,9 @@ pub(super) struct ChannelState {
     confirmed: u64,
     /// The frame with which either end has ended the channel.
     ended_by: Option<Kind>,
+    /// Whether this end, and the other one, have half-closed the channel.
+    is_output_ended: bool,
+    is_input_ended: bool,
     /// Whether the writer waits for the window or for the connection.
     is_stalled: bool,
     /// The one task that reads and writes the channel.
@@ -75,7 +78,10 @@ impl ChannelState {
     }
 
     pub(super) fn on_end(&mut self, kind: Kind) {
-        self.ended_by.get_or_insert(kind);
+        match kind {
+            Kind::HalfClose => self.is_input_ended = true,
+            _ => self.ended_by = self.ended_by.or(Some(kind)),
+        }
         self.wake();
     }
 
@@ -126,6 +132,15 @@ impl Channel {
         self.0.with(|channel, _, _| channel.confirmed)
     }
 
+    /// Ends this end's output. The other end reads EOF, and can still write.
+    pub fn half_close(&self) {
+        self.0.with(|channel, output, has_ended| {
+            if !has_ended && !std::mem::replace(&mut channel.is_output_ended, true) {
+                output.push(Header::new(Kind::HalfClose, self.0.id), &[]);
+            }
+        });
+    }
+
     /// Ends the channel so that the other end reads an error, as if the connection had broken.
     pub fn reset(&self) {
         self.0.end(Kind::Reset);
@@ -163,7 +178,7 @@ impl End {
 impl VirtualStream for End {
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         self.with(|channel, output, has_ended| {
-            if has_ended {
+            if has_ended || channel.is_output_ended {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
             if channel.window() == 0 || output.is_full() {
@@ -183,6 +198,7 @@ impl VirtualStream for End {
                 return match channel.ended_by {
                     Some(Kind::Close) => Ok(0),
                     _ if has_ended => Err(io::ErrorKind::ConnectionReset.into()),
+                    _ if channel.is_input_ended => Ok(0),
                     _ => Err(io::ErrorKind::WouldBlock.into()),
                 };
             }
@@ -203,7 +219,7 @@ impl VirtualStream for End {
     fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         self.with(|channel, _, has_ended| {
             channel.register(context);
-            if channel.input.is_empty() && !has_ended {
+            if channel.input.is_empty() && !has_ended && !channel.is_input_ended {
                 return Poll::Pending;
             }
             Poll::Ready(())

@@ -147,7 +147,7 @@ impl Driver {
                     entry.into_mut().on_data(header.consumed, payload)?;
                     None
                 }
-                (Kind::Close | Kind::Reset, Entry::Occupied(entry)) => {
+                (Kind::Close | Kind::Reset | Kind::HalfClose, Entry::Occupied(entry)) => {
                     entry.into_mut().on_end(header.kind);
                     None
                 }

@@ -21,6 +21,8 @@ pub(super) enum Kind {
     Reset = 4,
     /// Carries a message that belongs to no channel.
     Message = 5,
+    /// Ends the sender's data. It still reads.
+    HalfClose = 6,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +63,7 @@ impl Header {
             3 => Kind::Close,
             4 => Kind::Reset,
             5 => Kind::Message,
+            6 => Kind::HalfClose,
             other => return Err(malformed(format!("unknown frame kind {other}"))),
         };
         let header = Self {

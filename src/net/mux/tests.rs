@@ -125,6 +125,18 @@ async fn a_reset_and_a_broken_connection_are_errors_after_the_data() {
 }
 
 #[tokio::test]
+async fn a_half_closed_channel_still_carries_the_answer() {
+    let (one, mut other) = connected();
+    let (client, server) = open(&one, &mut other).await;
+    write_all(&client, b"request").await;
+    client.half_close();
+    assert_eq!(read_to_end(&server).await, b"request"[..]);
+    write_all(&server, b"reply").await;
+    drop(server);
+    assert_eq!(read_to_end(&client).await, b"reply"[..]);
+}
+
+#[tokio::test]
 async fn a_keep_alive_is_no_event() {
     let (one, mut other) = connected();
     one.multiplexer.send(b"");

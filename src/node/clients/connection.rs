@@ -100,6 +100,13 @@ impl Connection {
         if session.closing == Closing::Now {
             next = Next::End;
         }
+        // A script outlives its client, and the receipt of its effects needs the reply.
+        if next == Next::End
+            && session.on_trunk().is_some()
+            && core.execution.scripts().runs_for(self.id)
+        {
+            (session.closing, next) = (Closing::Now, Next::Wait);
+        }
         core.clients.sessions_mut().put_back(session);
         let changes_count = core
             .shard
@@ -116,7 +123,7 @@ impl Connection {
         if std::mem::take(&mut session.gives_input_back) && self.input.is_empty() {
             self.input = BytesMut::new();
         }
-        if session.closing == Closing::Now {
+        if session.closing == Closing::Now || session.has_lost_channel() {
             return Next::End;
         }
         self.check_block_timer(core, session, context);
@@ -185,17 +192,17 @@ impl Connection {
             && !self.is_send_deferred
             && (1..SENT_AT_ONCE_BYTES_MIN).contains(&bytes)
             && session.closing == Closing::No
+            && session.stream.has_socket()
             && core.clients.sessions().len() > 1;
         self.is_send_deferred
     }
 
     /// Whether the session is ending and has nothing left to execute or wait for.
     fn may_end(&self, core: &Core, session: &Session) -> bool {
-        let expects_reply = session
-            .upstream
-            .as_ref()
-            .is_some_and(|one| one.expects_reply())
-            || session.blocked.as_ref().is_some_and(|one| one.is_work);
+        let expects_reply = match (&session.blocked, &session.upstream) {
+            (Some(blocked), _) => blocked.is_work,
+            (None, upstream) => upstream.as_ref().is_some_and(|one| one.expects_reply()),
+        };
         // A command that waits for other clients might wait forever, so it ends with its client.
         let has_work = self.has_backlog
             && !session.waits_for_keys()
@@ -343,7 +350,7 @@ impl Connection {
     }
 }
 
-/// Whether the leader's replies stay unread until the client has accepted earlier ones.
+/// Whether the leader's stream stays unread until the replica has accepted more of it.
 fn is_held_back(session: &Session) -> bool {
     let upstream = session.upstream.as_ref();
     upstream.is_some_and(|upstream| upstream.is_held_back(session))

@@ -17,19 +17,11 @@ pub(crate) fn publish_notifications(core: &mut Core) {
     let classes = core.shard.keyspace().notify;
     for notice in std::mem::take(&mut core.shard.keyspace_mut().notices) {
         for (channel, payload) in pubsub::notification(&notice, classes) {
-            publish(core, &channel, &payload);
+            for (id, message) in core.clients.pubsub().deliveries(&channel, &payload) {
+                deliver(core, id, message);
+            }
         }
     }
-}
-
-/// Publishes a message. Returns the number of receivers.
-pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) -> usize {
-    let deliveries = core.clients.pubsub().deliveries(channel, payload);
-    let count = deliveries.len();
-    for (id, message) in deliveries {
-        deliver(core, id, message);
-    }
-    count
 }
 
 /// Delivers a message to a session, or queues it if the session is running a command.

@@ -151,9 +151,8 @@ pub(crate) fn invalidate_and_close_all(core: &mut Core) {
         let Some(session) = core.clients.sessions_mut().get_mut(receiver) else {
             continue;
         };
-        // Subscribers and sessions with held replies are being closed, which invalidates their
-        // caches anyway.
-        if session.closing == Closing::No && !session.out.is_holding() {
+        // A session that is being closed, here or by its follower, invalidates its cache anyway.
+        if session.closing == Closing::No && !session.is_forwarded() {
             let message = Message::Invalidate {
                 keys,
                 is_redirected: redirect.is_some(),

@@ -126,16 +126,13 @@ pub(crate) fn check_node_state(
 /// Checks that the node's role lets it serve or forward the command.
 fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
     match core.shard.phase() {
-        Phase::Leading | Phase::Following => Ok(()),
+        Phase::Leading | Phase::Following | Phase::Frozen => Ok(()),
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
         Phase::Loading if !loading::awaits_quorum(&core.shard, &core.config) => {
             Err(Refusal::Loading)
         }
         Phase::Loading if command.has(Flags::LOCAL.with(Flags::FAST)) => Ok(()),
-        Phase::Frozen if command.has(Flags::LOCAL) || command.has(Flags::ALLOW_LEADERLESS) => {
-            Ok(())
-        }
-        Phase::Loading | Phase::Frozen => Err(Refusal::NoLeader),
+        Phase::Loading => Err(Refusal::NoLeader),
     }
 }
 

@@ -26,7 +26,7 @@ use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
 use crate::shard::{Shard, watch};
-pub(crate) use failover::{fail_all, move_all_to_leader, move_to_leader};
+pub(crate) use failover::{take_for_retry, waiting_for_data};
 
 /// How often a timed-out command rechecks the leader lease.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);

@@ -8,6 +8,7 @@ use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::clients::{push, replicas, tracking};
 use crate::node::core::Core;
+use crate::node::forward::reply;
 use crate::shard::group_commit;
 use crate::shard::replication::Phase;
 
@@ -38,17 +39,7 @@ fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
             .out
             .finish_as(FrameKind::Waits, required_seq, committed),
         None => session.out.finish(required_seq, committed),
-        Some(passed) => {
-            let kind = if is_blocked {
-                FrameKind::Waits
-            } else {
-                FrameKind::Reply
-            };
-            let report = passed.take_report();
-            session
-                .out
-                .finish_reported(&report, kind, required_seq, committed)
-        }
+        Some(_) => reply::hold(&mut core.shard, session, required_seq),
     };
     if starts_waiting {
         core.clients.await_commit(required_seq, session.id);

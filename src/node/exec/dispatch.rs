@@ -56,6 +56,10 @@ pub(crate) fn dispatch_renamed(
 /// releases the reply when a quorum has synced the entry. A read takes the same path, and is held
 /// only if it has seen an uncommitted write.
 pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> Flow {
+    if session.upstream.is_some() && route::awaits_session_change(core, session, arguments) {
+        return Flow::Park;
+    }
+
     // 1. Look the command up, and check its arity, the user's permissions and the node's state.
     let registry = Rc::clone(core.execution.registry());
     session.commands_count += 1;
@@ -74,7 +78,9 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     }
 
     // 3. On a follower, forward the command to the leader.
-    if (session.upstream.is_some() || core.shard.phase() != Phase::Leading)
+    if (session.upstream.is_some()
+        || session.is_forwarded()
+        || core.shard.phase() != Phase::Leading)
         && let Some(flow) = route::route(core, session, command, arguments)
     {
         return flow;

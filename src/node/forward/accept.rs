@@ -1,32 +1,46 @@
-//! The leader's side of forwarding: makes a session for each client that a follower introduces.
+//! The leader's side of forwarding: accepts the connections of followers, and makes a session for
+//! each client that they introduce.
 
-use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_net::Stream;
+use holdfast_net::mux::Driver;
 use holdfast_raft::ClientLink;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
-use tracing::{debug, warn};
+use tracing::warn;
 
-use crate::client::forwarding::forwarded::ForwardedClient;
+use super::trunk::{leader, resolve};
+use crate::client::forwarding::dedicated;
+use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::frame::{FrameKind, head};
+use crate::client::forwarding::trunk::TrunkId;
 use crate::client::session::{Session, SessionId};
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::clients::connection::Connection;
-use crate::node::core::Shared;
+use crate::node::core::{Core, Shared};
 use crate::shard::replication::Phase;
 
-/// How long a follower may take to close the connection of a refused client.
-const REFUSAL_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// The identity of a forwarded client, sent as JSON when its connection opens. It has no password,
-/// because the follower has authenticated the client.
+/// What a follower's connection is for, sent as JSON when it opens.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Introduction {
+#[serde(untagged)]
+pub(super) enum Introduction {
+    Trunk { trunk: TrunkId },
+    Dedicated(ClientIdentity),
+}
+
+impl Introduction {
+    pub(super) fn encode(&self) -> Bytes {
+        to_json(self)
+    }
+}
+
+/// The identity of a forwarded client, sent as JSON when its channel or connection opens. It has no
+/// password, because the follower has authenticated the client.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ClientIdentity {
     id: u64,
     address: String,
     user: Vec<u8>,
@@ -34,106 +48,103 @@ pub(crate) struct Introduction {
     library: (Vec<u8>, Vec<u8>),
 }
 
-impl Introduction {
-    /// Encodes the introduction of a session.
-    pub(crate) fn of(session: &Session) -> Bytes {
-        let introduction = Self {
+impl ClientIdentity {
+    /// Encodes the identity of a session.
+    pub(super) fn of(session: &Session) -> Bytes {
+        to_json(&Self {
             id: session.id.0,
             address: session.address(),
             user: session.user.name.to_vec(),
             name: session.name.to_vec(),
             library: (session.library.0.to_vec(), session.library.1.to_vec()),
-        };
-        serde_json::to_vec(&introduction)
-            .expect("numbers and strings always serialize")
-            .into()
+        })
     }
 }
 
-/// Accepts the clients that other nodes forward.
+fn to_json(value: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(value);
+    json.expect("numbers and strings always serialize").into()
+}
+
+/// Accepts the forwarding connections of other nodes.
 pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
     while let Some(link) = links.recv().await {
         let from = link.from;
         if let Err(error) = accept(&shared, link) {
-            warn!(node = from, %error, "cannot accept a forwarded client");
+            warn!(node = from, %error, "cannot accept a forwarding connection");
         }
     }
 }
 
 fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
-    let introduction: Introduction = serde_json::from_slice(&link.introduction)?;
-    let stream = Rc::new(Stream::of_peer(link.stream)?);
-    let mut core = shared.borrow_mut();
-    core.process.stats_mut().connections += 1;
-    // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
-    // reconnects replaces its earlier session.
-    if core.clients.sessions().len() >= core.config.clients_max
-        && core.shard.phase() == Phase::Leading
-        && !core.clients.sessions().contains(SessionId(introduction.id))
-    {
-        core.process.stats_mut().connections_rejected += 1;
-        tokio::task::spawn_local(tokio::time::timeout(REFUSAL_WAIT_MAX, refuse(stream)));
-        return Ok(());
-    }
-    let id = match core
-        .clients
-        .sessions_mut()
-        .get_mut(SessionId(introduction.id))
-    {
-        None => SessionId(introduction.id),
-        // The follower has lost the client's earlier connection, which still looks open here.
-        Some(earlier) => {
-            earlier.close_now();
-            core.clients.sessions_mut().next_id()
+    let stream = Stream::of_peer(link.stream)?;
+    match serde_json::from_slice(&link.introduction)? {
+        Introduction::Trunk { trunk } => {
+            let driver = Driver::new(stream, link.early);
+            tokio::task::spawn_local(leader::serve(Rc::clone(shared), link.from, trunk, driver));
         }
-    };
-    debug!(node = link.from, id = id.0, "accepted a forwarded client");
-    let found = core
-        .clients
-        .users()
-        .named(&introduction.user)
-        .map(Rc::clone);
-    let is_known = found.is_some();
-    let user = found.unwrap_or_else(|| Rc::clone(core.clients.users().default_user()));
-    let mut session = Session::new(id, Rc::clone(&stream), user);
-    // The follower has checked the password. A user that was deleted since then may do nothing.
-    session.is_authenticated = is_known;
-    session.name = introduction.name.into();
-    session.library = (introduction.library.0.into(), introduction.library.1.into());
-    session.mark_forwarded(ForwardedClient::new(introduction.address));
-    core.clients.sessions_mut().add(session);
-    drop(core);
-    let connection = Connection::with_input(Rc::clone(shared), id, stream, link.early);
-    tokio::task::spawn_local(connection);
+        Introduction::Dedicated(identity) => {
+            close_earlier_session(&mut shared.borrow_mut(), &identity);
+            let refusal = refusal(&mut shared.borrow_mut(), &identity);
+            match refusal {
+                Some(frame) => drop(tokio::task::spawn_local(dedicated::refuse(stream, frame))),
+                None => start_session(shared, identity, stream, None, link.early),
+            }
+        }
+    }
     Ok(())
 }
 
-/// Tells the follower that its client exceeds the leader's `maxclients`.
-///
-/// Input is discarded until the follower closes the connection. Closing with unread input would
-/// reset the connection, and the follower would report the outcome of a write as unknown.
-async fn refuse(stream: Rc<Stream>) -> io::Result<()> {
-    let frame = [
-        &head(FrameKind::Killed, TOO_MANY_CLIENTS.len()),
-        TOO_MANY_CLIENTS,
-    ]
-    .concat();
-    let mut unsent = frame.as_slice();
-    while !unsent.is_empty() {
-        poll_fn(|context| stream.poll_writable(context)).await?;
-        match stream.try_write(unsent) {
-            Ok(count) => unsent = unsent.get(count..).unwrap_or_default(),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
+/// Closes the client's earlier session, which the follower has given up. Returns whether there was
+/// one.
+pub(super) fn close_earlier_session(core: &mut Core, identity: &ClientIdentity) -> bool {
+    let earlier = core.clients.sessions_mut().get_mut(SessionId(identity.id));
+    earlier.map(Session::close_now).is_some()
+}
+
+/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`.
+pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<u8>> {
+    core.process.stats_mut().connections += 1;
+    // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
+    // reconnects replaces its earlier session.
+    let sessions = core.clients.sessions();
+    if sessions.len() < core.config.clients_max
+        || core.shard.phase() != Phase::Leading
+        || sessions.contains(SessionId(identity.id))
+    {
+        return None;
     }
-    loop {
-        tokio::task::yield_now().await;
-        poll_fn(|context| stream.poll_readable(context)).await?;
-        match stream.try_read(&mut BytesMut::with_capacity(16 << 10)) {
-            Ok(0) => return Ok(()),
-            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
-            Ok(_) | Err(_) => {}
-        }
+    core.process.stats_mut().connections_rejected += 1;
+    let head = head(FrameKind::Killed, TOO_MANY_CLIENTS.len());
+    Some([&head, TOO_MANY_CLIENTS].concat())
+}
+
+/// Starts the session of a forwarded client. `input` has been read from its stream already.
+pub(super) fn start_session(
+    shared: &Shared,
+    identity: ClientIdentity,
+    stream: Stream,
+    on_trunk: Option<OnTrunk>,
+    input: BytesMut,
+) {
+    let core = &mut *shared.borrow_mut();
+    let id = match SessionId(identity.id) {
+        id if core.clients.sessions().contains(id) => core.clients.sessions_mut().next_id(),
+        id => id,
+    };
+    let users = core.clients.users();
+    let found = users.named(&identity.user);
+    let user = Rc::clone(found.unwrap_or(users.default_user()));
+    let stream = Rc::new(stream);
+    let mut session = Session::new(id, Rc::clone(&stream), user);
+    // The follower has checked the password. A user that was deleted since then may do nothing.
+    session.is_authenticated = found.is_some();
+    session.name = identity.name.into();
+    session.library = (identity.library.0.into(), identity.library.1.into());
+    session.mark_forwarded(ForwardedClient::new(identity.address, on_trunk));
+    if !resolve::announce_receipts(&core.shard, &mut session) {
+        core.clients.trunks_mut().has_unannounced = true;
     }
+    core.clients.sessions_mut().add(session);
+    tokio::task::spawn_local(Connection::with_input(Rc::clone(shared), id, stream, input));
 }

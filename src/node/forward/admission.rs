@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
 
-use super::send::{connect, take_silence};
+use super::send::{connect, open_link, take_silence};
 use crate::client::forwarding::upstream::Request;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
@@ -58,15 +58,10 @@ pub(super) fn select(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let (leader, _) = core.shard.replication().live_leader()?;
-    let upstream = session.upstream.get_or_insert_default();
-    if upstream.is_connected()
-        || upstream.backoff_for(*leader).is_some()
-        || connect(core, session).is_some()
-    {
-        return None;
-    }
-    Some(run_and_check(core, session, command, arguments))
+    let mut upstream = session.upstream.take().unwrap_or_default();
+    let has_connected = !upstream.is_connected() && open_link(core, session, &mut upstream).is_ok();
+    session.upstream = Some(upstream);
+    has_connected.then(|| run_and_check(core, session, command, arguments))
 }
 
 /// Runs a command locally, and holds its reply for the admission check.

@@ -1,7 +1,11 @@
-//! Implements [`Host`], through which a connection to the leader uses this node.
+//! Implements [`Host`], through which a link to the leader uses this node.
 
 use std::rc::Rc;
+use std::time::Duration;
 
+use smallvec::SmallVec;
+
+use super::trunk::resolve;
 use crate::client::forwarding::report;
 use crate::client::forwarding::upstream::{Host, KnownLeader};
 use crate::client::registry::{Found, Registered, Registry};
@@ -22,6 +26,14 @@ impl Host for Core {
             None if replication.phase() == Phase::Leading => KnownLeader::ThisNode,
             None => KnownLeader::NoneFor(replication.leaderless_for()),
         }
+    }
+
+    fn leader_wait(&self) -> Duration {
+        self.config.forwarding.leader_wait
+    }
+
+    fn request_end_marks(&mut self) {
+        resolve::advance(self);
     }
 
     fn count_error(&mut self, text: &str) {
@@ -86,7 +98,7 @@ fn count_report(
 }
 
 fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Registered> {
-    let parts: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
+    let parts: SmallVec<[&[u8]; 2]> = name.split('|').map(str::as_bytes).collect();
     match registry.find(&parts) {
         Found::Command(command) => Some(command),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => None,

@@ -6,14 +6,13 @@ use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 
 use super::send::connect;
-use crate::client::forwarding::LEADER_WAIT_MAX;
 use crate::client::forwarding::upstream::Request;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::shard::{Shard, read_index};
+use crate::shard::read_index;
 
 /// Whether a local command must see every acknowledged write: an export, or a DEBUG subcommand that
 /// inspects a key.
@@ -69,7 +68,7 @@ pub(super) fn read_own_writes(
     session: &mut Session,
     has_pending: bool,
 ) -> Option<Flow> {
-    fail_if_stalled(&core.shard, session);
+    fail_if_stalled(core, session);
     if let Some(upstream) = &mut session.upstream
         && matches!(upstream.read_index, Some(Err(_)))
     {
@@ -93,7 +92,7 @@ pub(super) fn read_at_index(
     session: &mut Session,
     has_pending: bool,
 ) -> Option<Flow> {
-    fail_if_stalled(&core.shard, session);
+    fail_if_stalled(core, session);
     let end = session.upstream.as_mut().and_then(|upstream| {
         upstream
             .read_index
@@ -139,14 +138,15 @@ pub(super) fn read_at_index(
 
 /// Fails a read whose entries will not arrive: there is no leader, or this node has stopped
 /// applying the log.
-fn fail_if_stalled(shard: &Shard, session: &mut Session) {
+fn fail_if_stalled(core: &Core, session: &mut Session) {
+    let shard = &core.shard;
     let Some(upstream) = &mut session.upstream else {
         return;
     };
     if !matches!(upstream.read_index, Some(Ok(end)) if shard.replication().applied_end() < end) {
         return;
     }
-    let refusal = if shard.replication().leaderless_for() >= LEADER_WAIT_MAX {
+    let refusal = if shard.has_lacked_leader_for(core.config.forwarding.leader_wait) {
         Refusal::NoLeader
     } else if read_index::is_stalled(shard) {
         Refusal::Loading

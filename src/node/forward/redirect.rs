@@ -60,17 +60,17 @@ pub(super) fn register_targets(
 fn register(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<Flow> {
     let mut target = core.clients.sessions_mut().take(target_of(arguments)?)?;
     let mut upstream = target.upstream.take().unwrap_or_default();
-    let connectivity = try_connect(&core.shard, &target, &mut upstream);
-    let is_known = !matches!(connectivity, Connectivity::Ready) || upstream.is_known();
-    if !is_known && upstream.has_no_pending_replies() {
+    let connectivity = try_connect(core, &target, &mut upstream);
+    let is_known = matches!(connectivity, Connectivity::NoLeader) || upstream.is_known();
+    upstream.has_feed |= upstream.is_connected();
+    if !is_known && upstream.is_connected() && upstream.has_no_pending_replies() {
         upstream.push(&target, Request::Internal, &[&[b"PING"]]);
-        upstream.has_feed = true;
     }
     target.upstream = Some(upstream);
     target.wake();
     core.clients.sessions_mut().put_back(target);
     if is_known {
-        // Also without a leader: the command itself then waits or fails.
+        // Also without a leader: the command itself then fails.
         return None;
     }
     core.clients.park(session.id);

@@ -1,6 +1,6 @@
 //! Decides whether a command runs on this node, goes to the leader, or waits. Dispatch asks for
-//! every command on a node that does not lead, and for every command of a session that has had a
-//! connection to a leader.
+//! every command on a node that does not lead, and for every command of a session that is forwarded
+//! or has had a link to a leader.
 
 use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
@@ -11,17 +11,27 @@ use super::read_index::{
     depends_on_time, has_written, needs_read_index, read_at_index, read_own_writes,
 };
 use super::send::forward;
-use crate::client::forwarding::LEADER_WAIT_MAX;
-use crate::client::forwarding::frame::FrameKind;
+use super::{retry, step_down};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
-use crate::client::session::{Closing, OwnedCommand, Reads, Session, Transaction};
+use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, read_index, watch};
+
+/// Whether a command must wait for the reply to an earlier one that may change the session. Only
+/// subscription commands mean the same either way.
+pub(crate) fn awaits_session_change(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool {
+    let is_subscription = || {
+        let found = core.execution.registry().find(arguments);
+        matches!(found, Found::Command(command) if command.has(Flags::CHANGES_SUBSCRIPTIONS))
+    };
+    let upstream = session.upstream.as_deref();
+    upstream.is_some_and(Upstream::awaits_session_change) && !is_subscription()
+}
 
 /// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
 pub(crate) fn route(
@@ -34,6 +44,10 @@ pub(crate) fn route(
         .upstream
         .as_deref()
         .is_some_and(Upstream::has_pending);
+    if session.is_stale_forwarded(core.shard.leading_term()) {
+        step_down::decline(session);
+        return Some(Flow::Stop);
+    }
     if core.shard.phase() == Phase::Leading {
         return route_on_leader(core, session);
     }
@@ -63,7 +77,7 @@ pub(crate) fn route(
         return (has_pending && !session.is_retrying).then_some(Flow::Park);
     }
     if session.is_forwarded() {
-        return Some(decline(core, session));
+        return Some(decline_dedicated(core, session));
     }
     match command.full_name {
         "exec" if !must_forward_exec(core, session) => return None,
@@ -101,6 +115,8 @@ fn route_data_command(
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
         _ if is_observed => {}
+        // The keyspace may hold writes that will be rolled back.
+        _ if core.shard.phase() == Phase::Frozen => {}
         (Reads::Stale, Run::Engine(Handler::Read(_)))
             if !core.shard.replication().has_replayed_log() =>
         {
@@ -172,9 +188,10 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     };
     if !must_wait && upstream.is_connected() {
         // Keys watched at the previous leader are not watched here.
-        upstream.abort(core, session);
+        upstream.reset_link(core, session);
     }
     session.upstream = Some(upstream);
+    retry::resubscribe(core, session);
     must_wait.then_some(Flow::Park)
 }
 
@@ -249,17 +266,17 @@ pub(super) fn queued_in<'a>(
     })
 }
 
-/// Tells a follower that this node is not the leader, and closes the connection, so that no later
-/// command on it is executed either.
-fn decline(core: &mut Core, session: &mut Session) -> Flow {
+/// Declines a command that has come on a dedicated connection. Unlike a trunk, such a connection is
+/// accepted before this node serves.
+fn decline_dedicated(core: &mut Core, session: &mut Session) -> Flow {
     // A new leader may still be waiting for a quorum to commit its first entry.
-    if core.shard.replication().is_about_to_lead()
-        && core.shard.replication().leaderless_for() < LEADER_WAIT_MAX
+    let replication = core.shard.replication();
+    if replication.is_about_to_lead()
+        && replication.leaderless_for() < core.shard.raft().leader_timeout()
     {
         core.clients.park(session.id);
         return Flow::Park;
     }
-    session.out.finish_as(FrameKind::Moved, 0, 0);
-    session.closing = Closing::AfterReplies;
+    step_down::decline(session);
     Flow::Stop
 }

@@ -1,24 +1,26 @@
 //! Sends commands to the leader, and keeps local replies in order with the leader's.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_engine::command::Flags;
-use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use super::accept::Introduction;
+use super::accept::ClientIdentity;
 use super::redirect;
 use super::route::queued_in;
-use crate::client::Clients;
-use crate::client::forwarding::LEADER_WAIT_MAX;
-use crate::client::forwarding::mirror::{self, SessionChanges};
-use crate::client::forwarding::upstream::{Effect, Request, Upstream};
+use crate::client::forwarding::dedicated::Dedicated;
+use crate::client::forwarding::mirror::SessionChanges;
+use crate::client::forwarding::trunk::TrunkChannel;
+use crate::client::forwarding::trunks::Route;
+use crate::client::forwarding::upstream::{Effect, Exec, Forwarded, Link, Request, Upstream};
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::session::{ReplyMode, Session};
+use crate::client::{Clients, blocked_timeout};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::shard::Shard;
+use crate::shard::replication::receipts;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
 pub(super) fn forward(
@@ -44,24 +46,23 @@ pub(super) fn forward(
         session.upstream = Some(upstream);
         return Flow::Park; // The leader's replies wake the session.
     }
-    let is_confirmed_by_push = command.has(Flags::CHANGES_SUBSCRIPTIONS);
-    let request = Request::Command {
+    let changes_subscriptions = command.has(Flags::CHANGES_SUBSCRIPTIONS);
+    let forwarded = Forwarded {
         effect: effect_of(command),
-        may_block: command.has(Flags::BLOCKING) || command.full_name == "wait",
-        is_silent: take_silence(session) && !is_confirmed_by_push,
+        may_block: may_block(command, arguments),
+        // Subscriptions are confirmed by push messages.
+        is_silent: take_silence(session) && !changes_subscriptions,
+        session_changes: changes_subscriptions
+            .then(|| SessionChanges::of_subscription(command.full_name, arguments).into()),
+        exec: None,
     };
+    upstream.has_written |= forwarded.effect != Effect::None;
     if command.has(Flags::RUNS_TRANSACTION) {
-        push_transaction(core, session, &mut upstream, request, arguments);
+        push_transaction(core, session, &mut upstream, forwarded, arguments);
     } else {
-        upstream.push(session, request, &[arguments]);
+        upstream.push(session, Request::Command(forwarded), &[arguments]);
     }
-    record_leader_state(
-        &mut core.clients,
-        session,
-        &mut upstream,
-        command,
-        arguments,
-    );
+    record_leader_state(&mut core.clients, session, &mut upstream, command);
     session.upstream = Some(upstream);
     Flow::Go
 }
@@ -71,20 +72,25 @@ fn push_transaction(
     core: &Core,
     session: &mut Session,
     upstream: &mut Upstream,
-    request: Request,
+    mut forwarded: Forwarded,
     exec: &[&[u8]],
 ) {
     let transaction = session.transaction.take().unwrap_or_default();
-    let session_changes = SessionChanges::of(
-        core.execution.registry(),
-        core.shard.keyspace().databases_count(),
-        session,
-        &transaction,
-    );
-    // The transaction may or may not run, so assume that it can enable tracking but not
-    // disable it.
-    upstream.is_tracking |= queued_in(core.execution.registry(), &transaction)
-        .any(|queued| queued.full_name == "client|tracking");
+    let registry = core.execution.registry();
+    let databases_count = core.shard.keyspace().databases_count();
+    forwarded.session_changes =
+        SessionChanges::of_transaction(registry, databases_count, session, &transaction)
+            .map(Box::new);
+    forwarded.exec = Some(Exec {
+        is_watched: upstream.take_watch(),
+        is_broken: transaction.is_broken,
+    });
+    for queued in queued_in(registry, &transaction) {
+        forwarded.effect = forwarded.effect.max(effect_of(queued));
+        // The transaction may or may not run, so assume that it can enable tracking but not
+        // disable it.
+        upstream.is_tracking |= queued.full_name == "client|tracking";
+    }
     let mut queued: Vec<Vec<&[u8]>> = transaction
         .commands
         .iter()
@@ -97,27 +103,30 @@ fn push_transaction(
     let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
     commands.extend(queued.iter().map(Vec::as_slice));
     commands.push(exec);
-    upstream.push(session, request, &commands);
-    upstream.mark_exec_watched();
-    upstream.describe_exec(session_changes, transaction.is_broken);
+    upstream.push(session, Request::Command(forwarded), &commands);
 }
 
 /// Starts to connect a session to the leader. Returns `None` once commands can be queued on the
-/// connection. Otherwise the current command has been parked or refused.
+/// link. Otherwise the current command has been parked or refused.
 pub(super) fn connect(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take().unwrap_or_default();
-    let connectivity = try_connect(&core.shard, session, &mut upstream);
+    let connectivity = try_connect(core, session, &mut upstream);
     session.upstream = Some(upstream);
     match connectivity {
         Connectivity::Ready => None,
         Connectivity::Wait(backoff) => {
-            core.clients.park(session.id);
-            if let Some(backoff) = backoff {
-                session.wake_in(backoff);
-            }
+            park(core, session, backoff);
             Some(Flow::Park)
         }
         Connectivity::NoLeader => Some(refuse_without_leader(core, session)),
+    }
+}
+
+/// Parks a session until there is a route to a leader, or for the length of its backoff.
+pub(super) fn park(core: &mut Core, session: &Session, backoff: Option<Duration>) {
+    core.clients.park(session.id);
+    if let Some(backoff) = backoff {
+        session.wake_in(backoff);
     }
 }
 
@@ -131,36 +140,45 @@ pub(super) enum Connectivity {
 }
 
 /// Like [`connect`], but leaves it to the caller to park or refuse the command.
-pub(super) fn try_connect(
-    shard: &Shard,
-    session: &Session,
-    upstream: &mut Upstream,
-) -> Connectivity {
+pub(super) fn try_connect(core: &Core, session: &Session, upstream: &mut Upstream) -> Connectivity {
     if upstream.is_connected() {
         return Connectivity::Ready;
     }
-    let leader = shard.replication().live_leader().map(|(id, _)| *id);
-    let backoff = leader.and_then(|leader| upstream.backoff_for(leader));
-    if let Some(leader) = leader
-        && backoff.is_none()
-    {
-        let (done, connecting) = oneshot::channel();
-        shard
-            .raft()
-            .connect_client(leader, Introduction::of(session), |connected| {
-                // The session may have closed meanwhile.
-                drop(done.send(connected));
-            });
-        upstream.open(leader, connecting);
+    let Err(backoff) = open_link(core, session, upstream) else {
         return Connectivity::Ready;
-    }
-    let waited = upstream.waiting_since.get_or_insert_with(Instant::now);
-    if waited.elapsed() >= LEADER_WAIT_MAX
-        || shard.replication().leaderless_for() >= LEADER_WAIT_MAX
-    {
+    };
+    let wait = core.config.forwarding.leader_wait;
+    let since = upstream.waiting_since.get_or_insert_with(Instant::now);
+    if since.elapsed() >= wait || core.shard.has_lacked_leader_for(wait) {
         return Connectivity::NoLeader;
     }
     Connectivity::Wait(backoff)
+}
+
+/// Opens the session's link to the leader.
+///
+/// # Errors
+/// There is no route to a leader, or the session must back off for this long.
+pub(super) fn open_link(
+    core: &Core,
+    session: &Session,
+    upstream: &mut Upstream,
+) -> Result<(), Option<Duration>> {
+    let leader = core.shard.replication().live_leader().ok_or(None)?.0;
+    let route = core.clients.trunks().route_to(leader).ok_or(None)?;
+    if let Some(backoff) = upstream.backoff_for(leader) {
+        return Err(Some(backoff));
+    }
+    let identity = ClientIdentity::of(session);
+    let link = match route {
+        Route::Trunk(trunk) => {
+            let has_receipts = receipts::are_logged(core.shard.keyspace());
+            Link::Channel(TrunkChannel::open(&trunk, &identity, has_receipts))
+        }
+        Route::Dedicated => Link::Dedicated(Dedicated::open(core.shard.raft(), leader, identity)),
+    };
+    upstream.open(session, leader, link);
+    Ok(())
 }
 
 fn refuse_without_leader(core: &mut Core, session: &mut Session) -> Flow {
@@ -176,9 +194,7 @@ fn record_leader_state(
     session: &mut Session,
     upstream: &mut Upstream,
     command: &Registered,
-    arguments: &[&[u8]],
 ) {
-    upstream.has_written |= effect_of(command) != Effect::Reads;
     upstream.has_caching_choice &= command.has(Flags::KEEPS_CACHING_CHOICE);
     match command.full_name {
         "watch" => upstream.watch(),
@@ -192,10 +208,6 @@ fn record_leader_state(
         "sync" | "psync" => {
             upstream.has_feed = true;
             upstream.replica = Some("wait_bgsave");
-        }
-        _ if command.has(Flags::CHANGES_SUBSCRIPTIONS) => {
-            upstream.is_subscribed = true;
-            mirror::subscriptions(session, command.full_name, arguments);
         }
         _ => {}
     }
@@ -215,16 +227,23 @@ pub(crate) const fn take_silence(session: &mut Session) -> bool {
 
 /// What a command may have done if its reply is lost.
 fn effect_of(command: &Registered) -> Effect {
-    if command.has(Flags::RUNS_TRANSACTION) {
-        Effect::Transaction
-    } else if command.has(Flags::READONLY)
+    if command.has(Flags::READONLY)
         || command.has(Flags::CHANGES_SUBSCRIPTIONS)
         || command.has(Flags::SAFE_TO_RETRY)
     {
-        Effect::Reads
+        Effect::None
+    } else if command.has(Flags::ACTS_OUTSIDE_LOG) {
+        Effect::Unlogged
     } else {
-        Effect::Writes
+        Effect::Logged
     }
+}
+
+/// Whether a command may wait for other clients or nodes without bound.
+fn may_block(command: &Registered, arguments: &[&[u8]]) -> bool {
+    command.has(Flags::BLOCKING)
+        || command.full_name == "wait"
+        || command.full_name == "once" && blocked_timeout::is_present(arguments)
 }
 
 /// Holds back the local reply that starts at `reply_start` until the leader's earlier replies have

@@ -16,6 +16,7 @@ use super::commit;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
+use crate::node::forward::step_down;
 use crate::shard::Shard;
 use crate::shard::leadership::{self, TransferRequest, TransferStage};
 use crate::shard::replication::Phase;
@@ -43,7 +44,7 @@ pub(crate) async fn run_transfers(shared: Shared) {
         core.shard.leadership_mut().finish();
         match request.requester {
             Some(id) if request.moves_requester && outcome.is_ok() => {
-                blocking::move_to_leader(core, id);
+                step_down::move_blocked_command(core, id);
             }
             requester => core.shard.leadership().report(requester, outcome),
         }

@@ -1,22 +1,22 @@
 //! The task that applies Raft's events in log order: commits, elections, rollbacks and snapshots
 //! from the leader. It releases the replies whose batches have committed.
 //!
-//! When this node stops leading, every client with an uncommitted write is told that the outcome
-//! is unknown, and every other client is left in a state that the next leader can continue from.
+//! When this node stops leading, `forward::step_down` leaves each client in a state that the next
+//! leader can continue from, or tells it that the outcome of its write is unknown.
 
 use holdfast_raft::{Event, Events};
 use tracing::{error, info};
 
 use super::{commit, eviction, load, snapshot};
-use crate::client::Clients;
-use crate::client::session::Closing;
 use crate::node::clients::{acl, pause, replicas, sentinel, tracking};
 use crate::node::core::{Core, Shared};
+use crate::node::exec::completion;
 use crate::node::exec::scripts::suspended;
-use crate::node::exec::{blocking, completion};
+use crate::node::forward::step_down;
+use crate::node::forward::trunk::resolve;
 use crate::node::process::Process;
 use crate::shard::leadership::TransferStage;
-use crate::shard::replication::{Change, Phase, ReplicationError};
+use crate::shard::replication::{Change, ReplicationError};
 use crate::shard::snapshots::capture;
 use crate::shard::{clock, read_index};
 use crate::storage::snapshot::files::Generation;
@@ -57,6 +57,9 @@ async fn apply_in_order(shared: &Shared, events: &mut Vec<Event>) -> Result<(), 
             ticket,
         }) = install
         {
+            for trunk in shared.borrow().clients.trunks().opened() {
+                trunk.note_skipped_entries();
+            }
             load::from_leader(shared, position.index, path, ticket).await;
         }
         *events = later;
@@ -65,6 +68,7 @@ async fn apply_in_order(shared: &Shared, events: &mut Vec<Event>) -> Result<(), 
 }
 
 fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
+    resolve::listen(&mut core.shard, core.clients.trunks());
     for event in events.drain(..) {
         let names_leader = matches!(event, Event::LeaderKnown { .. });
         let change = core.shard.apply(event)?;
@@ -73,6 +77,8 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
             on_leader_known(core);
         }
     }
+    resolve::take_logged(&mut core.shard, core.clients.trunks());
+    resolve::announce_receipts_if_due(core);
     acl::sync_users(core);
     read_index::wake_caught_up(&mut core.shard, |id| core.clients.wake(id));
     completion::release_committed(core);
@@ -103,11 +109,12 @@ fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationE
     match change {
         None | Some(Change::Committed) => capture::fix_position(&mut core.shard),
         Some(Change::Leading) => start_leading(core),
-        Some(Change::Frozen) => step_down(core)?,
+        Some(Change::Frozen) => stop_leading(core)?,
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.shard);
+            step_down::return_forwarded(core);
             suspended::discard(core);
-            fail_held_replies(&mut core.clients);
+            step_down::release_sessions(&mut core.clients);
         }
     }
     Ok(())
@@ -118,6 +125,7 @@ fn on_leader_known(core: &mut Core) {
         // CLIENT PAUSE does not outlive the leadership in which it was issued.
         pause::end(core);
     }
+    core.clients.trunks_mut().on_leader_change();
     core.clients.wake_parked_and_forwarding();
     sentinel::announce_leader(core);
 }
@@ -137,55 +145,24 @@ fn start_leading(core: &mut Core) {
         error!(%error, "ALARM: cannot import the users from the configuration");
     }
     acl::sync_users(core);
+    resolve::advance(core);
     completion::propagate(core);
     info!(keys, "ready to accept commands");
 }
 
-fn step_down(core: &mut Core) -> Result<(), ReplicationError> {
-    // A planned transfer has committed everything, so commands can continue at the next leader.
-    let is_drained =
-        core.shard.leadership().holds_commands() && core.shard.phase() == Phase::Following;
+fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
+    step_down::return_forwarded(core);
     if core.execution.scripts().is_busy() {
         suspended::discard(core);
         core.shard.discard_open_batch()?;
     }
-    if is_drained {
-        blocking::move_all_to_leader(core);
-    } else {
-        blocking::fail_all(
-            core,
-            "UNBLOCKED this node is no longer the leader; the command had no effect",
-        );
-    }
     core.clients.close_replicas();
-    fail_held_replies(&mut core.clients);
+    step_down::release_sessions(&mut core.clients);
+    step_down::move_blocked(core);
     tracking::invalidate_and_close_all(core);
     core.clients.wake_paused();
-    // Watches and queued commands belong to this term. EXEC must fail even if this node leads
-    // again by then.
+    // Watches belong to this term. EXEC must fail even if this node leads again by then.
     core.shard.watches_mut().fail_all();
     core.transfers.migrations_mut().abort_all();
-    if !is_drained {
-        let sessions = core.clients.sessions_mut().iter_mut();
-        for transaction in sessions.filter_map(|session| session.transaction.as_mut()) {
-            transaction.is_broken = true;
-        }
-    }
     Ok(())
-}
-
-/// Closes every session that holds a reply whose outcome this node will never learn, and every
-/// session that would silently miss the next leader's messages.
-fn fail_held_replies(clients: &mut Clients) {
-    clients.forget_waiters();
-    for session in clients.sessions_mut().iter_mut() {
-        if session.out.is_holding() {
-            session.out.fail_held();
-            session.refuses_input = session.closing == Closing::No;
-            session.closing = Closing::AfterReplies;
-        } else if sentinel::is_subscribed_elsewhere(session) || session.is_monitor {
-            session.closing = Closing::AfterReplies;
-        }
-        session.wake();
-    }
 }

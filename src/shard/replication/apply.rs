@@ -49,6 +49,9 @@ impl Replication {
             EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
                 Verdict::Valid { id, time_ms, body } => {
                     self.log_time_ms = self.log_time_ms.max(time_ms);
+                    if self.receipts.is_listening() {
+                        self.receipts.collect(&body.joined());
+                    }
                     let batch = ValidBatch {
                         id,
                         time_ms,

@@ -75,6 +75,7 @@ impl Replication {
             seq > committed,
             "batch {seq} is sealed after batch {committed} has committed"
         );
+        self.receipts.seal(&mut self.effects);
         let body = self.effects.take();
         let bytes = body.len();
         let header = BatchHeader {

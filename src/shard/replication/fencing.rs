@@ -42,6 +42,7 @@ impl Replication {
             term = self.term,
             "no quorum answers or accepts entries: this node stops serving"
         );
+        self.leader.on_step_down();
         self.phase = Phase::Frozen;
         Some(Change::Frozen)
     }

@@ -49,12 +49,18 @@ impl Replication {
         0
     }
 
+    /// Drops the effects of the open batch, and the receipts that would confirm them.
+    pub(crate) fn discard_effects(&mut self) {
+        self.effects.take();
+        self.receipts.discard();
+    }
+
     /// Drops the open batch and the batches in flight. Any of them that did commit is replayed from
     /// the log like another leader's.
     pub(super) fn forget_uncommitted(&mut self) {
         self.in_flight.clear();
         self.in_flight_bytes = 0;
-        self.effects.take();
+        self.discard_effects();
         self.must_propose_again = false;
     }
 

@@ -76,10 +76,13 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
             return Err(CommandError::TransferUnderway);
         }
         info!(host, port, "this node is now a replica");
-        blocking::fail_all(
-            core,
-            "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
-        );
+        for id in blocking::waiting_for_data(core) {
+            blocking::unblock_with_error(
+                core,
+                id,
+                "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+            );
+        }
     } else {
         clear_replica_marker(&core.config.dir)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;

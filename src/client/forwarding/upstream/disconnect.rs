@@ -1,178 +1,180 @@
-//! Ends a connection to the leader, and retries or fails its unanswered commands.
+//! Ends a link to the leader, and retries or fails its unanswered commands.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use holdfast_resp::{CommandParser, Limits, Progress};
+use tokio::time::Instant;
 
-use super::{
-    Disposition, Effect, Host, KnownLeader, Link, Request, Retry, Upstream, send_to_client,
-};
-use crate::client::forwarding::LEADER_WAIT_MAX;
+use super::request::{Pending, RetriedCommand};
+use super::{Disconnect, Effect, Host, Link, Request, Retry, Upstream, send_to_client};
+use crate::client::forwarding::trunk::Recovery;
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
-use crate::client::session::{Closing, OwnedCommand, Session, Transaction};
+use crate::client::session::{OwnedCommand, Session, Transaction};
 
-/// How long a former leader may take to answer its last commands.
-const FORMER_LEADER_WAIT_MAX: Duration = Duration::from_millis(200);
-
-/// Closes a session's connection to the leader, because the client's identity changes. No reply is
+/// Closes a session's link to the leader, because the client's identity changes. No reply is
 /// pending, since routing parks local commands until all have arrived.
 pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
     if let Some(mut upstream) = session.upstream.take() {
         upstream.reset_link(host, session);
+        session.upstream = Some(upstream);
     }
 }
 
 impl Upstream {
-    /// Whether to give up this connection because its node is no longer the leader.
-    pub(super) fn is_superseded(&mut self, host: &impl Host) -> bool {
-        let leader = host.leader();
-        if !self.is_connected() || leader == KnownLeader::Other(self.leader) {
-            self.superseded_since = None;
-            return false;
+    /// Finds out what became of the commands on a broken link. Returns `Ok` while it waits for the
+    /// log.
+    pub(super) fn recover(
+        &mut self,
+        host: &mut impl Host,
+        session: &mut Session,
+    ) -> Result<(), Disconnect> {
+        let Link::Channel(channel) = &self.link else {
+            return Err(Disconnect::Closed);
+        };
+        channel.trunk().retire();
+        if self.possible_effect() == Effect::None {
+            return Err(Disconnect::NotExecuted);
         }
-        if let KnownLeader::NoneFor(time) = leader {
-            return time >= LEADER_WAIT_MAX;
+        match channel.recover() {
+            Recovery::Pending => {
+                host.request_end_marks();
+                Ok(())
+            }
+            Recovery::Impossible => Err(Disconnect::Closed),
+            Recovery::Frames { bytes, is_complete } => {
+                self.input.extend_from_slice(&bytes);
+                self.process_input(host, session)?;
+                Err(match self.possible_effect() {
+                    Effect::None => Disconnect::NotExecuted,
+                    Effect::Logged if is_complete => Disconnect::NotExecuted,
+                    Effect::Logged | Effect::Unlogged => Disconnect::Closed,
+                })
+            }
         }
-        // The former leader may still report the outcome of its last commands.
-        let since = *self.superseded_since.get_or_insert_with(Instant::now);
-        let is_idle = self.pending.is_empty() || matches!(self.link, Link::Connecting(_));
-        is_idle || since.elapsed() >= FORMER_LEADER_WAIT_MAX
     }
 
-    /// Closes the connection, and schedules its commands for the next leader. The caller must be
-    /// certain that none of them was executed.
+    /// The most that the unanswered commands may have done.
+    fn possible_effect(&self) -> Effect {
+        let mut end = 0;
+        let was_sent = |pending: &&Pending| {
+            end += pending.bytes;
+            end <= self.sent
+        };
+        let sent = self.pending.iter().take_while(was_sent);
+        let effects = sent.filter_map(Pending::command).map(|one| one.effect);
+        effects.max().unwrap_or(Effect::None)
+    }
+
+    /// Closes the link, and schedules its commands for the next leader. The caller must be certain
+    /// that none of them has had an effect.
     pub(super) fn requeue(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut at = 0;
         let mut retries = VecDeque::new();
         for pending in std::mem::take(&mut self.pending) {
             let from = at + pending.state_bytes;
             at += pending.bytes;
-            let commands = self.commands.get(from..at).unwrap_or_default();
             match pending.request {
-                Request::Command {
-                    effect, is_silent, ..
-                } => {
-                    let mut commands = read_commands(commands);
-                    let rewritten = self.rewritten.take();
-                    let Some(command) = rewritten.or_else(|| commands.pop()) else {
+                Request::Command(forwarded) => {
+                    let encoded = self.commands.get(from..at).unwrap_or_default();
+                    let mut commands = read_commands(encoded);
+                    let Some(command) = self.rewritten.take().or_else(|| commands.pop()) else {
                         continue;
                     };
-                    let transaction = (effect == Effect::Transaction).then(|| {
+                    let transaction = forwarded.exec.map(|exec| {
                         let queued = commands.split_off(commands.len().min(1)); // Skip MULTI.
-                        transaction_of(host.registry(), queued, pending.is_broken)
+                        transaction_of(host.registry(), queued, exec.is_broken)
                     });
-                    retries.push_back(Retry::Command {
+                    retries.push_back(Retry::Command(RetriedCommand {
                         command,
                         transaction,
-                        is_silent,
-                        is_watched: pending.is_watched,
-                    });
+                        is_silent: forwarded.is_silent,
+                        is_watched: forwarded.exec.is_some_and(|exec| exec.is_watched),
+                        blocked_since: self.blocked_since.take().filter(|_| forwarded.may_block),
+                    }));
                 }
-                Request::Local(reply) => retries.push_back(Retry::Local(reply)),
-                Request::Admission {
-                    reply,
-                    is_silent: false,
-                } => retries.push_back(Retry::Local(reply)),
-                Request::Admission { .. }
-                | Request::Internal
-                | Request::ReadIndex
-                | Request::Counts => {}
+                other => retries.extend(own_reply(other).map(Retry::Local)),
             }
         }
         retries.append(&mut self.retries);
         self.retries = retries;
-        // The wait for a leader restarts after a long-lived connection, where the command may have
-        // been blocked. It does not restart while one node after another declines the command.
-        let was_long_lived = self
-            .opened
-            .is_some_and(|opened| opened.elapsed() >= LEADER_WAIT_MAX);
-        let before = self.waiting_since.filter(|_| !was_long_lived);
-        let is_command = |retry: &Retry| matches!(retry, Retry::Command { .. });
+        // The wait for a leader restarts after a link that has served the client. It does not
+        // restart while one node after another declines the command.
+        let is_command = |retry: &Retry| matches!(retry, Retry::Command(_));
         let has_commands = self.retries.iter().any(is_command);
-        self.waiting_since = has_commands.then(|| before.unwrap_or_else(Instant::now));
+        let since = self.waiting_since.unwrap_or_else(Instant::now);
+        self.waiting_since = has_commands.then_some(since);
+        self.back_off();
         self.reset_link(host, session);
     }
 
-    /// Closes the connection, and fails its commands. A write that was sent has an unknown outcome.
-    pub(crate) fn abort(&mut self, host: &mut impl Host, session: &mut Session) {
+    /// Closes the link, and fails its commands. A write that was sent has an unknown outcome.
+    pub(super) fn abort(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut end = 0;
-        let mut is_unknown = false;
-        if self.incoming.as_ref().is_some_and(|incoming| {
-            incoming.has_started && incoming.disposition == Disposition::Relay
-        }) {
-            session.closing = Closing::Now; // The client has received part of a reply.
-        }
+        // The leader may have closed a subscriber on purpose, so it is not moved.
+        let mut must_close = self.is_subscribed && !session.subscriptions.is_empty();
         for pending in std::mem::take(&mut self.pending) {
             end += pending.bytes;
-            let was_sent = end <= self.sent;
-            match pending.request {
-                Request::Command {
-                    effect, is_silent, ..
-                } => {
-                    let may_have_run = was_sent && effect != Effect::Reads;
-                    is_unknown |= may_have_run;
-                    let text = if may_have_run {
-                        UNKNOWN_OUTCOME.to_owned()
-                    } else {
-                        Refusal::NoLeader.to_string()
-                    };
-                    host.count_error(&text);
-                    if !is_silent {
-                        session.out.reply.error(&text);
-                        session.out.finish(0, 0);
-                    }
-                }
-                Request::Local(reply) => send_to_client(session, &reply),
-                Request::Admission {
-                    reply,
-                    is_silent: false,
-                } => send_to_client(session, &reply),
-                Request::Admission { .. }
-                | Request::Internal
-                | Request::ReadIndex
-                | Request::Counts => {}
+            let Request::Command(forwarded) = pending.request else {
+                send_to_client(session, &own_reply(pending.request).unwrap_or_default());
+                continue;
+            };
+            let may_have_run = end <= self.sent && forwarded.effect != Effect::None;
+            must_close |= may_have_run;
+            let text = if may_have_run {
+                UNKNOWN_OUTCOME.to_owned()
+            } else {
+                Refusal::NoLeader.to_string()
+            };
+            host.count_error(&text);
+            if !forwarded.is_silent {
+                session.out.reply.error(&text);
+                session.out.finish(0, 0);
             }
         }
-        if is_unknown && session.closing == Closing::No {
-            session.closing = Closing::AfterReplies;
+        if must_close {
+            session.close_after_replies();
         }
         self.waiting_since = None;
         self.reset_link(host, session);
     }
 
-    fn reset_link(&mut self, host: &mut impl Host, session: &mut Session) {
+    /// Closes the link. No reply may be pending.
+    pub(crate) fn reset_link(&mut self, host: &mut impl Host, session: &mut Session) {
         self.link = Link::None;
         self.commands = BytesMut::new();
         self.sent = 0;
         self.input = BytesMut::new();
-        self.incoming = None;
-        self.is_blocked = false;
-        self.buffered = Vec::new();
+        self.blocked_since = None;
         self.rewritten = None;
-        self.superseded_since = None;
+        self.session_changes_count = 0;
         if std::mem::take(&mut self.watches) {
             // Nothing watches the keys any longer, so the transaction must not run.
             host.fail_watches(session.id);
         }
-        let is_subscribed = std::mem::take(&mut self.is_subscribed);
-        let listens = is_subscribed && !session.subscriptions.is_empty();
-        // The client may miss messages or invalidations from now on, so it must reconnect.
+        if std::mem::take(&mut self.is_subscribed) {
+            self.must_resubscribe = !session.subscriptions.is_empty();
+        }
+        // The next leader cannot continue a feed, and does not know what the client caches.
         self.replica = None;
-        let has_feed = std::mem::take(&mut self.has_feed) | std::mem::take(&mut self.is_tracking);
-        if (has_feed || listens) && session.closing == Closing::No {
-            session.closing = Closing::AfterReplies;
+        if std::mem::take(&mut self.has_feed) | std::mem::take(&mut self.is_tracking) {
+            session.close_after_replies();
         }
     }
+}
 
-    /// Whether the connection attempt has taken longer than a command may wait for a leader.
-    pub(super) fn has_timed_out(&self) -> bool {
-        matches!(self.link, Link::Connecting(_))
-            && self
-                .waiting_since
-                .is_some_and(|since| since.elapsed() >= LEADER_WAIT_MAX)
+/// The reply that the client gets for a request which the leader will not answer, if this node has
+/// made one.
+fn own_reply(request: Request) -> Option<bytes::Bytes> {
+    match request {
+        Request::Local(reply) => Some(reply),
+        Request::Admission { reply, is_silent } => (!is_silent).then_some(reply),
+        Request::Command(_)
+        | Request::Internal
+        | Request::Resubscribe
+        | Request::ReadIndex
+        | Request::Counts => None,
     }
 }
 

@@ -1,24 +1,23 @@
 //! Writes a session's commands to the leader, and relays the leader's frames to the client.
 
-use std::future::Future as _;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::Context;
 
 use bytes::{Buf as _, BytesMut};
-use holdfast_net::Stream;
-use tracing::debug;
+use tokio::time::Instant;
 
 use super::disconnect::read_commands;
-use super::{
-    Disconnect, Disposition, Host, Incoming, Link, NIL_BYTES, Pending, READ_BYTES, Request,
-    UNSENT_BYTES_MAX, Upstream, send_to_client,
-};
+use super::request::Pending;
+use super::{Disconnect, Host, Link, Request, Upstream, send_to_client};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::session::{Closing, Session};
 
 /// An empty buffer with a larger capacity is freed.
 const IDLE_BUFFER_BYTES_MAX: usize = 64 << 10;
+/// The least free capacity for one read from a socket.
+const READ_BYTES: usize = 16 << 10;
+/// Above this many bytes of unsent output to a Redis replica, the leader's stream is not read.
+const REPLICA_UNSENT_BYTES_MAX: usize = 256 << 10;
 
 /// Sends and receives as much as possible. Returns whether parked commands may now proceed.
 pub(crate) fn drive(
@@ -29,27 +28,29 @@ pub(crate) fn drive(
     let Some(mut upstream) = session.upstream.take() else {
         return false;
     };
-    let before = (upstream.pending.len(), upstream.has_room());
-    let was_connected = upstream.is_connected();
-    match upstream.exchange(host, session, context) {
-        Ok(()) if upstream.is_superseded(host) || upstream.has_timed_out() => {
-            if upstream.sent == 0 && !upstream.has_timed_out() {
-                upstream.requeue(host, session);
-            } else {
-                upstream.abort(host, session);
-            }
-        }
+    let before = (upstream.pending.len(), upstream.is_connected());
+    let result = match upstream.exchange(host, session, context) {
+        Err(Disconnect::Broken) => upstream.recover(host, session),
+        result => result,
+    };
+    match result {
         Ok(()) => {}
         // The client was killed and gets no more replies.
         Err(_) if session.closing == Closing::Now => {}
-        Err(Disconnect::Broken) => upstream.abort(host, session),
-        Err(end) => {
-            upstream.back_off(end);
+        // The leader has ended the blocked command of a client that has hung up.
+        Err(Disconnect::Closed) if session.has_hung_up && upstream.is_blocked() => {
+            upstream.pending.clear();
+            upstream.retries.clear();
+            upstream.reset_link(host, session);
+            session.close_after_replies();
+        }
+        Err(Disconnect::Closed) if session.has_hung_up && upstream.sent == 0 => {
             upstream.requeue(host, session);
         }
+        Err(Disconnect::NotExecuted) => upstream.requeue(host, session),
+        Err(Disconnect::Closed | Disconnect::Broken) => upstream.abort(host, session),
     }
-    let after = (upstream.pending.len(), upstream.has_room());
-    let changed = before != after || was_connected != upstream.is_connected();
+    let changed = before != (upstream.pending.len(), upstream.is_connected());
     session.upstream = Some(upstream);
     changed
 }
@@ -61,64 +62,60 @@ impl Upstream {
         session: &mut Session,
         context: &mut Context<'_>,
     ) -> Result<(), Disconnect> {
-        if let Link::Connecting(connecting) = &mut self.link {
-            let stream = match Pin::new(connecting).poll(context) {
-                Poll::Pending => return Ok(()),
-                Poll::Ready(Ok(Ok(stream))) => stream,
-                Poll::Ready(Ok(Err(error))) => {
-                    debug!(leader = self.leader, %error, "cannot connect to the leader");
-                    return Err(Disconnect::Unreachable);
+        if let Link::Dedicated(dedicated) = &mut self.link {
+            dedicated.poll_connect(context)?;
+        }
+        self.send(context);
+        self.receive(host, session, context)?;
+        match &mut self.link {
+            Link::Dedicated(dedicated) => {
+                dedicated.check(host.leader(), host.leader_wait(), self.sent == 0)
+            }
+            Link::Channel(channel) => {
+                let is_all_sent = self.sent == self.commands.len();
+                if session.has_hung_up && self.blocked_since.is_some() && is_all_sent {
+                    channel.half_close();
                 }
-                Poll::Ready(Err(_)) => return Err(Disconnect::Unreachable),
-            };
-            let stream = Stream::of_peer(stream).map_err(|_| Disconnect::Unreachable)?;
-            self.link = Link::Open(stream);
+                Ok(())
+            }
+            Link::None => Ok(()),
         }
-        if matches!(self.link, Link::None) {
-            return Ok(());
-        }
-        self.send(context)?;
-        self.receive(host, session, context)
     }
 
-    fn send(&mut self, context: &mut Context<'_>) -> Result<(), Disconnect> {
-        let Link::Open(stream) = &self.link else {
-            return Ok(());
+    /// Writes the unsent commands. If the link is broken, reading reports that, after the frames
+    /// that did arrive.
+    fn send(&mut self, context: &mut Context<'_>) {
+        let Some(stream) = self.link.stream() else {
+            return;
         };
-        while let Some(unsent) = self.commands.get(self.sent..)
-            && !unsent.is_empty()
-        {
+        while let Some(unsent @ [_, ..]) = self.commands.get(self.sent..) {
             match stream.try_write(unsent) {
-                Ok(0) => return Err(Disconnect::Broken),
-                Ok(count) => self.sent += count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    if stream.poll_writable(context).is_pending() {
-                        break;
-                    }
-                }
-                Err(_) => return Err(Disconnect::Broken),
+                Ok(count @ 1..) => self.sent += count,
+                Err(error)
+                    if error.kind() == io::ErrorKind::WouldBlock
+                        && stream.poll_writable(context).is_ready() => {}
+                Ok(0) | Err(_) => return,
             }
         }
-        Ok(())
     }
 
+    /// Reads whatever has arrived, however far the client is behind: as on a single node, only its
+    /// output buffer limit bounds that. It may be sending a long pipeline before it reads.
     fn receive(
         &mut self,
         host: &mut impl Host,
         session: &mut Session,
         context: &mut Context<'_>,
     ) -> Result<(), Disconnect> {
-        self.process_input(host, session)?;
-        while session.out.len() < UNSENT_BYTES_MAX {
-            let Link::Open(stream) = &self.link else {
-                return Ok(());
-            };
-            if stream.poll_readable(context).is_pending() {
-                return Ok(());
+        while !self.is_held_back(session)
+            && let Some(stream) = self.link.stream()
+            && stream.poll_readable(context).is_ready()
+        {
+            if stream.has_socket() {
+                self.input.reserve(READ_BYTES);
             }
-            self.input.reserve(READ_BYTES);
             match stream.try_read(&mut self.input) {
-                Ok(0) => return Err(Disconnect::Broken),
+                Ok(0) => return Err(Disconnect::Closed),
                 Ok(_) => self.process_input(host, session)?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => return Err(Disconnect::Broken),
@@ -127,114 +124,89 @@ impl Upstream {
         Ok(())
     }
 
-    /// Whether reading from the leader is paused because the client does not read its replies.
+    /// Whether reading is paused because the client is a Redis replica that is behind. The leader
+    /// then reads its snapshot no faster than the replica does.
     pub(crate) fn is_held_back(&self, session: &Session) -> bool {
-        self.is_connected() && session.out.len() >= UNSENT_BYTES_MAX
+        self.replica.is_some() && session.out.len() >= REPLICA_UNSENT_BYTES_MAX
     }
 
-    /// Processes the frames in the input buffer.
-    fn process_input(
+    /// Processes the complete frames in the input buffer. The client never gets part of a reply, so
+    /// a command can be retried until its whole reply is here.
+    pub(super) fn process_input(
         &mut self,
         host: &mut impl Host,
         session: &mut Session,
     ) -> Result<(), Disconnect> {
-        loop {
-            let Some(incoming) = &mut self.incoming else {
-                let Some((kind, remaining)) =
-                    read_head(&self.input).map_err(|_| Disconnect::Broken)?
-                else {
-                    return Ok(());
-                };
-                self.input.advance(HEAD_BYTES);
-                let disposition = self.disposition(kind, session)?;
-                self.incoming = Some(Incoming {
-                    kind,
-                    remaining,
-                    disposition,
-                    has_started: false,
-                });
-                continue;
+        let mut input = std::mem::take(&mut self.input);
+        while let Some((kind, length)) = read_head(&input).map_err(|_| Disconnect::Closed)? {
+            let end = usize::try_from(length)
+                .map_or(usize::MAX, |length| length.saturating_add(HEAD_BYTES));
+            let Some(payload) = input.get(HEAD_BYTES..end) else {
+                break;
             };
-            let count = usize::try_from(incoming.remaining).unwrap_or(usize::MAX);
-            let bytes = self.input.split_to(count.min(self.input.len()));
-            if !bytes.is_empty() {
-                if incoming.disposition == Disposition::ExpectSuccess
-                    && !incoming.has_started
-                    && bytes[0] == b'-'
-                {
-                    return Err(Disconnect::Broken);
-                }
-                if !incoming.has_started && bytes[0] == b'*' && incoming.remaining > NIL_BYTES {
-                    let is_final_reply = |pending: &&mut Pending| {
-                        pending.state_replies + pending.queued_replies == 0
-                    };
-                    let answered = self.pending.front_mut().filter(is_final_reply);
-                    if let Some(pending) = answered.filter(|_| incoming.kind == FrameKind::Reply) {
-                        pending.has_run = true;
-                    }
-                }
-                incoming.has_started = true;
-                incoming.remaining -= bytes.len() as u64;
-                match incoming.disposition {
-                    Disposition::Relay => send_to_client(session, &bytes),
-                    Disposition::Buffer => self.buffered.extend_from_slice(&bytes),
-                    Disposition::Discard | Disposition::ExpectSuccess => {}
-                }
-            }
-            if incoming.remaining > 0 {
-                return Ok(());
-            }
-            let kind = incoming.kind;
-            self.incoming = None;
             self.is_known = true;
-            self.finish_frame(kind, host, session)?;
+            self.on_frame(kind, payload, host, session)?;
+            input.advance(end);
+            if input.is_empty() && end > IDLE_BUFFER_BYTES_MAX {
+                input = BytesMut::new();
+            }
         }
+        self.input = input;
+        Ok(())
     }
 
-    /// Acts on a frame whose payload is complete.
-    fn finish_frame(
+    fn on_frame(
         &mut self,
         kind: FrameKind,
+        payload: &[u8],
         host: &mut impl Host,
         session: &mut Session,
     ) -> Result<(), Disconnect> {
         match kind {
-            FrameKind::Reply => self.finish_reply(session),
-            FrameKind::Waits => {
-                self.is_blocked = true;
-                self.waiting_since = None; // The command has reached a leader.
-            }
-            FrameKind::Report => self.take_report(host, session),
+            FrameKind::Reply => return self.on_reply(payload, session),
+            FrameKind::Report => self.on_report(payload, host, session),
             FrameKind::Push => {
                 self.replica = self.replica.map(|_| "online");
-                // This is empty unless the message was buffered.
-                send_to_client(session, &std::mem::take(&mut self.buffered));
+                send_to_client(session, payload);
+            }
+            FrameKind::Waits => {
+                self.blocked_since.get_or_insert_with(Instant::now);
+                self.note_progress();
             }
             FrameKind::Changed => {
-                self.rewritten = read_commands(&std::mem::take(&mut self.buffered)).pop();
+                self.rewritten = read_commands(payload).pop();
+                self.blocked_since = Some(Instant::now());
             }
-            FrameKind::Killed if self.buffered.is_empty() => session.closing = Closing::Now,
+            FrameKind::Receipts => {
+                if let Link::Channel(channel) = &mut self.link {
+                    channel.note_receipts();
+                }
+                self.note_progress();
+            }
+            FrameKind::Moved => return Err(Disconnect::NotExecuted),
+            FrameKind::Killed if payload.is_empty() => {
+                session.closing = Closing::Now;
+                return Err(Disconnect::Closed);
+            }
             FrameKind::Killed => {
                 // The leader refused the client, so no command has an unknown outcome.
                 self.pending.clear();
                 self.retries.clear();
-                send_to_client(session, &self.buffered);
+                send_to_client(session, payload);
                 session.closing = Closing::AfterReplies;
-                return Err(Disconnect::Broken);
+                return Err(Disconnect::Closed);
             }
-            FrameKind::Moved => {}
         }
         Ok(())
     }
 
     /// Counts the calls reported for the client's command, but not those for the setup before it.
-    fn take_report(&mut self, host: &mut impl Host, session: &Session) {
-        let report = std::mem::take(&mut self.buffered);
+    fn on_report(&self, report: &[u8], host: &mut impl Host, session: &Session) {
         let Some(pending) = self.pending.front() else {
             return;
         };
         let is_prepared = pending.state_replies == 0 && pending.queued_replies == 0;
-        if is_prepared && matches!(pending.request, Request::Command { .. }) {
+        if is_prepared && pending.command().is_some() {
             let commands = self.commands.get(pending.state_bytes..pending.bytes);
             let parse_commands = || {
                 let mut commands = read_commands(commands.unwrap_or_default());
@@ -242,85 +214,34 @@ impl Upstream {
                 commands.drain(..usize::from(is_transaction)); // MULTI
                 commands
             };
-            host.count_report(session, &report, parse_commands);
+            host.count_report(session, report, parse_commands);
         }
     }
 
-    fn disposition(&self, kind: FrameKind, session: &Session) -> Result<Disposition, Disconnect> {
-        match kind {
-            // This node's own MONITOR lines must not land inside one of the leader's.
-            FrameKind::Push if session.is_monitor => return Ok(Disposition::Buffer),
-            FrameKind::Report | FrameKind::Changed | FrameKind::Killed => {
-                return Ok(Disposition::Buffer);
-            }
-            FrameKind::Push => return Ok(Disposition::Relay),
-            FrameKind::Moved => return Err(Disconnect::Moved),
-            FrameKind::Waits => return Ok(Disposition::Discard),
-            FrameKind::Reply => {}
-        }
-        let pending = self.pending.front().ok_or(Disconnect::Broken)?;
-        if pending.state_replies > 0 {
-            return Ok(Disposition::ExpectSuccess);
-        }
-        if pending.queued_replies > 0 {
-            return Ok(Disposition::Discard);
-        }
-        Ok(match pending.request {
-            Request::Command {
-                is_silent: false, ..
-            } => Disposition::Relay,
-            Request::ReadIndex | Request::Counts | Request::Admission { .. } => Disposition::Buffer,
-            Request::Command { .. } | Request::Internal | Request::Local(_) => Disposition::Discard,
-        })
-    }
-
-    /// Handles the end of a reply frame.
-    fn finish_reply(&mut self, session: &mut Session) {
-        self.is_blocked = false;
-        let Some(pending) = self.pending.front_mut() else {
-            return;
-        };
+    fn on_reply(&mut self, reply: &[u8], session: &mut Session) -> Result<(), Disconnect> {
+        (self.blocked_since, self.rewritten) = (None, None);
+        let pending = self.pending.front_mut().ok_or(Disconnect::Closed)?;
         if pending.state_replies > 0 {
             pending.state_replies -= 1;
-            return;
+            // The commands behind it would run with the wrong database or protocol.
+            return if is_error(reply) {
+                Err(Disconnect::Closed)
+            } else {
+                Ok(())
+            };
         }
         if pending.queued_replies > 0 {
             pending.queued_replies -= 1;
-            return;
+            return Ok(());
         }
-        if let Some(session_changes) = pending.session_changes.take().filter(|_| pending.has_run) {
-            self.is_subscribed |= session_changes.changes_subscriptions();
-            session_changes.mirror(session);
-            self.state.database = session.database;
-        }
-        let bytes = pending.bytes;
-        match &pending.request {
-            Request::ReadIndex => {
-                self.read_index = Some(read_integer(std::mem::take(&mut self.buffered)));
+        if let Some(answered) = self.pending.pop_front() {
+            self.commands.advance(answered.bytes);
+            self.sent -= answered.bytes;
+            if self.commands.is_empty() && answered.bytes > IDLE_BUFFER_BYTES_MAX {
+                self.commands = BytesMut::new();
             }
-            Request::Counts => self.counts_reply = Some(std::mem::take(&mut self.buffered)),
-            Request::Admission { reply, is_silent } => {
-                let answer = std::mem::take(&mut self.buffered);
-                let is_refused = answer.starts_with(b"-");
-                if is_refused {
-                    break_transaction(session);
-                }
-                if !is_silent {
-                    send_to_client(session, if is_refused { &answer } else { reply });
-                }
-            }
-            _ => {}
+            self.complete(answered.request, reply, session);
         }
-        self.pending.pop_front();
-        self.commands.advance(bytes);
-        self.sent -= bytes;
-        for buffer in [&mut self.commands, &mut self.input] {
-            if buffer.is_empty() && buffer.capacity() > IDLE_BUFFER_BYTES_MAX {
-                *buffer = BytesMut::new();
-            }
-        }
-        self.waiting_since = None;
-        self.backoff = None;
         while let Some(Pending {
             request: Request::Local(reply),
             ..
@@ -329,22 +250,60 @@ impl Upstream {
             send_to_client(session, reply);
             self.pending.pop_front();
         }
+        self.note_progress();
+        Ok(())
+    }
+
+    /// Acts on the final reply to a request.
+    fn complete(&mut self, request: Request, reply: &[u8], session: &mut Session) {
+        match request {
+            Request::Command(command) => {
+                if let Some(changes) = &command.session_changes {
+                    self.session_changes_count -= 1;
+                    if has_run(reply) {
+                        self.is_subscribed |= changes.changes_subscriptions();
+                        changes.mirror(session);
+                        self.state.database = changes.database().unwrap_or(self.state.database);
+                    }
+                }
+                if !command.is_silent {
+                    send_to_client(session, reply);
+                }
+            }
+            Request::Admission {
+                reply: own,
+                is_silent,
+            } => {
+                if let Some(transaction) = &mut session.transaction {
+                    transaction.is_broken |= is_error(reply);
+                }
+                if !is_silent {
+                    send_to_client(session, if is_error(reply) { reply } else { &own });
+                }
+            }
+            Request::Resubscribe if is_error(reply) => session.closing = Closing::Now,
+            Request::ReadIndex => self.read_index = Some(read_integer(reply)),
+            Request::Counts => self.counts_reply = Some(reply.to_vec()),
+            Request::Resubscribe | Request::Internal | Request::Local(_) => {}
+        }
     }
 }
 
-/// Aborts the open transaction, because the leader has refused one of its commands.
-fn break_transaction(session: &mut Session) {
-    if let Some(transaction) = &mut session.transaction {
-        transaction.is_broken = true;
-    }
+fn is_error(reply: &[u8]) -> bool {
+    reply.starts_with(b"-")
 }
 
-fn read_integer(answer: Vec<u8>) -> Result<u64, Vec<u8>> {
-    let text = std::str::from_utf8(&answer).ok();
+/// Whether a reply is neither an error nor the nil of a transaction that did not run.
+fn has_run(reply: &[u8]) -> bool {
+    !is_error(reply) && !matches!(reply, b"*-1\r\n" | b"_\r\n")
+}
+
+fn read_integer(reply: &[u8]) -> Result<u64, Vec<u8>> {
+    let text = std::str::from_utf8(reply).ok();
     let number = text
         .and_then(|text| text.strip_prefix(':'))
         .and_then(|text| text.trim_end().parse().ok());
-    number.ok_or(answer)
+    number.ok_or_else(|| reply.to_vec())
 }
 
 #[cfg(test)]
@@ -353,8 +312,8 @@ mod tests {
 
     #[test]
     fn a_read_index_reply_is_an_integer_or_an_error() {
-        assert_eq!(read_integer(b":42\r\n".to_vec()), Ok(42));
-        let error = b"-CLUSTERDOWN x\r\n".to_vec();
-        assert_eq!(read_integer(error.clone()), Err(error));
+        assert_eq!(read_integer(b":42\r\n"), Ok(42));
+        let error = b"-CLUSTERDOWN x\r\n";
+        assert_eq!(read_integer(error), Err(error.to_vec()));
     }
 }

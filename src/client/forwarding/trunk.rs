@@ -1,0 +1,240 @@
+//! A *trunk* is the one multiplexed connection from a follower to its leader. Each forwarded client
+//! has a channel on it. This module has the trunk's messages and the follower's side.
+//!
+//! A trunk has a random id, and its commands execute only in the term in which the leader accepted
+//! it. When it breaks, the follower asks the current leader to log an end mark with that id. Once
+//! the follower has applied the mark, it has every receipt of the trunk: a command without one has
+//! had no effect and never will.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_net::Stream;
+use holdfast_net::mux::{Channel, Multiplexer};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::receipt::{Receipt, Undelivered};
+
+/// How often each end of a trunk sends a keep-alive.
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Identifies a trunk in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TrunkId(pub(crate) u64);
+
+/// What the two ends of a trunk tell each other, as JSON.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Message {
+    /// From the leader, first: it executes this trunk's commands in its current term.
+    Accepted,
+    /// From the leader: it has stepped down, and only delivers the remaining replies.
+    Retired,
+    /// From the follower: end this earlier trunk, and log its end mark.
+    Resolve(TrunkId),
+}
+
+impl Message {
+    pub(crate) fn send(&self, multiplexer: &Multiplexer) {
+        let json = serde_json::to_vec(self).expect("numbers and strings always serialize");
+        multiplexer.send(&json);
+    }
+
+    /// Returns `None` for a message of a later release.
+    pub(crate) fn parse(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+}
+
+/// Whom a follower has asked to log a trunk's end mark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Resolver {
+    /// The leader at the other end of this trunk.
+    Leader(TrunkId),
+    /// This node, as the leader of this term.
+    ThisNode(u64),
+}
+
+/// How far the follower is in finding out what a broken trunk has executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Resolution {
+    /// No client needs to know.
+    NotNeeded,
+    /// Clients wait for the end mark.
+    Awaited {
+        since: Instant,
+        asked: Option<Resolver>,
+    },
+    /// The end mark has been applied.
+    Resolved,
+    /// The end mark did not come in time.
+    Failed,
+}
+
+/// The follower's side of a trunk.
+#[derive(Debug)]
+pub(crate) struct Trunk {
+    pub(crate) id: TrunkId,
+    /// The node at the other end.
+    pub(crate) leader: u64,
+    pub(crate) multiplexer: Multiplexer,
+    is_retired: Cell<bool>,
+    resolution: Cell<Resolution>,
+    /// By channel.
+    undelivered: RefCell<BTreeMap<u64, Undelivered>>,
+    /// How often this node has skipped log entries, and with them receipts, by installing a
+    /// snapshot.
+    skips_count: Cell<u64>,
+}
+
+impl Trunk {
+    pub(crate) fn new(id: TrunkId, leader: u64, multiplexer: Multiplexer) -> Self {
+        Self {
+            id,
+            leader,
+            multiplexer,
+            is_retired: Cell::new(false),
+            resolution: Cell::new(Resolution::NotNeeded),
+            undelivered: RefCell::default(),
+            skips_count: Cell::new(0),
+        }
+    }
+
+    /// Whether new channels may be opened.
+    pub(crate) fn is_usable(&self) -> bool {
+        !self.is_retired.get() && !self.multiplexer.is_broken()
+    }
+
+    /// Stops opening channels. The existing ones still get their replies.
+    pub(crate) fn retire(&self) {
+        self.is_retired.set(true);
+    }
+
+    pub(crate) fn resolution(&self) -> Resolution {
+        self.resolution.get()
+    }
+
+    /// Records that `resolver` has been asked for the end mark.
+    pub(crate) fn note_asked(&self, resolver: Resolver) {
+        if let Resolution::Awaited { since, .. } = self.resolution() {
+            let asked = Some(resolver);
+            self.resolution.set(Resolution::Awaited { since, asked });
+        }
+    }
+
+    /// Ends the wait for the end mark, and wakes the clients.
+    pub(crate) fn end_resolution(&self, outcome: Resolution) {
+        self.resolution.set(outcome);
+        self.multiplexer.wake_channels();
+    }
+
+    /// Keeps what a committed receipt has beyond the bytes that its channel has received.
+    pub(crate) fn add_receipt(&self, receipt: &Receipt<'_>) {
+        if let Some(received) = self.multiplexer.received_on(receipt.channel) {
+            let mut undelivered = self.undelivered.borrow_mut();
+            let of_channel = undelivered.entry(receipt.channel).or_default();
+            of_channel.add(receipt, received);
+        }
+    }
+
+    /// Records that receipts for the commands sent so far may have been skipped.
+    pub(crate) fn note_skipped_entries(&self) {
+        self.skips_count.set(self.skips_count.get() + 1);
+        self.multiplexer.wake_channels();
+    }
+}
+
+/// One client's channel on a trunk, at the follower.
+#[derive(Debug)]
+pub(crate) struct TrunkChannel {
+    trunk: Rc<Trunk>,
+    channel: Channel,
+    stream: Stream,
+    /// Whether the leader logs receipts for the unanswered commands.
+    has_receipts: bool,
+    /// The trunk's `skips_count` when no command was unanswered.
+    skips_count: u64,
+}
+
+/// What the log says about the unanswered commands of a broken channel.
+#[derive(Debug)]
+pub(super) enum Recovery {
+    /// The end mark has not been applied yet.
+    Pending,
+    /// It cannot tell.
+    Impossible,
+    /// The leader's frames continue with `bytes`. If these are complete, no later command has had
+    /// an effect.
+    Frames { bytes: Vec<u8>, is_complete: bool },
+}
+
+impl TrunkChannel {
+    /// Opens a channel. `has_receipts` says that the cluster is at a format level with receipts.
+    pub(crate) fn open(trunk: &Rc<Trunk>, introduction: &[u8], has_receipts: bool) -> Self {
+        let channel = trunk.multiplexer.open(introduction);
+        Self {
+            trunk: Rc::clone(trunk),
+            stream: channel.stream(),
+            channel,
+            has_receipts,
+            skips_count: trunk.skips_count.get(),
+        }
+    }
+
+    pub(super) const fn stream(&self) -> &Stream {
+        &self.stream
+    }
+
+    pub(super) fn trunk(&self) -> &Trunk {
+        &self.trunk
+    }
+
+    /// Passes the client's half-close on to the leader.
+    pub(super) fn half_close(&self) {
+        self.channel.half_close();
+    }
+
+    /// The leader logs receipts from here on.
+    pub(super) const fn note_receipts(&mut self) {
+        self.has_receipts = true;
+    }
+
+    /// No command is unanswered, so receipts that were skipped do not matter.
+    pub(super) fn note_all_answered(&mut self) {
+        self.skips_count = self.trunk.skips_count.get();
+    }
+
+    /// Looks up what the broken channel did not deliver. The first call makes the trunk await its
+    /// end mark.
+    pub(super) fn recover(&self) -> Recovery {
+        let trunk = &self.trunk;
+        if !self.has_receipts || self.skips_count != trunk.skips_count.get() {
+            return Recovery::Impossible;
+        }
+        match trunk.resolution() {
+            Resolution::NotNeeded => {
+                let (since, asked) = (Instant::now(), None);
+                trunk.resolution.set(Resolution::Awaited { since, asked });
+                Recovery::Pending
+            }
+            Resolution::Awaited { .. } => Recovery::Pending,
+            Resolution::Failed => Recovery::Impossible,
+            Resolution::Resolved => {
+                let undelivered = trunk.undelivered.borrow_mut().remove(&self.channel.id());
+                let (bytes, is_complete) = undelivered
+                    .unwrap_or_default()
+                    .after(self.channel.consumed());
+                Recovery::Frames { bytes, is_complete }
+            }
+        }
+    }
+}
+
+impl Drop for TrunkChannel {
+    fn drop(&mut self) {
+        let mut undelivered = self.trunk.undelivered.borrow_mut();
+        undelivered.remove(&self.channel.id());
+    }
+}

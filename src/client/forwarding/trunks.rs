@@ -1,0 +1,104 @@
+//! [`Trunks`]: the trunks that this node has opened as a follower, and accepted as a leader.
+
+use std::rc::Rc;
+
+use holdfast_net::mux::Multiplexer;
+use tokio::sync::Notify;
+
+use super::trunk::{Trunk, TrunkId};
+
+/// How a follower reaches a leader.
+#[derive(Clone, Debug)]
+pub(crate) enum Route {
+    Trunk(Rc<Trunk>),
+    /// The leader is of format level 1, and needs a connection per client.
+    Dedicated,
+}
+
+/// The leader's side of a trunk.
+#[derive(Debug)]
+pub(crate) struct AcceptedTrunk {
+    pub(crate) id: TrunkId,
+    /// The node at the other end.
+    pub(crate) follower: u64,
+    pub(crate) multiplexer: Multiplexer,
+}
+
+/// All trunks of this node.
+#[derive(Debug, Default)]
+pub(crate) struct Trunks {
+    /// Oldest first. A broken trunk stays until its last channel is gone.
+    opened: Vec<Rc<Trunk>>,
+    /// The leader that has turned out to be of format level 1.
+    dedicated_leader: Option<u64>,
+    accepted: Vec<AcceptedTrunk>,
+    /// The trunks whose end marks this leader has yet to log.
+    pub(crate) marks_due: Vec<TrunkId>,
+    /// Whether a channel may not know yet that its writes get receipts.
+    pub(crate) has_unannounced: bool,
+    /// Notifies the follower's tasks of another leader, or of the end of a trunk.
+    changed: Rc<Notify>,
+}
+
+impl Trunks {
+    /// How to reach `leader` now, if there is a way.
+    pub(crate) fn route_to(&self, leader: u64) -> Option<Route> {
+        if self.dedicated_leader == Some(leader) {
+            return Some(Route::Dedicated);
+        }
+        let newest = self.opened.last()?;
+        (newest.leader == leader && newest.is_usable()).then(|| Route::Trunk(Rc::clone(newest)))
+    }
+
+    pub(crate) fn set_route(&mut self, leader: u64, route: Route) {
+        self.opened.iter().for_each(|earlier| earlier.retire());
+        match route {
+            Route::Trunk(trunk) => self.opened.push(trunk),
+            Route::Dedicated => self.dedicated_leader = Some(leader),
+        }
+    }
+
+    /// Another term has begun. Its leader may run another release, even if it is the same node.
+    pub(crate) fn on_leader_change(&mut self) {
+        self.dedicated_leader = None;
+        self.changed.notify_waiters();
+    }
+
+    pub(crate) fn changed(&self) -> Rc<Notify> {
+        Rc::clone(&self.changed)
+    }
+
+    pub(crate) fn opened(&self) -> &[Rc<Trunk>] {
+        &self.opened
+    }
+
+    /// Forgets the broken trunks that no client uses any more.
+    pub(crate) fn prune(&mut self) {
+        self.opened
+            .retain(|trunk| !trunk.multiplexer.is_broken() || trunk.multiplexer.has_channels());
+        self.accepted.retain(|trunk| !trunk.multiplexer.is_broken());
+    }
+
+    pub(crate) fn accepted(&self) -> &[AcceptedTrunk] {
+        &self.accepted
+    }
+
+    /// Adds a follower's trunk, and ends its earlier one. That one may still look open here, but
+    /// the follower has given it up.
+    pub(crate) fn accept(&mut self, trunk: AcceptedTrunk) {
+        let is_replaced = |earlier: &&AcceptedTrunk| earlier.follower == trunk.follower;
+        for earlier in self.accepted.iter().filter(is_replaced) {
+            earlier.multiplexer.abort();
+        }
+        self.accepted.push(trunk);
+    }
+
+    /// Whether frames wait to be written to another node.
+    pub(crate) fn has_output(&self) -> bool {
+        let opened = self.opened.iter().map(|trunk| &trunk.multiplexer);
+        let accepted = self.accepted.iter().map(|trunk| &trunk.multiplexer);
+        opened
+            .chain(accepted)
+            .any(|multiplexer| !multiplexer.is_broken() && multiplexer.has_output())
+    }
+}

@@ -1,0 +1,37 @@
+//! [`Link`]: the byte stream between one client's two sessions.
+
+use holdfast_net::Stream;
+
+use crate::client::forwarding::dedicated::Dedicated;
+use crate::client::forwarding::trunk::TrunkChannel;
+
+/// How a client's commands reach the leader.
+#[derive(Debug, Default)]
+pub(crate) enum Link {
+    #[default]
+    None,
+    Channel(TrunkChannel),
+    Dedicated(Dedicated),
+}
+
+impl Link {
+    /// The stream, once it can be used.
+    pub(super) const fn stream(&self) -> Option<&Stream> {
+        match self {
+            Self::None => None,
+            Self::Channel(channel) => Some(channel.stream()),
+            Self::Dedicated(dedicated) => dedicated.stream(),
+        }
+    }
+}
+
+/// Why a link has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disconnect {
+    /// No unanswered command has had an effect, and none ever will.
+    NotExecuted,
+    /// The leader has closed the session, or what it has executed cannot be found out.
+    Closed,
+    /// The leader has failed or stepped down. The log may tell what it has executed.
+    Broken,
+}

@@ -1,0 +1,161 @@
+//! What the clients of surviving nodes see when the leader dies or hands over: only a delay.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::Host;
+use crate::expect;
+use crate::node::{Client, eventually};
+
+/// A cluster whose nodes all serve, the leader first. No election is too slow for its clients.
+pub(super) fn cluster(options: &[&str]) -> [Host; 3] {
+    let options = [&["--holdfast-leader-wait-ms", "50000"], options].concat();
+    let hosts = Host::cluster("true", &options);
+    for host in &hosts {
+        eventually("it serves", || host.client().ask("DEL ready") == "0");
+    }
+    hosts
+}
+
+pub(super) fn signal(host: &Host, signal: Signal) {
+    let process = host.process.as_ref().expect("it runs");
+    kill_process(Pid::from_child(process), signal).expect("it is this process's child");
+}
+
+/// Transfers leadership to `host`.
+pub(super) fn hand_over(host: &Host) {
+    let at = host.options.iter().position(|word| word == "--node-id");
+    let transfer = format!("RAFT TRANSFER {}", host.options[at.expect("a member") + 1]);
+    let mut client = host.client();
+    eventually("it leads", || {
+        client.ask(&transfer);
+        client.ask("ROLE").starts_with("[master")
+    });
+}
+
+pub(super) fn await_blocked(host: &Host, count: usize) {
+    let mut client = host.client();
+    eventually("they block", || client.info("blocked_clients") == count);
+}
+
+/// One round of a client that counts: each reply reveals a lost or repeated command.
+fn count_once(client: &mut Client, key: &str, before: usize) {
+    let script = "\"return redis.call('INCR', KEYS[1])\"";
+    client.tell(&format!(
+        "INCR {key}\r\nGET {key}\r\nINCR {key}\r\nEVAL {script} 1 {key}\r\n\
+         MULTI\r\nINCR {key}\r\nEXEC"
+    ));
+    let [one, two, three, four] = [1, 2, 3, 4].map(|step| (before + step).to_string());
+    let exec = format!("[{four}]");
+    for reply in [&one, &one, &two, &three, "OK", "QUEUED", &exec] {
+        assert_eq!(client.next(), reply, "{key}");
+    }
+}
+
+/// Runs counting clients on both followers before, during and after `disturb`.
+fn count_through(disturb: impl FnOnce(&mut Host)) {
+    let [mut leader, one, two] = cluster(&[]);
+    let (is_over, rounds) = (AtomicBool::new(false), AtomicUsize::new(0));
+    std::thread::scope(|scope| {
+        let clients = (0..16).map(|number| {
+            let mut client = [&one, &two][number % 2].client();
+            let (is_over, rounds) = (&is_over, &rounds);
+            scope.spawn(move || {
+                let mut count = 0;
+                while !is_over.load(Ordering::Relaxed) {
+                    count_once(&mut client, &format!("n{number}"), count);
+                    count += 4;
+                    rounds.fetch_add(1, Ordering::Relaxed);
+                }
+            })
+        });
+        let clients: Vec<_> = clients.collect();
+        let await_rounds = || {
+            let goal = rounds.load(Ordering::Relaxed) + 100;
+            eventually("the clients count", || {
+                rounds.load(Ordering::Relaxed) >= goal || clients.iter().any(|it| it.is_finished())
+            });
+        };
+        await_rounds();
+        disturb(&mut leader);
+        await_rounds();
+        is_over.store(true, Ordering::Relaxed);
+    });
+}
+
+#[test]
+fn writes_in_flight_apply_once_when_the_leader_is_killed() {
+    count_through(Host::kill);
+}
+
+#[test]
+fn writes_in_flight_apply_once_when_the_leader_falls_silent() {
+    count_through(|leader| signal(leader, Signal::STOP));
+}
+
+#[test]
+fn blocked_commands_and_subscriptions_outlive_the_leader() {
+    let [mut leader, one, two] = cluster(&[]);
+    expect(&mut leader.client(), &[("XADD s 1-1 f v", "1-1")]);
+    let clients = [&one, &two].map(|host| {
+        let [mut worker, mut reader, mut subscriber] = [(); 3].map(|()| host.client());
+        worker.tell("BLPOP jobs 0");
+        reader.tell("XREAD BLOCK 0 STREAMS s $");
+        let subscriptions = [
+            ("SUBSCRIBE news", "[subscribe news 1]"),
+            ("PSUBSCRIBE p*", "[psubscribe p* 2]"),
+            ("SSUBSCRIBE s", "[ssubscribe s 1]"),
+        ];
+        expect(&mut subscriber, &subscriptions);
+        await_blocked(host, 2);
+        (worker, reader, subscriber)
+    });
+    leader.kill();
+    let mut admin = one.client();
+    let writes = [("XADD s 2-1 f v", "2-1"), ("RPUSH jobs job job", "2")];
+    expect(&mut admin, &writes);
+    eventually("the subscriptions have moved", || {
+        admin.ask("PUBSUB SHARDNUMSUB s") == "[s 2]"
+    });
+    let messages = [("PUBLISH news a", "2"), ("PUBLISH pp b", "2")];
+    expect(&mut admin, &messages);
+    for (mut worker, mut reader, mut subscriber) in clients {
+        assert_eq!(worker.next(), "[jobs job]");
+        assert_eq!(reader.next(), "[[s [[2-1 [f v]]]]]");
+        assert_eq!(subscriber.next(), "[message news a]");
+        assert_eq!(subscriber.next(), "[pmessage p* pp b]");
+    }
+}
+
+#[test]
+fn the_clients_of_a_former_leader_follow_the_next_ones() {
+    let hosts = cluster(&[]);
+    let [mut worker, mut subscriber, mut queueing] = [(); 3].map(|()| hosts[0].client());
+    worker.tell("BLPOP jobs 0");
+    expect(&mut subscriber, &[("SUBSCRIBE a", "[subscribe a 1]")]);
+    expect(&mut queueing, &[("MULTI", "OK"), ("INCR n", "QUEUED")]);
+    await_blocked(&hosts[0], 1);
+    for next in [1, 0, 2] {
+        hand_over(&hosts[next]);
+        let mut admin = hosts[next].client();
+        eventually("it has moved", || admin.ask("PUBSUB NUMSUB a") == "[a 1]");
+        expect(&mut admin, &[("PUBLISH a x", "1")]);
+        assert_eq!(subscriber.next(), "[message a x]");
+    }
+    expect(&mut queueing, &[("EXEC", "[1]"), ("RPUSH jobs job", "1")]);
+    assert_eq!(worker.next(), "[jobs job]");
+}
+
+#[test]
+fn a_node_without_a_quorum_fails_commands_and_closes_subscribers() {
+    let [mut leader, mut other, survivor] = cluster(&[]);
+    let [mut client, mut subscriber] = [(); 2].map(|()| survivor.client());
+    expect(&mut subscriber, &[("SUBSCRIBE a", "[subscribe a 1]")]);
+    let shorter_wait = ("CONFIG SET holdfast-leader-wait-ms 600", "OK");
+    expect(&mut client, &[shorter_wait]);
+    other.kill();
+    leader.kill();
+    assert!(client.ask("GET k").starts_with("CLUSTERDOWN"));
+    assert_eq!(subscriber.rest(), b"");
+}

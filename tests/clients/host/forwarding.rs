@@ -1,0 +1,90 @@
+//! A client of a follower is treated as on a single node, however it reads, writes and leaves.
+
+use rustix::process::Signal;
+
+use super::failover::{await_blocked, cluster, hand_over, signal};
+use crate::expect;
+use crate::node::eventually;
+
+#[test]
+fn a_client_may_send_its_whole_pipeline_first_and_holds_up_nobody() {
+    let [leader, follower, other] = cluster(&[]);
+    let value = "v".repeat(4000);
+    let mut slow = follower.client();
+    slow.tell(&format!("SET k {value}\r\nGET k\r\nINCR n\r\n").repeat(2000));
+    let mut quick = follower.client();
+    eventually("all of it has run", || quick.ask("GET n") == "2000");
+    hand_over(&other);
+    drop(leader);
+    for count in 1..=2000 {
+        assert_eq!(slow.next(), "OK");
+        assert_eq!(slow.next(), value);
+        assert_eq!(slow.next(), count.to_string());
+    }
+}
+
+#[test]
+fn a_half_closed_client_gets_the_element_that_it_pops() {
+    let [leader, follower, _other] = cluster(&[]);
+    let mut admin = leader.client();
+    for _ in 0..20 {
+        expect(&mut admin, &[("RPUSH q job", "1")]);
+        let mut worker = follower.client();
+        worker.tell("BLPOP q 0");
+        worker.hang_up();
+        assert_eq!(worker.next(), "[q job]");
+    }
+    let mut worker = follower.client();
+    worker.tell("BLPOP q 0");
+    worker.hang_up();
+    assert_eq!(worker.rest(), b"");
+}
+
+#[test]
+fn a_client_that_leaves_after_a_hand_over_takes_nothing() {
+    let [_leader, follower, other] = cluster(&[]);
+    let mut worker = follower.client();
+    worker.tell("BLPOP jobs 0\r\nINCR taken");
+    await_blocked(&follower, 1);
+    hand_over(&follower);
+    drop(worker);
+    await_blocked(&follower, 0);
+    let mut admin = follower.client();
+    expect(&mut admin, &[("RPUSH jobs job", "1")]);
+    hand_over(&other);
+    expect(&mut admin, &[("LLEN jobs", "1"), ("GET taken", "nil")]);
+}
+
+#[test]
+fn the_clients_of_a_silent_follower_end_at_the_leader() {
+    let [leader, follower, _other] = cluster(&[]);
+    let mut worker = follower.client();
+    worker.tell("BLPOP jobs 0");
+    await_blocked(&leader, 1);
+    signal(&follower, Signal::STOP);
+    await_blocked(&leader, 0);
+    let push = [("RPUSH jobs job", "1"), ("LLEN jobs", "1")];
+    expect(&mut leader.client(), &push);
+    // The client has stayed, so its command continues.
+    signal(&follower, Signal::CONT);
+    assert_eq!(worker.next(), "[jobs job]");
+}
+
+#[test]
+fn subscriber_mode_follows_what_the_leader_has_accepted() {
+    let [leader, follower, _other] = cluster(&["--busy-reply-threshold", "1"]);
+    let mut client = follower.client();
+    client.tell("SUBSCRIBE a\r\nGET k\r\nUNSUBSCRIBE\r\nGET k");
+    assert_eq!(client.next(), "[subscribe a 1]");
+    assert!(client.next().starts_with("ERR Can't execute 'get'"));
+    assert_eq!(client.next(), "[unsubscribe a 0]");
+    assert_eq!(client.next(), "nil");
+
+    let [mut busy, mut admin] = [leader.client(), leader.client()];
+    busy.tell("EVAL \"while true do end\" 0");
+    eventually("it is busy", || admin.ask("GET k").starts_with("BUSY"));
+    assert!(client.ask("SUBSCRIBE a").starts_with("BUSY"));
+    expect(&mut admin, &[("SCRIPT KILL", "OK")]);
+    assert!(busy.next().starts_with("ERR Script killed"));
+    expect(&mut client, &[("GET k", "nil")]);
+}
