@@ -7,6 +7,7 @@
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
+//! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
 pub(crate) mod dedicated;
@@ -15,6 +16,7 @@ pub(crate) mod frame;
 pub(crate) mod mirror;
 pub(crate) mod receipt;
 pub(crate) mod report;
+pub(crate) mod survey;
 pub(crate) mod trunk;
 pub(crate) mod trunks;
 pub(crate) mod upstream;

@@ -5,7 +5,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `session`, `sessions`, `describe` | one connection's state; all of them; their CLIENT LIST line |
+//! | `session`, `sessions`, `describe`, `filter` | one connection's state; all of them; their CLIENT LIST line; its filters |
 //! | `pipeline` | parses several commands at once and prefetches their keys |
 //! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
 //! | `registry`, `keys`, `refusal` | the command table; a command's keys; why one is refused |
@@ -18,6 +18,7 @@
 pub mod acl;
 pub(crate) mod blocked_timeout;
 pub(crate) mod describe;
+pub(crate) mod filter;
 pub(crate) mod forwarding;
 pub(crate) mod keys;
 pub mod output_limits;

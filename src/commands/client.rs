@@ -3,12 +3,14 @@
 //! - here: ID, GETNAME, SETNAME, SETINFO, REPLY, UNBLOCK, NO-EVICT, NO-TOUCH, HELP
 //! - `list`: LIST, INFO
 //! - `kill`: KILL
+//! - `survey`: what LIST and KILL share
 //! - `pause`: PAUSE, UNPAUSE
 //! - `tracking`: client-side caching
 
 mod kill;
 mod list;
 mod pause;
+mod survey;
 mod tracking;
 
 // The path in release 0.1.0.
@@ -309,12 +311,12 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
             "    Returns the id of this connection.",
             "INFO",
             "    Returns this connection's line of CLIENT LIST.",
-            "LIST [TYPE <type>] [ID <id> ...]",
-            "    Lists the connections, one per line.",
+            "LIST [NODE <id>|LOCAL|ALL] [TYPE <type>] [ID <id> ...]",
+            "    Lists the connections of all nodes, one per line.",
             "KILL <ip:port>",
             "    Closes the connection from this address.",
-            "KILL [ID <id>] [TYPE <type>] [ADDR <ip:port>] [LADDR <ip:port>] [USER <name>] [MAXAGE <seconds>] [SKIPME yes|no]",
-            "    Closes the connections that match all filters.",
+            "KILL [ID <id>] [TYPE <type>] [ADDR <ip:port>] [LADDR <ip:port>] [USER <name>] [MAXAGE <seconds>] [SKIPME yes|no] [NODE <id>|LOCAL|ALL]",
+            "    Closes the connections that match all filters. Without ID, ADDR, LADDR, USER or NODE, only on this node.",
             "GETNAME",
             "    Returns the name of this connection.",
             "SETNAME <name>",

@@ -10,4 +10,5 @@ pub(crate) mod pause;
 pub(crate) mod push;
 pub(crate) mod replicas;
 pub(crate) mod sentinel;
+pub(crate) mod survey;
 pub(crate) mod tracking;

@@ -8,6 +8,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
 use super::{cron, timed};
+use crate::node::clients::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::forward;
@@ -26,6 +27,7 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
     local.spawn_local(forward::accept::run(Rc::clone(shared), forwarded));
     local.spawn_local(forward::trunk::follower::run(Rc::clone(shared)));
+    local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
 }
 

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::receipt::{Receipt, Undelivered};
+use super::survey::{Found, Survey};
 
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
@@ -34,6 +35,10 @@ pub(crate) enum Message {
     Retired,
     /// From the follower: end this earlier trunk, and log its end mark.
     Resolve(TrunkId),
+    /// A survey, with a number that its answer repeats.
+    Survey(u64, Survey),
+    /// The answer to a survey.
+    Found(u64, Vec<Found>),
 }
 
 impl Message {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use holdfast_net::mux::Multiplexer;
 use tokio::sync::Notify;
 
+use super::survey::OpenSurveys;
 use super::trunk::{Trunk, TrunkId};
 
 /// How a follower reaches a leader.
@@ -36,6 +37,7 @@ pub(crate) struct Trunks {
     pub(crate) marks_due: Vec<TrunkId>,
     /// Whether a channel may not know yet that its writes get receipts.
     pub(crate) has_unannounced: bool,
+    pub(crate) surveys: OpenSurveys,
     /// Notifies the follower's tasks of another leader, or of the end of a trunk.
     changed: Rc<Notify>,
 }

@@ -1,17 +1,14 @@
 //! CLIENT KILL, in its old form (one address) and its new form (filters).
 
-use std::rc::Rc;
-
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError, number};
 
 use super::command;
-use super::list::{ClientType, TYPES};
-use crate::client::acl::{User, Users};
-use crate::client::describe::local_address;
-use crate::client::forwarding::frame::FrameKind;
-use crate::client::session::{Closing, Session};
+use super::survey::{self, NODE, TYPES, read_node, read_type};
+use crate::client::filter::ClientFilter;
+use crate::client::forwarding::survey::{Action, Survey};
+use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
 
@@ -43,6 +40,7 @@ pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
                         )
                         .token("SKIPME")
                         .optional(),
+                        NODE,
                     ],
                 )
                 .multiple(),
@@ -50,137 +48,87 @@ pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
         )],
     );
 
-/// Selects the connections to close. A connection must match every filter that is set.
-#[derive(Debug)]
-struct Filters<'a> {
-    id: Option<u64>,
-    kind: Option<ClientType>,
-    user: Option<Rc<User>>,
-    address: Option<&'a [u8]>,
-    local_address: Option<&'a [u8]>,
-    age_seconds_min: Option<u64>,
-    skips_caller: bool,
+/// The arguments of the new form.
+#[derive(Debug, Default)]
+struct Options {
+    filter: ClientFilter,
+    names_node: bool,
+    includes_caller: bool,
 }
 
-impl<'a> Filters<'a> {
-    fn read(users: &Users, args: &mut Args<'a>) -> Result<Self, CommandError> {
-        let mut filters = Self {
-            id: None,
-            kind: None,
-            user: None,
-            address: None,
-            local_address: None,
-            age_seconds_min: None,
-            skips_caller: true,
-        };
+impl Options {
+    fn read(core: &Core, args: &mut Args<'_>) -> Result<Self, CommandError> {
+        let mut options = Self::default();
         while !args.is_done() {
             let [name, value] = args.take(2)? else {
                 return Err(CommandError::Syntax);
             };
-            filters.add(users, name, value)?;
+            options.add(core, name, value)?;
         }
-        Ok(filters)
+        // A filter such as `TYPE normal` is how one node is drained, so it stays on that node.
+        let filter = &mut options.filter;
+        let names_clients = filter.ids.is_some()
+            || filter.user.is_some()
+            || filter.address.is_some()
+            || filter.local_address.is_some();
+        if !names_clients && !options.names_node {
+            filter.node = Some(core.shard.raft().id());
+        }
+        Ok(options)
     }
 
-    fn add(&mut self, users: &Users, name: &[u8], value: &'a [u8]) -> Result<(), CommandError> {
+    fn add(&mut self, core: &Core, name: &[u8], value: &[u8]) -> Result<(), CommandError> {
+        let filter = &mut self.filter;
         match name.to_ascii_lowercase().as_slice() {
             b"id" => {
                 let id = number::parse_i64(value).filter(|id| *id > 0);
                 let id = id.and_then(|id| u64::try_from(id).ok());
-                self.id = Some(id.ok_or(CommandError::ClientIdNotPositive)?);
+                filter.ids = Some(vec![id.ok_or(CommandError::ClientIdNotPositive)?]);
             }
-            b"type" => self.kind = Some(ClientType::read(value)?),
-            b"addr" => self.address = Some(value),
-            b"laddr" => self.local_address = Some(value),
-            b"user" => {
-                let user = users.named(value).map(Rc::clone);
-                let name = || String::from_utf8_lossy(value).into();
-                self.user = Some(user.ok_or_else(|| CommandError::NoSuchUser(name()))?);
+            b"type" => filter.kind = Some(read_type(value)?),
+            b"addr" => filter.address = Some(value.to_vec()),
+            b"laddr" => filter.local_address = Some(value.to_vec()),
+            b"user" if core.clients.users().named(value).is_none() => {
+                let name = String::from_utf8_lossy(value);
+                return Err(CommandError::NoSuchUser(name.into()));
             }
+            b"user" => filter.user = Some(value.to_vec()),
             b"maxage" => {
                 let age = number::parse_i64(value).ok_or(CommandError::AgeNotAnInteger)?;
                 let age = u64::try_from(age).ok().filter(|&age| age > 0);
-                self.age_seconds_min = Some(age.ok_or(CommandError::AgeNotPositive)?);
+                filter.age_seconds_min = Some(age.ok_or(CommandError::AgeNotPositive)?);
             }
-            b"skipme" if value.eq_ignore_ascii_case(b"yes") => self.skips_caller = true,
-            b"skipme" if value.eq_ignore_ascii_case(b"no") => self.skips_caller = false,
+            b"node" => (filter.node, self.names_node) = (read_node(core, value)?, true),
+            b"skipme" if value.eq_ignore_ascii_case(b"yes") => self.includes_caller = false,
+            b"skipme" if value.eq_ignore_ascii_case(b"no") => self.includes_caller = true,
             _ => return Err(CommandError::Syntax),
         }
         Ok(())
     }
-
-    fn matches(&self, session: &Session) -> bool {
-        let is = |wanted: Option<&[u8]>, address: fn(&Session) -> String| {
-            wanted.is_none_or(|wanted| address(session).as_bytes() == wanted)
-        };
-        session.closing != Closing::Now
-            && self.id.is_none_or(|id| session.id.0 == id)
-            && self.kind.is_none_or(|kind| ClientType::of(session) == kind)
-            && self
-                .user
-                .as_ref()
-                .is_none_or(|user| Rc::ptr_eq(user, &session.user))
-            && self
-                .age_seconds_min
-                .is_none_or(|age| session.since.elapsed().as_secs() >= age)
-            && is(self.address, Session::address)
-            && is(self.local_address, local_address)
-    }
 }
 
 fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let caller = session.id.0;
+    let survey_of = |filter| Survey {
+        action: Action::Kill,
+        filter,
+        caller,
+    };
     if args.remaining() == 1 {
-        let filters = Filters {
-            id: None,
-            kind: None,
-            user: None,
-            address: Some(args.next()?),
-            local_address: None,
-            age_seconds_min: None,
-            skips_caller: false,
-        };
-        if close(core, session, &filters) == 0 {
-            return Err(CommandError::NoSuchClient);
-        }
-        session.out.reply.ok();
-        return Ok(());
+        let survey = survey_of(ClientFilter {
+            address: Some(args.next()?.to_vec()),
+            ..ClientFilter::default()
+        });
+        return survey::run(core, session, args, (&survey, true), |reply, found| {
+            found.first().ok_or(CommandError::NoSuchClient)?;
+            reply.ok();
+            Ok(())
+        });
     }
-    let filters = Filters::read(core.clients.users(), args)?;
-    let count = close(core, session, &filters);
-    session.out.reply.integer(count);
-    Ok(())
-}
-
-/// Closes the matching connections and returns their number.
-fn close(core: &mut Core, session: &mut Session, filters: &Filters<'_>) -> i64 {
-    let mut count = 0;
-    let mut unsubscribed = Vec::new();
-    for other in core
-        .clients
-        .sessions_mut()
-        .iter_mut()
-        .filter(|other| filters.matches(other))
-    {
-        if other.is_forwarded() {
-            other.out.finish_as(FrameKind::Killed, 0, 0);
-            // If the send fails, the follower sees the connection close with replies pending, and
-            // tells its client that they will not arrive.
-            drop(other.send(&mut core.process.stats_mut().traffic));
-        }
-        other.closing = Closing::Now;
-        // Disconnect now, so that the leader learns of it before any later command.
-        other.upstream = None;
-        unsubscribed.push((other.id, std::mem::take(&mut other.subscriptions)));
-        other.wake();
-        count += 1;
-    }
-    for (id, subscriptions) in &unsubscribed {
-        core.clients.pubsub_mut().forget(*id, subscriptions);
-    }
-    if !filters.skips_caller && filters.matches(session) {
-        // The caller still receives the reply to this command.
-        session.closing = Closing::AfterReplies;
-        count += 1;
-    }
-    count
+    let options = Options::read(core, args)?;
+    let request = (&survey_of(options.filter), options.includes_caller);
+    survey::run(core, session, args, request, |reply, found| {
+        reply.integer(i64::try_from(found.len()).unwrap_or(i64::MAX));
+        Ok(())
+    })
 }

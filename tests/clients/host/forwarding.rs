@@ -88,3 +88,39 @@ fn subscriber_mode_follows_what_the_leader_has_accepted() {
     assert!(busy.next().starts_with("ERR Script killed"));
     expect(&mut client, &[("GET k", "nil")]);
 }
+
+#[test]
+fn client_list_and_kill_reach_the_clients_of_all_nodes() {
+    let hosts = cluster(&[]);
+    let names_at = |at: usize, command: &str| {
+        let list = hosts[at].client().ask(command);
+        let names = list
+            .split(' ')
+            .filter_map(|field| field.strip_prefix("name="));
+        let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
+        names.sort_unstable();
+        names.join(" ")
+    };
+    // One has a session at the leader too, and one has never sent it a command.
+    let [mut a, mut b, mut c] = [0, 1, 2].map(|at| hosts[at].client());
+    expect(&mut a, &[("CLIENT SETNAME a", "OK")]);
+    expect(&mut b, &[("CLIENT SETNAME b", "OK"), ("GET k", "nil")]);
+    expect(&mut c, &[("CLIENT SETNAME c", "OK")]);
+    for at in 0..3 {
+        eventually("all are listed", || names_at(at, "CLIENT LIST") == "a b c");
+    }
+    assert_eq!(names_at(2, "CLIENT LIST NODE LOCAL"), "c");
+
+    let mut admin = hosts[2].client();
+    let kill_b = format!("CLIENT KILL ID {}", b.ask("CLIENT ID"));
+    expect(&mut admin, &[(&kill_b, "1")]);
+    assert_eq!(b.rest(), b"");
+    admin.ask("CLIENT KILL TYPE normal");
+    assert_eq!(c.rest(), b"");
+    expect(&mut a, &[("PING", "PONG")]);
+    admin.ask("CLIENT KILL TYPE normal NODE ALL");
+    assert_eq!(a.rest(), b"");
+    let kill_self = format!("CLIENT KILL SKIPME no ID {}", admin.ask("CLIENT ID"));
+    expect(&mut admin, &[(&kill_self, "1")]);
+    assert_eq!(admin.rest(), b"");
+}

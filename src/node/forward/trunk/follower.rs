@@ -13,6 +13,7 @@ use tracing::debug;
 use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
 use crate::client::forwarding::trunks::Route;
+use crate::node::clients::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::forward::accept::Introduction;
 use crate::platform::random::random_u64;
@@ -138,6 +139,12 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
         Some(Message::Retired) => {
             trunk.retire();
             core.clients.trunks().changed().notify_waiters();
+        }
+        Some(Message::Survey(number, asked)) => {
+            survey::answer_leader(core, &trunk.multiplexer, number, &asked);
+        }
+        Some(Message::Found(number, found)) => {
+            core.clients.trunks_mut().surveys.on_answer(number, found);
         }
         Some(Message::Accepted | Message::Resolve(_)) | None => {}
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_net::mux::{Channel, Driver, Event};
+use holdfast_net::mux::{Channel, Driver, Event, Multiplexer};
 use holdfast_raft::PeerStatus;
 use tokio::time::Instant;
 use tracing::{debug, info};
@@ -15,6 +15,7 @@ use crate::client::forwarding::forwarded::OnTrunk;
 use crate::client::forwarding::receipt::Journal;
 use crate::client::forwarding::trunk::{Message, TrunkId};
 use crate::client::forwarding::trunks::AcceptedTrunk;
+use crate::node::clients::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::forward::accept::{self, ClientIdentity};
 use crate::shard::cluster::is_responsive;
@@ -58,7 +59,8 @@ pub(in crate::node::forward) async fn serve(
         let handled = match event {
             Ok(Event::Opened(channel, json)) => open(&shared, (id, term), channel, &json).await,
             Ok(Event::Message(json)) => {
-                on_message(&mut shared.borrow_mut(), &json);
+                let origin = (follower, driver.multiplexer().clone());
+                on_message(&mut shared.borrow_mut(), origin, &json);
                 Ok(())
             }
             Err(error) => Err(error),
@@ -122,9 +124,15 @@ async fn open(
     Ok(())
 }
 
-fn on_message(core: &mut Core, json: &[u8]) {
+fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
     match Message::parse(json) {
         Some(Message::Resolve(id)) => resolve::end_trunk(core, id),
+        Some(Message::Survey(number, asked)) => {
+            survey::answer_follower(core, origin, number, &asked);
+        }
+        Some(Message::Found(number, found)) => {
+            core.clients.trunks_mut().surveys.on_answer(number, found);
+        }
         Some(Message::Accepted | Message::Retired) | None => {}
     }
 }
