@@ -8,10 +8,15 @@
 //! `maxmemory`, because every eviction would add another DEL to it.
 
 mod encode;
+pub(crate) mod options;
+mod stream;
+mod translate;
 
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use holdfast_config::ReplicaFormat;
+use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tracing::{info, warn};
@@ -20,20 +25,24 @@ use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::{Session, SessionId};
 use crate::platform::allocator::{self, Exemption};
-use encode::{encode_unit, select};
+use stream::{Stream, Unit};
+
+/// How often a replica that waits for its snapshot is sent a newline, so that it does not time out.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// All replicas, and the position of the replication stream.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaLinks {
     sessions: Vec<SessionId>,
-    /// The database that the stream has selected.
-    selected: Option<DatabaseIndex>,
-    /// The replication offset: the length of the stream so far.
-    offset: u64,
+    /// One stream for each format that a replica uses.
+    streams: Vec<Stream>,
+    /// The replication offset when the last stream ended.
+    final_offset: u64,
     /// The PUBLISH commands of the running command, transaction or script.
     published: Vec<Bytes>,
     grouping: Grouping,
     pinged: Option<Instant>,
+    kept_alive: Option<Instant>,
 }
 
 /// How the effects of the running command appear in the stream.
@@ -51,6 +60,7 @@ pub(crate) enum Grouping {
 pub struct Replica {
     stage: Stage,
     handshake: SyncCommand,
+    format: ReplicaFormat,
     /// The stream between the start of its snapshot and the end of the transfer, in chunks, each
     /// with the batch that it depends on.
     backlog: Vec<(u64, Bytes)>,
@@ -72,6 +82,8 @@ pub(crate) enum SyncCommand {
 enum Stage {
     AwaitingSnapshot,
     SnapshotStarted,
+    /// The snapshot is saved, and is being opened or converted.
+    SnapshotSaved,
     ReceivingSnapshot,
     Online,
 }
@@ -80,7 +92,9 @@ impl Replica {
     /// Its state as INFO shows it.
     pub const fn state(&self) -> &'static str {
         match self.stage {
-            Stage::AwaitingSnapshot | Stage::SnapshotStarted => "wait_bgsave",
+            Stage::AwaitingSnapshot | Stage::SnapshotStarted | Stage::SnapshotSaved => {
+                "wait_bgsave"
+            }
             Stage::ReceivingSnapshot => "send_bulk",
             Stage::Online => "online",
         }
@@ -88,9 +102,33 @@ impl Replica {
 }
 
 impl ReplicaLinks {
-    /// The replication offset.
-    pub(crate) const fn offset(&self) -> u64 {
-        self.offset
+    /// The replication offset. Streams in different formats differ in length; this is the longest.
+    pub(crate) fn offset(&self) -> u64 {
+        let offsets = self.streams.iter().map(|stream| stream.offset);
+        offsets.max().unwrap_or(self.final_offset)
+    }
+
+    /// How much of its stream a replica has not acknowledged.
+    pub(crate) fn lag_bytes(&self, replica: &Replica) -> u64 {
+        let stream = self
+            .streams
+            .iter()
+            .find(|stream| stream.format == replica.format);
+        stream.map_or(0, |stream| {
+            stream.offset.saturating_sub(replica.acknowledged)
+        })
+    }
+
+    fn stream_mut(&mut self, format: ReplicaFormat) -> &mut Stream {
+        let at = self
+            .streams
+            .iter()
+            .position(|stream| stream.format == format);
+        let at = at.unwrap_or_else(|| {
+            self.streams.push(Stream::new(format, self.offset()));
+            self.streams.len() - 1
+        });
+        &mut self.streams[at]
     }
 
     /// The sessions of all replicas, oldest first.
@@ -99,11 +137,17 @@ impl ReplicaLinks {
     }
 
     /// Turns a session into a replica that waits for the next snapshot.
-    pub(crate) fn attach(&mut self, session: &mut Session, handshake: SyncCommand) {
-        info!(address = %session.address(), "a replica requested a full synchronization");
+    pub(crate) fn attach(
+        &mut self,
+        session: &mut Session,
+        handshake: SyncCommand,
+        format: ReplicaFormat,
+    ) {
+        info!(address = %session.address(), ?format, "a replica requested a full synchronization");
         session.replica = Some(Box::new(Replica {
             stage: Stage::AwaitingSnapshot,
             handshake,
+            format,
             backlog: Vec::new(),
             backlog_bytes: 0,
             backlog_memory: Exemption::default(),
@@ -111,10 +155,18 @@ impl ReplicaLinks {
         }));
         self.forget(session.id);
         self.sessions.push(session.id);
+        let stream = self.stream_mut(format);
+        stream.sessions.push(session.id);
+        stream.logged.clear();
     }
 
     pub(super) fn forget(&mut self, id: SessionId) {
         self.sessions.retain(|&known| known != id);
+        self.final_offset = self.offset();
+        self.streams.retain_mut(|stream| {
+            stream.sessions.retain(|&known| known != id);
+            !stream.sessions.is_empty()
+        });
     }
 
     pub(crate) const fn set_grouping(&mut self, grouping: Grouping) {
@@ -130,32 +182,46 @@ impl ReplicaLinks {
         }
     }
 
-    /// The next chunk of the stream: these effects, then the queued PUBLISH commands.
-    pub(crate) fn encode(&mut self, database: Option<DatabaseIndex>, effects: &[u8]) -> Bytes {
-        let is_transaction = self.grouping == Grouping::Atomic;
-        let mut stream = encode_unit(database, effects, is_transaction, &mut self.selected);
-        for message in self.published.drain(..) {
-            if self.selected.is_none() {
-                select(DatabaseIndex::default(), &mut self.selected, &mut stream);
-            }
-            stream.extend_from_slice(&message);
+    /// The next chunk of each stream: these effects, then the queued PUBLISH commands. `keyspace` is
+    /// in the state after the effects.
+    pub(crate) fn encode(
+        &mut self,
+        keyspace: &Keyspace,
+        database: Option<DatabaseIndex>,
+        effects: &[u8],
+    ) -> Vec<(ReplicaFormat, Bytes)> {
+        if effects.is_empty() && self.published.is_empty() {
+            return Vec::new();
         }
-        self.offset += stream.len() as u64;
-        stream.freeze()
+        let unit = Unit {
+            database,
+            effects,
+            grouping: self.grouping,
+            published: &self.published,
+        };
+        let streams = self.streams.iter_mut();
+        let chunks = streams.map(|stream| (stream.format, stream.encode(keyspace, unit)));
+        let chunks = chunks.filter(|(_, bytes)| !bytes.is_empty()).collect();
+        self.published.clear();
+        chunks
     }
 
-    /// The next chunk of the stream if a PING is due, which tells replicas that the link is alive.
-    pub(crate) fn ping_if_due(&mut self, period: Duration) -> Option<Bytes> {
+    /// The next chunk of each stream if a PING is due, which tells replicas that the link is alive.
+    pub(crate) fn ping_if_due(&mut self, period: Duration) -> Vec<(ReplicaFormat, Bytes)> {
         if self.sessions.is_empty()
             || self.pinged.get_or_insert_with(Instant::now).elapsed() < period
         {
-            return None;
+            return Vec::new();
         }
         self.pinged = Some(Instant::now());
         let mut ping = BytesMut::new();
         encode_command(&[b"PING"], &mut ping);
-        self.offset += ping.len() as u64;
-        Some(ping.freeze())
+        let ping = ping.freeze();
+        let send = |stream: &mut Stream| {
+            stream.offset += ping.len() as u64;
+            (stream.format, ping.clone())
+        };
+        self.streams.iter_mut().map(send).collect()
     }
 }
 
@@ -169,7 +235,7 @@ pub(crate) struct Chunk<'a> {
 /// A snapshot has started: the replicas that wait for one collect the stream from here on.
 pub(crate) fn on_snapshot_started(clients: &mut Clients, run_id: &str, committed: u64) {
     let links = &mut clients.replicas;
-    for &id in &links.sessions {
+    for id in links.sessions.clone() {
         let Some(session) = clients.sessions.get_mut(id) else {
             continue;
         };
@@ -177,29 +243,76 @@ pub(crate) fn on_snapshot_started(clients: &mut Clients, run_id: &str, committed
             continue;
         };
         replica.stage = Stage::SnapshotStarted;
+        let stream = links.stream_mut(replica.format);
         if replica.handshake == SyncCommand::Psync {
-            let header = format!("FULLRESYNC {run_id} {}", links.offset);
+            let header = format!("FULLRESYNC {run_id} {}", stream.offset);
             session.out.reply.simple(header);
             session.out.finish_as(FrameKind::Push, 0, committed);
             session.wake();
         }
         // This replica has not seen the last SELECT, so the stream repeats it.
-        links.selected = None;
+        stream.selected = None;
     }
 }
 
-/// A snapshot has been saved. Returns the replicas to send it to.
-pub(crate) fn on_snapshot_saved(clients: &mut Clients) -> Vec<SessionId> {
-    let mut receivers = Vec::new();
-    for &id in &clients.replicas.sessions {
+/// Sends a newline to the replicas that wait for their snapshot, if one is due. It is not part of
+/// the stream.
+pub(crate) fn keep_waiting_alive(clients: &mut Clients, committed: u64) {
+    let links = &mut clients.replicas;
+    if links.sessions.is_empty()
+        || links
+            .kept_alive
+            .is_some_and(|at| at.elapsed() < KEEPALIVE_INTERVAL)
+    {
+        return;
+    }
+    links.kept_alive = Some(Instant::now());
+    let newline = Chunk {
+        bytes: b"\n",
+        required_seq: 0,
+    };
+    let is_waiting =
+        |replica: &Replica| !matches!(replica.stage, Stage::ReceivingSnapshot | Stage::Online);
+    for &id in &links.sessions {
         if let Some(session) = clients.sessions.get_mut(id)
-            && let Some(replica) = in_stage(session, Stage::SnapshotStarted)
+            && session.replica.as_deref().is_some_and(is_waiting)
         {
-            replica.stage = Stage::ReceivingSnapshot;
-            receivers.push(id);
+            enqueue(session, &newline, committed);
+            session.wake();
         }
     }
-    receivers
+}
+
+/// A snapshot has been saved. Returns the replicas to send it to, by format.
+pub(crate) fn on_snapshot_saved(clients: &mut Clients) -> Vec<(ReplicaFormat, Vec<SessionId>)> {
+    let mut is_receiver = |id: &SessionId| {
+        let session = clients.sessions.get_mut(*id);
+        let replica = session.and_then(|session| in_stage(session, Stage::SnapshotStarted));
+        replica
+            .map(|replica| replica.stage = Stage::SnapshotSaved)
+            .is_some()
+    };
+    let mut by_format = Vec::new();
+    for stream in &clients.replicas.streams {
+        let receivers: Vec<_> = stream
+            .sessions
+            .iter()
+            .copied()
+            .filter(&mut is_receiver)
+            .collect();
+        if !receivers.is_empty() {
+            by_format.push((stream.format, receivers));
+        }
+    }
+    by_format
+}
+
+/// The transfer of a snapshot starts, so no more newlines may be sent.
+pub(crate) fn on_transfer_started(clients: &mut Clients, id: SessionId) {
+    let session = clients.sessions.get_mut(id);
+    if let Some(replica) = session.and_then(|session| in_stage(session, Stage::SnapshotSaved)) {
+        replica.stage = Stage::ReceivingSnapshot;
+    }
 }
 
 /// A snapshot has failed: disconnects the replicas that waited for it.
@@ -245,10 +358,11 @@ pub(crate) fn on_snapshot_sent(clients: &mut Clients, id: SessionId, committed: 
     }
 }
 
-/// Gives a chunk to every replica whose snapshot does not contain it. A replica whose backlog
+/// Gives a chunk to every replica of its format whose snapshot does not contain it. A replica whose backlog
 /// grows beyond `backlog_bytes_max` is disconnected; 0 means no limit.
 pub(crate) fn broadcast(
     clients: &mut Clients,
+    format: ReplicaFormat,
     chunk: &Chunk<'_>,
     committed: u64,
     backlog_bytes_max: usize,
@@ -259,12 +373,12 @@ pub(crate) fn broadcast(
         let Some(session) = clients.sessions.get_mut(id) else {
             continue;
         };
-        let Some(replica) = &mut session.replica else {
+        let Some(replica) = session.replica.as_mut().filter(|it| it.format == format) else {
             continue;
         };
         match replica.stage {
             Stage::AwaitingSnapshot => {}
-            Stage::SnapshotStarted | Stage::ReceivingSnapshot => {
+            Stage::SnapshotStarted | Stage::SnapshotSaved | Stage::ReceivingSnapshot => {
                 replica.backlog_bytes += chunk.bytes.len();
                 if backlog_bytes_max > 0 && replica.backlog_bytes > backlog_bytes_max {
                     warn!(

@@ -17,6 +17,7 @@ use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::registry::Registered;
 use crate::client::replicas::Replica;
+use crate::client::replicas::options::ReplicaOptions;
 use crate::client::reply_queue::ReplyQueue;
 use crate::client::tracking::options::TrackingOptions;
 use crate::platform::rates::Traffic;
@@ -66,6 +67,8 @@ pub struct Session {
     pub is_monitor: bool,
     /// Set if the client is a Redis replica.
     pub replica: Option<Box<Replica>>,
+    /// What the client has announced with REPLCONF.
+    pub(crate) replica_options: Option<Box<ReplicaOptions>>,
     /// Whether SYNC sends only the function libraries.
     pub syncs_functions_only: bool,
     /// `CLIENT REPLY`.
@@ -151,6 +154,7 @@ impl Session {
             is_script: false,
             is_monitor: false,
             replica: None,
+            replica_options: None,
             syncs_functions_only: false,
             reply_mode: ReplyMode::On,
             transaction: None,

@@ -143,7 +143,7 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
-        "EXPORT <path> [TARGET <7.0|7.4|8|stack>]",
+        "EXPORT <path> [TARGET <7.0|7.4|8|stack|valkey9>]",
         "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
         "    otherwise an append-only directory. INFO persistence shows the status.",
         "IMPORT <path> [FLUSH|REPLACE]",

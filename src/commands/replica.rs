@@ -8,7 +8,7 @@ use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
-use crate::client::replicas::SyncCommand;
+use crate::client::replicas::{SyncCommand, options};
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::shard::snapshots::{self, Purpose};
@@ -116,7 +116,11 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
 
 /// Makes the session a replica, which receives the next snapshot and then the replication stream.
 fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand) {
-    core.clients.replicas_mut().attach(session, handshake);
+    let options = session.replica_options.get_or_insert_default();
+    let format = options.format(core.config.replica_format);
+    core.clients
+        .replicas_mut()
+        .attach(session, handshake, format);
     snapshots::request(&mut core.shard, Purpose::Save);
 }
 
@@ -160,15 +164,6 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     Ok(())
 }
 
-/// The REPLCONF options that are accepted.
-const REPLICA_OPTIONS: [&str; 5] = [
-    "listening-port",
-    "ip-address",
-    "capa",
-    "rdb-only",
-    "rdb-filter-only",
-];
-
 fn replconf(
     _core: &mut Core,
     session: &mut Session,
@@ -184,17 +179,10 @@ fn replconf(
             }
             return Ok(());
         }
-        if name.eq_ignore_ascii_case(b"rdb-filter-only") {
-            session.syncs_functions_only = value.eq_ignore_ascii_case(b"functions");
-        }
         if name.eq_ignore_ascii_case(b"getack") {
             return Ok(());
         }
-        let is_named = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
-        if !REPLICA_OPTIONS.iter().any(is_named) {
-            let name = String::from_utf8_lossy(name);
-            return Err(CommandError::ReplicationOption(name.into()));
-        }
+        options::set(session, name, value)?;
     }
     session.out.reply.ok();
     Ok(())

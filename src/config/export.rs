@@ -23,6 +23,27 @@ pub enum ExportTarget {
     Redis8,
     /// Redis Stack 7.4.
     Stack,
+    /// Valkey 9, which has hash field TTLs in a file format of its own.
+    Valkey9,
+}
+
+/// What a Redis replica is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaFormat {
+    /// Snapshots and writes as they are, for Holdfast itself and for backups.
+    Native,
+    /// Only what this server can load.
+    For(ExportTarget),
+}
+
+impl ReplicaFormat {
+    /// The values of `holdfast-replica-format`.
+    pub(crate) const NAMES: &[&str] = &["7.0", "7.4", "8", "stack", "valkey9", "holdfast"];
+
+    /// Parses one of [`Self::NAMES`].
+    pub(crate) fn of_name(name: &[u8]) -> Self {
+        ExportTarget::of_name(name).map_or(Self::Native, Self::For)
+    }
 }
 
 impl ExportTarget {
@@ -34,7 +55,20 @@ impl ExportTarget {
             b"7.4" => Some(Self::Redis7_4),
             b"8" => Some(Self::Redis8),
             b"stack" => Some(Self::Stack),
+            b"valkey9" => Some(Self::Valkey9),
             _ => None,
+        }
+    }
+
+    /// The name that [`Self::of_name`] accepts.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Redis7_0 => "7.0",
+            Self::Redis7_4 => "7.4",
+            Self::Redis8 => "8",
+            Self::Stack => "stack",
+            Self::Valkey9 => "valkey9",
         }
     }
 }

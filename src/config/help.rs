@@ -20,7 +20,7 @@ Import and export:
     --import PATH
             Load the data of a Redis or Valkey server from an RDB file, an append-only file or a
             data directory. Requires a single node with an empty data directory.
-    --export PATH [--target 7.0|7.4|8|stack]
+    --export PATH [--target 7.0|7.4|8|stack|valkey9]
             Write a single node's data for the given Redis version, report what that version
             cannot store, and exit. PATH becomes an RDB file if it ends in .rdb, and otherwise an
             append-only directory.

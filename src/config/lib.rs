@@ -41,7 +41,7 @@ use tracing::warn;
 use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
 
-pub use export::{ExportOptions, ExportTarget};
+pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
     AclOptions, Announced, ChannelDefault, ForwardingLimits, LagLimits, LastSnapshot, LogArchive,
     LogFiles, MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits, StartupFlags,
@@ -204,6 +204,8 @@ pub struct Config {
     pub hz: u32,
     /// Options for Redis replication, as a replica and as a primary.
     pub redis_replication: RedisReplication,
+    /// `holdfast-replica-format`.
+    pub replica_format: ReplicaFormat,
     /// `node-id`; `None` uses the id in the data directory.
     pub node_id: Option<u64>,
     /// The node ids in `cluster`; empty for a single node.
@@ -304,6 +306,7 @@ impl Config {
             protected_configs: Permission::No,
             hz: 0,
             redis_replication: RedisReplication::default(),
+            replica_format: ReplicaFormat::Native,
             node_id: None,
             cluster: Vec::new(),
             cluster_secret: String::new(),

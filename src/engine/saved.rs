@@ -62,7 +62,8 @@ pub fn write_value<W: Write>(
 ) -> io::Result<()> {
     match value {
         ValueRef::Hash(hash) if hash.has_deadlines() => {
-            write_expiring_hash(hash, &mut writer)?;
+            writer.expiring_pairs(hash.len(), hash.first_deadline().unwrap_or(0))?;
+            write_expiring_fields(hash, &mut writer)?;
             writer.finish();
             Ok(())
         }
@@ -87,6 +88,25 @@ pub fn write_value_for_redis<W: Write>(
     writer.module(id, &record)?;
     writer.finish();
     Ok(())
+}
+
+/// Writes a value for Valkey 9, which has its own encoding of hash field TTLs.
+///
+/// # Errors
+/// The stream under the writer fails.
+pub fn write_value_for_valkey<W: Write>(
+    value: ValueRef<'_>,
+    mut writer: ValueWriter<'_, W>,
+) -> io::Result<()> {
+    match value {
+        ValueRef::Hash(hash) if hash.has_deadlines() => {
+            writer.expiring_pairs_of_valkey(hash.len())?;
+            write_expiring_fields(hash, &mut writer)?;
+            writer.finish();
+            Ok(())
+        }
+        _ => write_stock_value(value, writer),
+    }
 }
 
 /// Writes the value at `key` as DUMP does. A time series is no part of rules in it, as in Redis.
@@ -166,11 +186,10 @@ fn write_hash<W: Write>(hash: HashRef<'_>, writer: &mut ValueWriter<'_, W>) -> i
     })
 }
 
-fn write_expiring_hash<W: Write>(
+fn write_expiring_fields<W: Write>(
     hash: HashRef<'_>,
     writer: &mut ValueWriter<'_, W>,
 ) -> io::Result<()> {
-    writer.expiring_pairs(hash.len(), hash.first_deadline().unwrap_or(0))?;
     let (mut field_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
     hash.iter().try_for_each(|(field, value)| {
         let field = field.to_bytes(&mut field_text);

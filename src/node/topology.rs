@@ -9,6 +9,7 @@ use holdfast_config::Config;
 use holdfast_net::{Address, Port};
 
 use crate::client::refusal::READ_ONLY;
+use crate::client::replicas::options::listening_address;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::transfers::primary::LinkState;
@@ -157,23 +158,17 @@ pub(crate) fn shown_replicas(core: &Core, kind: Port) -> Vec<Replica> {
         let Some(session) = core.clients.sessions().get(id) else {
             continue;
         };
-        let (Some(peer), Some(replica)) = (session.stream.peer(), session.replica.as_deref())
+        let (Some(address), Some(replica)) =
+            (listening_address(session), session.replica.as_deref())
         else {
             continue;
         };
-        let lag_bytes = core
-            .clients
-            .replicas()
-            .offset()
-            .saturating_sub(replica.acknowledged);
+        let lag_bytes = core.clients.replicas().lag_bytes(replica);
         shown.push(Replica {
-            address: Address {
-                host: peer.ip().to_string(),
-                port: peer.port(),
-            },
+            address,
             state: replica.state(),
             offset: if offsets_are_bytes {
-                replica.acknowledged
+                core.clients.replicas().offset().saturating_sub(lag_bytes)
             } else {
                 replication_offset(core).saturating_sub(lag_bytes)
             },
@@ -187,13 +182,10 @@ pub(crate) fn shown_replicas(core: &Core, kind: Port) -> Vec<Replica> {
 /// The Redis replicas to which this follower relays the leader's stream.
 fn relayed_replicas(core: &Core) -> impl Iterator<Item = Replica> {
     core.clients.sessions().iter().filter_map(|session| {
-        let peer = session.stream.peer()?;
+        let state = session.upstream.as_ref()?.replica()?;
         Some(Replica {
-            address: Address {
-                host: peer.ip().to_string(),
-                port: peer.port(),
-            },
-            state: session.upstream.as_ref()?.replica()?,
+            address: listening_address(session)?,
+            state,
             offset: replication_offset(core),
             lag_seconds: 0,
         })

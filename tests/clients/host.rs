@@ -6,6 +6,7 @@ mod directory;
 mod failover;
 mod forwarding;
 mod modes;
+mod replicas;
 mod shutdown;
 
 use std::fs::{self, File};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use crate::ReplicaFormat;
 use crate::nodes::{parse_list, parse_primary};
 use crate::parsers;
 
@@ -187,7 +188,14 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    integer("repl-timeout", 1, INT_MAX, "60").sets("Seconds of silence after which the link to the `replicaof` primary is dropped.", |config, value| {
+    choice("holdfast-replica-format", ReplicaFormat::NAMES, "7.0").sets(
+        "The server version that Redis replicas are sent data for, from their next full sync. Valkey and Holdfast announce their own.",
+        |config, value| {
+            config.replica_format = ReplicaFormat::of_name(value.string().as_bytes());
+            Ok(())
+        },
+    ),
+    integer("repl-timeout", 1, INT_MAX, "60").sets("Seconds of silence after which the link to the `replicaof` primary is dropped. Also the longest pause after a failed full sync.", |config, value| {
         config.redis_replication.timeout = Duration::from_secs(value.unsigned(u64::MAX));
         Ok(())
     }),

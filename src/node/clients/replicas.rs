@@ -1,16 +1,25 @@
 //! Feeds Redis replicas with snapshot files and effects. Their state is in `client::replicas`.
 
 use std::fs::File;
-use std::io::{self, Read};
-use std::path::PathBuf;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
+use bytes::Bytes;
+use holdfast_config::{ExportTarget, ReplicaFormat};
+use holdfast_engine::saved::Beyond;
+use holdfast_engine::values::encodings::Encodings;
+use tokio::task::{spawn_blocking, spawn_local};
 use tracing::warn;
 
 use crate::client::replicas::{self, Chunk};
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
+use crate::storage::export::convert;
+use crate::storage::export::losses::Losses;
 
 /// A snapshot file is read and sent in chunks of this size.
 const FILE_CHUNK_BYTES: usize = 256 * 1024;
@@ -32,61 +41,117 @@ pub(crate) fn feed(core: &mut Core) {
     } else {
         engine.keyspace.dirty.filling()
     };
-    let bytes = &core.clients.replicas_mut().encode(database, effects);
-    if !bytes.is_empty() {
-        broadcast(
-            core,
-            &Chunk {
-                bytes,
-                required_seq,
-            },
-        );
-    }
+    let chunks = core
+        .clients
+        .replicas_mut()
+        .encode(engine.keyspace, database, effects);
+    broadcast(core, &chunks, required_seq);
 }
 
-/// Pings the replicas every `repl-ping-replica-period`. Called by the cron task.
+/// Pings the replicas every `repl-ping-replica-period`, and keeps those alive that wait for their
+/// snapshot. Called by the cron task.
 pub(crate) fn ping_if_due(core: &mut Core) {
+    replicas::keep_waiting_alive(&mut core.clients, core.shard.committed());
     let period = Duration::from_secs(core.config.redis_replication.ping_seconds);
-    if let Some(bytes) = &core.clients.replicas_mut().ping_if_due(period) {
+    let chunks = core.clients.replicas_mut().ping_if_due(period);
+    if !chunks.is_empty() {
         let required_seq = core.shard.keyspace().dirty.need_of_all();
-        broadcast(
-            core,
-            &Chunk {
-                bytes,
-                required_seq,
-            },
-        );
+        broadcast(core, &chunks, required_seq);
         core.clients.wake_pending();
     }
 }
 
-fn broadcast(core: &mut Core, chunk: &Chunk<'_>) {
+fn broadcast(core: &mut Core, chunks: &[(ReplicaFormat, Bytes)], required_seq: u64) {
     let backlog_bytes_max = core.config.output_limits.replica.hard_bytes;
-    replicas::broadcast(
-        &mut core.clients,
-        chunk,
-        core.shard.committed(),
-        backlog_bytes_max,
-    );
+    let committed = core.shard.committed();
+    for (format, bytes) in chunks {
+        let chunk = Chunk {
+            bytes,
+            required_seq,
+        };
+        replicas::broadcast(
+            &mut core.clients,
+            *format,
+            &chunk,
+            committed,
+            backlog_bytes_max,
+        );
+    }
 }
 
-/// Sends a snapshot file to a replica, and then puts the replica online.
-pub(crate) async fn send_snapshot(shared: Shared, id: SessionId, path: PathBuf) {
-    if let Err(error) = send_file(&shared, id, path.clone()).await {
-        warn!(path = %path.display(), %error, "cannot send the snapshot to a replica");
-        if let Some(session) = shared.borrow_mut().clients.sessions_mut().get_mut(id) {
-            session.close_now();
+/// A saved snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Snapshot {
+    pub(crate) path: PathBuf,
+    /// The data in it that Redis 7.0 lacks.
+    pub(crate) beyond_stock: Losses,
+}
+
+/// Sends a snapshot to the replicas of one format, and then puts them online.
+pub(crate) async fn send_snapshot(
+    shared: Shared,
+    snapshot: Snapshot,
+    format: ReplicaFormat,
+    receivers: Vec<SessionId>,
+) {
+    let (path, encodings) = (
+        snapshot.path.clone(),
+        shared.borrow().shard.keyspace().encodings,
+    );
+    let opened = spawn_blocking(move || open_as(snapshot, format, &encodings)).await;
+    let opened = opened
+        .unwrap_or_else(|error| Err(error.into()))
+        .map(Arc::new);
+    for id in receivers {
+        let (shared, path) = (Rc::clone(&shared), path.clone());
+        match &opened {
+            Ok(file) => {
+                let file = Arc::clone(file);
+                spawn_local(async move {
+                    if let Err(error) = send_file(&shared, id, file).await {
+                        disconnect(&shared, id, &path, &error);
+                    }
+                });
+            }
+            Err(error) => disconnect(&shared, id, &path, error),
         }
     }
 }
 
-async fn send_file(shared: &Shared, id: SessionId, path: PathBuf) -> io::Result<()> {
-    let (mut file, size) = spawn_blocking(move || {
-        let file = File::open(path)?;
-        let size = file.metadata()?.len();
-        io::Result::Ok((file, size))
-    })
-    .await??;
+/// Opens a snapshot, or a converted copy if the replica would refuse or miss a part of it.
+fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> io::Result<File> {
+    let Snapshot { path, beyond_stock } = snapshot;
+    let target = match format {
+        ReplicaFormat::For(target) if beyond_stock.count() > 0 => target,
+        _ => return File::open(path),
+    };
+    let has_modules = beyond_stock.has(Beyond::Bloom) || beyond_stock.has(Beyond::TimeSeries);
+    let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules {
+        // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
+        (File::open(path)?, beyond_stock)
+    } else {
+        convert::for_replica(&path, encodings, target).map_err(io::Error::other)?
+    };
+    if losses.count() > 0 {
+        warn!(
+            format = target.name(),
+            losses = losses.in_one_line(),
+            "a replica's full sync lacks data that its format cannot hold; see holdfast-replica-format"
+        );
+    }
+    Ok(file)
+}
+
+fn disconnect(shared: &Shared, id: SessionId, path: &Path, error: &io::Error) {
+    warn!(path = %path.display(), %error, "cannot send the snapshot to a replica");
+    if let Some(session) = shared.borrow_mut().clients.sessions_mut().get_mut(id) {
+        session.close_now();
+    }
+}
+
+async fn send_file(shared: &Shared, id: SessionId, file: Arc<File>) -> io::Result<()> {
+    let size = file.metadata()?.len();
+    replicas::on_transfer_started(&mut shared.borrow_mut().clients, id);
     let mut left = size;
     let mut chunk = format!("${size}\r\n").into_bytes();
     loop {
@@ -97,10 +162,10 @@ async fn send_file(shared: &Shared, id: SessionId, path: PathBuf) -> io::Result<
             break;
         }
         let count = left.min(FILE_CHUNK_BYTES as u64);
-        (file, chunk) = spawn_blocking(move || {
+        let (file, offset) = (Arc::clone(&file), size - left);
+        chunk = spawn_blocking(move || {
             let mut chunk = vec![0; usize::try_from(count).unwrap_or(FILE_CHUNK_BYTES)];
-            file.read_exact(&mut chunk)?;
-            io::Result::Ok((file, chunk))
+            file.read_exact_at(&mut chunk, offset).map(|()| chunk)
         })
         .await??;
         left -= count;

@@ -4,13 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_config::LastSnapshot;
+use holdfast_config::{LastSnapshot, ReplicaFormat};
 use tracing::{error, warn};
 
 use super::eviction;
 use crate::client::replicas;
 use crate::client::session::SessionId;
-use crate::node::clients::replicas::send_snapshot;
+use crate::node::clients::replicas::{Snapshot, send_snapshot};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::shard::replication::Phase;
@@ -47,13 +47,15 @@ pub(crate) async fn run_capture(shared: Shared) {
 pub(crate) async fn run_results(shared: Shared) {
     let mut results = shared.borrow_mut().shard.snapshots_mut().take_results();
     while let Some(result) = results.recv().await {
-        let path = result
-            .as_ref()
-            .map(|published| published.generation.path.clone());
-        let path = path.unwrap_or_default();
-        let receivers = finish(&mut shared.borrow_mut(), result);
-        for id in receivers {
-            tokio::task::spawn_local(send_snapshot(Rc::clone(&shared), id, path.clone()));
+        let snapshot = result.as_ref().map(|published| Snapshot {
+            path: published.generation.path.clone(),
+            beyond_stock: published.losses.clone(),
+        });
+        let snapshot = snapshot.unwrap_or_default();
+        let by_format = finish(&mut shared.borrow_mut(), result);
+        for (format, receivers) in by_format {
+            let sending = send_snapshot(Rc::clone(&shared), snapshot.clone(), format, receivers);
+            tokio::task::spawn_local(sending);
         }
     }
 }
@@ -101,8 +103,11 @@ fn data_size(core: &Core) -> DataSize {
     }
 }
 
-/// Ends the snapshot in progress. Returns the replicas to send it to.
-fn finish(core: &mut Core, result: Result<Published, SaveError>) -> Vec<SessionId> {
+/// Ends the snapshot in progress. Returns the replicas to send it to, by format.
+fn finish(
+    core: &mut Core,
+    result: Result<Published, SaveError>,
+) -> Vec<(ReplicaFormat, Vec<SessionId>)> {
     let is_saved = result.is_ok();
     let waiting = snapshots::finish(&mut core.shard, &core.config, result);
     let receivers = if is_saved {

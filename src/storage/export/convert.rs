@@ -107,13 +107,28 @@ pub(crate) fn run(job: Job) -> Result<Exported, ExportError> {
 }
 
 fn write_all(job: Job) -> Result<Exported, ExportError> {
-    let (output, target) = (job.output.clone(), job.target);
+    let Job {
+        snapshot,
+        size,
+        encodings,
+        target,
+        output,
+    } = job;
     let (temporary, image) = (output.temporary(), output.image());
     if let Output::AppendOnly(_) = output {
         fs::create_dir(&temporary).map_err(failed("create", &temporary))?;
     }
-    let encodings = job.encodings;
-    let written = write_image(job, &image)?;
+    let file = File::create_new(&image).map_err(failed("create", &image))?;
+    let mut converter = Converter::new(&file, target).map_err(failed("write", &image))?;
+    let is_base = matches!(output, Output::AppendOnly(_));
+    write_head(&mut converter.writer, is_base).map_err(failed("write", &image))?;
+    let mut written = converter.convert(snapshot, size, &encodings, &image)?;
+    file.sync_all().map_err(failed("sync", &image))?;
+    written.bytes = file.metadata().map_err(failed("stat", &image))?.len();
+    written
+        .losses
+        .add_items("loaded scripts", written.scripts_count);
+    written.losses.add_items("ACL users", written.users_count);
     verify(&image, &encodings, &written).map_err(|source| ExportError::Unverified {
         path: image.clone(),
         source,
@@ -134,6 +149,26 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         bytes: written.bytes,
         losses: written.losses,
     })
+}
+
+/// Converts the snapshot at `path` for a Redis replica. The result is an unnamed file in the same
+/// directory, so it needs no cleanup. The replica verifies its checksum.
+///
+/// # Errors
+/// The snapshot cannot be read, or the file cannot be written.
+pub(crate) fn for_replica(
+    path: &Path,
+    encodings: &Encodings,
+    target: ExportTarget,
+) -> Result<(File, Losses), ExportError> {
+    let snapshot = File::open(path).map_err(failed("open", path))?;
+    let size = snapshot.metadata().map_err(failed("stat", path))?.len();
+    let dir = path.parent().unwrap_or(Path::new("."));
+    let file = tempfile::tempfile_in(dir).map_err(failed("create a file in", dir))?;
+    let mut converter = Converter::new(&file, target).map_err(failed("write", dir))?;
+    write_head(&mut converter.writer, false).map_err(failed("write", dir))?;
+    let written = converter.convert(snapshot, size, encodings, dir)?;
+    Ok((file, written.losses))
 }
 
 fn sync_folder_of(path: &Path) -> io::Result<()> {
@@ -166,70 +201,65 @@ struct Written {
     keys_count: u64,
     digest: Digest,
     bytes: u64,
+    /// The keys that the target cannot store whole.
     losses: Losses,
-}
-
-fn write_image(job: Job, path: &Path) -> Result<Written, ExportError> {
-    let write = || failed("write", path);
-    let file = File::create_new(path).map_err(failed("create", path))?;
-    let version = file_version(job.target);
-    let mut writer = RdbWriter::for_version(file, Compression::Lzf, version).map_err(write())?;
-    let is_base = matches!(job.output, Output::AppendOnly(_));
-    write_head(&mut writer, is_base).map_err(write())?;
-    let mut image = Converter {
-        writer,
-        target: job.target,
-        database: None,
-        written: Written::default(),
-        error: None,
-    };
-    let read = reader::read_all(
-        job.snapshot,
-        job.size,
-        &job.encodings,
-        |database, record, value, _| {
-            let result = image.key(database, record, value);
-            result.map_err(|error| {
-                let copy = io::Error::from(error.kind());
-                image.error = Some(error);
-                InstallError::Io(copy)
-            })
-        },
-    );
-    if let Some(error) = image.error.take() {
-        return Err(write()(error));
-    }
-    let read = read?;
-    let Converter {
-        mut writer,
-        mut written,
-        ..
-    } = image;
-    for library in read.aux.scripts.libraries() {
-        writer.function(&library.code).map_err(write())?;
-    }
-    let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-    let scripts = count(read.aux.scripts.scripts().count());
-    written.losses.add_items("loaded scripts", scripts);
-    let users = count(read.aux.users.iter().count());
-    written.losses.add_items("ACL users", users);
-    written.index = read.position.position.index;
-    let file = writer.finish().map_err(write())?;
-    file.sync_all().map_err(failed("sync", path))?;
-    written.bytes = file.metadata().map_err(failed("stat", path))?.len();
-    Ok(written)
+    /// Neither loaded scripts nor users are written.
+    scripts_count: u64,
+    users_count: u64,
 }
 
 /// Writes keys in the target's format.
-struct Converter {
-    writer: RdbWriter<File>,
+struct Converter<'a> {
+    writer: RdbWriter<&'a File>,
     target: ExportTarget,
     database: Option<u64>,
     written: Written,
-    error: Option<io::Error>,
 }
 
-impl Converter {
+impl<'a> Converter<'a> {
+    fn new(file: &'a File, target: ExportTarget) -> io::Result<Self> {
+        Ok(Self {
+            writer: RdbWriter::for_version(file, Compression::Lzf, file_version(target))?,
+            target,
+            database: None,
+            written: Written::default(),
+        })
+    }
+
+    /// Writes the rest of the file. Errors call it `path`.
+    fn convert(
+        mut self,
+        snapshot: File,
+        size: u64,
+        encodings: &Encodings,
+        path: &Path,
+    ) -> Result<Written, ExportError> {
+        let write = || failed("write", path);
+        let mut write_error = None;
+        let read = reader::read_all(snapshot, size, encodings, |database, record, value, _| {
+            self.key(database, record, value).map_err(|error| {
+                let copy = io::Error::from(error.kind());
+                write_error = Some(error);
+                InstallError::Io(copy)
+            })
+        });
+        if let Some(error) = write_error {
+            return Err(write()(error));
+        }
+        let read = read?;
+        for library in read.aux.scripts.libraries() {
+            self.writer.function(&library.code).map_err(write())?;
+        }
+        self.writer.finish().map_err(write())?;
+        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        Ok(Written {
+            index: read.position.position.index,
+            scripts_count: count(read.aux.scripts.scripts().count()),
+            users_count: count(read.aux.users.iter().count()),
+            ..self.written
+        })
+    }
+
     fn key(&mut self, database: u64, record: &KeyRecord, mut value: Value) -> io::Result<()> {
         let beyond = saved::beyond_stock(value.as_ref());
         if let Some(beyond) = beyond.filter(|beyond| !keeps(self.target, *beyond)) {
@@ -251,7 +281,10 @@ impl Converter {
             frequency: record.frequency,
         };
         let writer = self.writer.key(&record.key, attributes)?;
-        saved::write_value_for_redis(&record.key, value.as_ref(), writer)?;
+        match self.target {
+            ExportTarget::Valkey9 => saved::write_value_for_valkey(value.as_ref(), writer)?,
+            _ => saved::write_value_for_redis(&record.key, value.as_ref(), writer)?,
+        }
         self.written.add(database, record, &value);
         Ok(())
     }

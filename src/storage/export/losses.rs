@@ -21,15 +21,16 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
         ExportTarget::Redis7_4 | ExportTarget::Redis8 | ExportTarget::Stack => {
             FileVersion::Redis(12)
         }
+        ExportTarget::Valkey9 => FileVersion::Valkey80,
     }
 }
 
 /// Whether the target can store this kind of data.
 pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
-    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack};
+    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack, Valkey9};
     match (target, beyond) {
-        (Redis7_0, _) | (Redis7_4, Beyond::Bloom | Beyond::TimeSeries) => false,
-        (Redis7_4, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
+        (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries) => false,
+        (Redis7_4 | Valkey9, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
     }
 }
 
@@ -80,6 +81,11 @@ impl Losses {
             count: 0,
             keys: Vec::new(),
         })
+    }
+
+    /// Whether any key has this kind of data.
+    pub(crate) fn has(&self, beyond: Beyond) -> bool {
+        self.0.contains_key(name_of(beyond))
     }
 
     /// The losses, ordered by name.
@@ -141,6 +147,7 @@ mod tests {
         };
         assert_eq!(kept(b"7.0"), [false, false, false]);
         assert_eq!(kept(b"7.4"), [true, false, false]);
+        assert_eq!(kept(b"valkey9"), [true, false, false]);
         assert_eq!(kept(b"8"), [true, true, true]);
         assert_eq!(kept(b"STACK"), [true, true, true]);
         assert_eq!(ExportTarget::of_name(b"6"), None);

@@ -5,11 +5,13 @@
 //! - `link`: speaks Redis's replication protocol on a separate thread.
 //! - `stream`: splits the replication stream into atomic blocks.
 //! - `apply`: executes them on the command thread.
+//! - `backoff`: how long to wait before reconnecting.
 //!
 //! Clients cannot write meanwhile. Only durable offsets are acknowledged to the primary. A full
 //! synchronization replaces only replicated data, never writes that this node has acknowledged.
 
 mod apply;
+mod backoff;
 mod link;
 mod stream;
 

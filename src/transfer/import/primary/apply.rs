@@ -11,7 +11,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use holdfast_config::Config;
 use holdfast_engine::command::Flags;
@@ -20,6 +20,7 @@ use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+use super::backoff::Backoff;
 use super::link::{self, Event, Position, Settings};
 use super::stream::Block;
 use crate::client::registry::{Found, Registered, Run};
@@ -37,9 +38,6 @@ use crate::transfer::import::source::{self, Commands};
 use crate::transfer::import::{
     self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, scripts, wait_until,
 };
-
-/// The delay before reconnecting.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Replicates the configured primary, if there is one.
 ///
@@ -59,6 +57,7 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         session,
         position: None,
         uncommitted: VecDeque::new(),
+        backoff: Backoff::default(),
     };
     if Marker::UNFINISHED.is_set(&dir) {
         replicator.load().await?;
@@ -67,8 +66,9 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         return Err(ImportError::OwnData);
     }
     while let Some(settings) = settings(shared) {
+        let pause_max = settings.timeout;
         replicator.run_link(settings).await?;
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(replicator.backoff.next_pause(pause_max)).await;
     }
     Ok(())
 }
@@ -107,6 +107,7 @@ struct Replicator<'a> {
     position: Option<Position>,
     /// Uncommitted batches, each with the offset that its commit makes durable.
     uncommitted: VecDeque<(u64, u64)>,
+    backoff: Backoff,
 }
 
 impl Replicator<'_> {
@@ -141,10 +142,14 @@ impl Replicator<'_> {
 
     async fn handle(&mut self, event: Event) -> Result<(), ImportError> {
         match event {
-            Event::Syncing => self.set_link_state(LinkState::Syncing, None),
+            Event::Syncing => {
+                self.backoff.note_full_sync();
+                self.set_link_state(LinkState::Syncing, None);
+            }
             Event::Rdb(image) => self.full_sync(image).await?,
             Event::Streaming(position) => {
                 info!(offset = position.offset, "replicating from the primary");
+                self.backoff = Backoff::default();
                 self.set_link_state(LinkState::Up, None);
                 self.record_executed(position.offset);
                 self.position = Some(position);
@@ -165,7 +170,7 @@ impl Replicator<'_> {
         if error.is_some() && error != primary.error {
             warn!(
                 error,
-                "the link to the primary is down; retrying every second"
+                "the link to the primary is down; retrying with backoff"
             );
         }
         (primary.link, primary.error) = (link, error);

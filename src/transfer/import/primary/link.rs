@@ -19,11 +19,15 @@ use tokio::sync::mpsc::Sender;
 use tracing::info;
 
 use super::stream::{Block, Stream};
+use crate::client::replicas::options::NATIVE_CAPABILITY;
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 use crate::transfer::import::{POLL_INTERVAL, REPORT_INTERVAL};
 
 /// How often the offset is acknowledged. This also serves as a heartbeat.
 const ACK_INTERVAL: Duration = Duration::from_millis(100);
+/// The Valkey version whose RDB files this node reads. Valkey sends hash field TTLs only to a replica
+/// that announces at least this, and fails the full sync of any other.
+const VALKEY_VERSION: &str = "9.0.0";
 /// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
 
@@ -137,8 +141,18 @@ impl<'a> Link<'a> {
             "listening-port",
             &self.settings.own_port.to_string(),
         ])?;
-        self.request(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
-        Ok(())
+        self.request(&[
+            "REPLCONF",
+            "capa",
+            "eof",
+            "capa",
+            "psync2",
+            "capa",
+            NATIVE_CAPABILITY,
+        ])?;
+        // Only Valkey knows this option, so an error is no reason to stop.
+        self.send(&["REPLCONF", "version", VALKEY_VERSION])?;
+        self.read_line().map(drop)
     }
 
     /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.

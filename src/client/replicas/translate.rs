@@ -1,0 +1,221 @@
+//! Rewrites effects that a replica's server version would refuse. A replica skips a command that it
+//! does not know, and would silently differ from then on.
+
+use holdfast_config::ExportTarget;
+use holdfast_engine::Keyspace;
+use holdfast_engine::effects::{Effects, Piece, next_piece};
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::saved::{self, Beyond, ValueBuilder};
+use holdfast_engine::value::{Value, ValueRef};
+use holdfast_formats::rdb::{self, Compression, DumpWriter};
+
+use crate::storage::export::losses::keeps;
+
+/// The effects of one command, transaction or script, for one target.
+#[derive(Debug, Default)]
+pub(super) struct Translated {
+    pub(super) effects: Effects,
+    /// For each kind of data that was left out, the first key.
+    pub(super) losses: Vec<(Beyond, Vec<u8>)>,
+}
+
+/// Translates a unit of effects. `keyspace` is in the state after them, and `database` applies until
+/// they select another.
+pub(super) fn translate(
+    target: ExportTarget,
+    keyspace: &Keyspace,
+    database: Option<DatabaseIndex>,
+    unit: &[u8],
+) -> Translated {
+    let mut translator = Translator {
+        target,
+        keyspace,
+        database: database.unwrap_or_default(),
+        out: Translated::default(),
+        corrections: Vec::new(),
+    };
+    let (mut rest, mut arguments) = (unit, Vec::new());
+    while !rest.is_empty() {
+        arguments.clear();
+        let (piece, len) = next_piece(rest, &mut arguments)
+            .expect("effects that were recorded here are well-formed");
+        match piece {
+            Piece::Database(index) => translator.database = index,
+            Piece::Command => translator.command(&arguments),
+        }
+        rest = &rest[len..];
+    }
+    for correction in std::mem::take(&mut translator.corrections) {
+        translator.correct(&correction);
+    }
+    translator.out
+}
+
+/// A key to compare with the keyspace. That has to wait for the end of the unit, because the
+/// keyspace is already past it.
+struct Correction<'a> {
+    database: DatabaseIndex,
+    key: &'a [u8],
+    /// The fields whose TTLs the replica may have cleared.
+    fields: Vec<&'a [u8]>,
+}
+
+struct Translator<'a> {
+    target: ExportTarget,
+    keyspace: &'a Keyspace,
+    database: DatabaseIndex,
+    out: Translated,
+    corrections: Vec<Correction<'a>>,
+}
+
+impl<'a> Translator<'a> {
+    fn command(&mut self, command: &[&'a [u8]]) {
+        let [name, key, rest @ ..] = command else {
+            return self.push(command);
+        };
+        let has_hsetex = matches!(self.target, ExportTarget::Redis8 | ExportTarget::Valkey9);
+        let is_kept = match name.to_ascii_uppercase().as_slice() {
+            b"HSETEX" if !has_hsetex => return self.hsetex(key, rest),
+            b"RESTORE" => return self.restore(command),
+            b"FUNCTION" if key.eq_ignore_ascii_case(b"RESTORE") => {
+                return self.restore_functions(command);
+            }
+            b"HPEXPIREAT" => self.keeps(Beyond::FieldDeadlines, key),
+            b"HPERSIST" => keeps(self.target, Beyond::FieldDeadlines),
+            [b'B', b'F', b'.', ..] => self.keeps(Beyond::Bloom, key),
+            [b'T', b'S', b'.', ..] => self.keeps(Beyond::TimeSeries, key),
+            b"RENAME" | b"COPY" => {
+                self.note_destination(rest);
+                true
+            }
+            _ => true,
+        };
+        if is_kept {
+            self.push(command);
+        }
+    }
+
+    fn push(&mut self, command: &[&[u8]]) {
+        self.out.effects.push(self.database, command);
+    }
+
+    /// Whether the target can store this kind of data. Records the loss if not.
+    fn keeps(&mut self, beyond: Beyond, key: &[u8]) -> bool {
+        let is_kept = keeps(self.target, beyond);
+        if !is_kept && !self.out.losses.iter().any(|(known, _)| *known == beyond) {
+            self.out.losses.push((beyond, key.to_vec()));
+        }
+        is_kept
+    }
+
+    /// `rest` is as it is logged: `[KEEPTTL | PXAT time] FIELDS count field value ...`.
+    fn hsetex(&mut self, key: &'a [u8], rest: &[&'a [u8]]) {
+        let pairs_at = rest
+            .iter()
+            .position(|word| *word == b"FIELDS")
+            .map_or(0, |at| at + 2);
+        let pairs = rest.get(pairs_at..).unwrap_or_default();
+        self.push(&[&[b"HSET", key], pairs].concat());
+        let fields: Vec<&[u8]> = pairs.iter().step_by(2).copied().collect();
+        match rest {
+            [b"PXAT", time, ..] => self.expire_fields(key, time, &fields),
+            [b"KEEPTTL", ..] if keeps(self.target, Beyond::FieldDeadlines) => {
+                let database = self.database;
+                self.corrections.push(Correction {
+                    database,
+                    key,
+                    fields,
+                });
+            }
+            _ => {}
+        }
+    }
+
+    fn expire_fields(&mut self, key: &[u8], time: &[u8], fields: &[&[u8]]) {
+        if self.keeps(Beyond::FieldDeadlines, key) {
+            let count = fields.len().to_string();
+            self.push(
+                &[
+                    &[b"HPEXPIREAT", key, time, b"FIELDS", count.as_bytes()],
+                    fields,
+                ]
+                .concat(),
+            );
+        }
+    }
+
+    /// The payload may come from any server version, so it is written again as Redis 7.0 has it.
+    /// Field TTLs follow as commands.
+    fn restore(&mut self, command: &[&[u8]]) {
+        let [name, key, ttl, payload, options @ ..] = command else {
+            return self.push(command);
+        };
+        let mut builder = ValueBuilder::new(&self.keyspace.encodings);
+        let restored = rdb::restore(payload, &mut builder).ok();
+        let Some(mut value) = restored.and_then(|()| builder.finish()) else {
+            return self.push(command);
+        };
+        let mut deadlines = Vec::new();
+        if let Value::Hash(hash) = &mut value {
+            let all = hash.as_ref().deadlines();
+            deadlines.extend(all.map(|(field, at_ms)| (field.to_vec(), at_ms)));
+            hash.forget_deadlines();
+        }
+        if saved::beyond_stock(value.as_ref()).is_some_and(|beyond| !self.keeps(beyond, key)) {
+            return self.push(&[b"DEL", key]);
+        }
+        let mut writer = DumpWriter::new(Compression::Lzf);
+        saved::write_dumped_value(key, value.as_ref(), writer.value())
+            .expect("writing to memory cannot fail");
+        let payload = writer.finish();
+        self.push(&[&[*name, *key, *ttl, payload.as_slice()], options].concat());
+        for (field, at_ms) in deadlines {
+            self.expire_fields(key, at_ms.to_string().as_bytes(), &[&field]);
+        }
+    }
+
+    fn restore_functions(&mut self, command: &[&[u8]]) {
+        let libraries = command
+            .get(2)
+            .and_then(|payload| rdb::restore_functions(payload).ok());
+        let Some(libraries) = libraries else {
+            return self.push(command);
+        };
+        let payload = rdb::dump_functions(libraries.iter().map(Vec::as_slice), Compression::Lzf);
+        let mut command = command.to_vec();
+        command[2] = &payload;
+        self.push(&command);
+    }
+
+    /// A source that the replica lacks leaves the destination's old value in place there. `rest` is
+    /// `destination [DB number] [REPLACE]`.
+    fn note_destination(&mut self, rest: &[&'a [u8]]) {
+        let [key, options @ ..] = rest else { return };
+        let number = options
+            .windows(2)
+            .rfind(|pair| pair[0].eq_ignore_ascii_case(b"DB"));
+        let named = number.and_then(|pair| self.keyspace.database_named(pair[1]).ok());
+        self.corrections.push(Correction {
+            database: named.unwrap_or(self.database),
+            key,
+            fields: Vec::new(),
+        });
+    }
+
+    fn correct(&mut self, correction: &Correction<'_>) {
+        let (keyspace, key) = (self.keyspace, correction.key);
+        self.database = correction.database;
+        let Some(entry) = keyspace.stored(self.database, keyspace.key(key)) else {
+            return;
+        };
+        if let ValueRef::Hash(hash) = entry.value() {
+            for &field in &correction.fields {
+                if let Some(at_ms) = hash.deadline(field) {
+                    self.expire_fields(key, at_ms.to_string().as_bytes(), &[field]);
+                }
+            }
+        } else if saved::beyond_stock(entry.value()).is_some_and(|it| !self.keeps(it, key)) {
+            self.push(&[b"DEL", key]);
+        }
+    }
+}
