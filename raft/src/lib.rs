@@ -29,6 +29,7 @@ pub use holdfast_wal::{Create, Failure, Method, Shortage, Space, WalOptions, Wal
 pub use node::change::{Change, ChangeError};
 pub use node::handle::Raft;
 pub use node::options::{Loss, Options};
+pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::{

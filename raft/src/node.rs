@@ -11,7 +11,9 @@
 //! | `options` | startup options |
 //! | `outbox` | submits proposals to openraft in order |
 //! | `raft_thread` | the main task: first election, control messages, shutdown |
+//! | `restart_delay` | how long a restarted node stays out of elections |
 //! | `start` | recovers the log and starts the raft thread |
+//! | `timers` | campaigns when the leader's process has died; extra heartbeats |
 //! | `watcher` | follows openraft's metrics |
 
 mod address_changes;
@@ -23,7 +25,9 @@ mod membership;
 pub(crate) mod options;
 mod outbox;
 mod raft_thread;
+pub(crate) mod restart_delay;
 pub(crate) mod start;
+mod timers;
 mod watcher;
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! | `leadership` | whether this node is the leader |
 //! | `lease` | the leader's read lease |
 //! | `peer_disks` | which followers report a full disk |
+//! | `promises` | the acknowledgements on which the lease rests |
 //! | `quorum_followers` | which followers get each entry immediately |
 //! | `stall` | detects a leader that cannot commit |
 //! | `status` | a summary of the node for INFO and metrics |
@@ -14,6 +15,7 @@ pub(crate) mod leader_contact;
 pub(crate) mod leadership;
 pub(crate) mod lease;
 pub(crate) mod peer_disks;
+pub(crate) mod promises;
 pub(crate) mod quorum_followers;
 pub(crate) mod stall;
 pub(crate) mod status;

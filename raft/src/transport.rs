@@ -9,9 +9,11 @@
 //! | `handshake`, `pending_handshakes` | mutual authentication, and its connection limit |
 //! | `local_node` | this node's identity; connecting to peers |
 //! | `announced`, `address_book`, `clocks`, `membership_status` | what handshakes exchange |
+//! | `link_pool` | spare links for elections |
 //! | `client` | outgoing Raft requests |
 //! | `server` | incoming Raft requests |
 //! | `admission`, `position_check` | which peers and requests are accepted |
+//! | `vote_gate` | when this node stays out of elections |
 //! | `refusal_log` | rate-limited logging of refusals |
 //! | `snapshot` | snapshot transfer |
 //! | `forwarding` | connections that carry a client's commands |
@@ -28,6 +30,7 @@ mod clocks;
 pub(crate) mod forwarding;
 pub(crate) mod frame;
 pub(crate) mod handshake;
+pub(crate) mod link_pool;
 mod local_node;
 mod membership_status;
 pub(crate) mod message;
@@ -38,6 +41,7 @@ pub(crate) mod refusal_log;
 pub(crate) mod server;
 mod snapshot;
 mod socket;
+pub(crate) mod vote_gate;
 
 pub use clocks::PeerClocks;
 pub use forwarding::ClientLink;
@@ -51,17 +55,20 @@ pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 /// Nodes with different versions refuse each other, and the error names both versions.
 pub(crate) const PROTOCOL_VERSION: u32 = 6;
 
+// These limits are for the default election timeout; see `ElectionTimeout::scale`.
 /// A peer that leaves a request unanswered for this long is considered gone.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The same for heartbeats. It can be shorter, because a new link has nothing to send again.
+const HEARTBEAT_SILENCE_MAX: Duration = Duration::from_secs(3);
 /// The timeout for connecting, including the handshake.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
 /// What a connection between nodes is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Purpose {
-    /// Log replication.
+    /// Log replication, votes and leadership transfers.
     Append,
-    /// Heartbeats, votes and leadership transfers.
+    /// Heartbeats.
     Control,
     /// Snapshot transfer.
     Snapshot,

@@ -5,6 +5,7 @@
 //! | `cluster_identity` | the cluster that a data directory belongs to |
 //! | `codec` | the encoding of entries and votes in the log |
 //! | `config` | openraft's type parameters |
+//! | `election_timeout` | the timeout that other time limits are derived from |
 //! | `error` | errors at the crate boundary |
 //! | `event` | what the server learns from Raft |
 //! | `proposal` | the outcome of a proposal |
@@ -14,6 +15,7 @@
 pub(crate) mod cluster_identity;
 pub(crate) mod codec;
 mod config;
+mod election_timeout;
 pub(crate) mod error;
 pub(crate) mod event;
 pub(crate) mod proposal;
@@ -23,3 +25,4 @@ pub(crate) mod runtime;
 pub(crate) use config::{
     EntryPayload, LeaderId, LogEntry, LogId, Members, Payload, StoredMembers, TypeConfig, Vote,
 };
+pub(crate) use election_timeout::ElectionTimeout;

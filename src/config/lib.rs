@@ -214,6 +214,10 @@ pub struct Config {
     pub cluster_secret: String,
     /// `peer-port`; 0 for the one in `cluster`.
     pub peer_port: u16,
+    /// `holdfast-heartbeat-interval-ms`.
+    pub heartbeat_interval: Duration,
+    /// `holdfast-election-timeout-ms`.
+    pub election_timeout: Duration,
     /// Limits for slow and lagging nodes.
     pub laggards: LagLimits,
     /// `holdfast-clock-ahead-max`.
@@ -311,6 +315,8 @@ impl Config {
             cluster: Vec::new(),
             cluster_secret: String::new(),
             peer_port: 0,
+            heartbeat_interval: Duration::ZERO,
+            election_timeout: Duration::ZERO,
             laggards: LagLimits::default(),
             clock_ahead_max: Duration::ZERO,
             announced: Announced::default(),

@@ -244,7 +244,8 @@ fn followers(core: &Core, kind: Port) -> Vec<Replica> {
     let status = core.shard.raft().status();
     let followers = addresses.into_iter().filter_map(|(id, address)| {
         let peer = status.peers.iter().find(|peer| peer.id == id)?;
-        let silence = peer.silence.filter(|silence| *silence < ONLINE_WITHIN)?;
+        let online_within = core.shard.raft().scale_timeout(ONLINE_WITHIN);
+        let silence = peer.silence.filter(|silence| *silence < online_within)?;
         Some(Replica {
             address,
             state: "online",

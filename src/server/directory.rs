@@ -62,6 +62,7 @@ impl Claim {
             return Err(ServerError::Cluster(reason.to_owned()));
         }
         check_data_source(config)?;
+        check_timeouts(config)?;
         if config.once.force_new_cluster {
             identity.store(&config.dir)?;
             let marked = Marker::FORCED.set(&config.dir);
@@ -129,6 +130,18 @@ fn refuse_import_in_cluster(config: &Config) -> Result<(), ServerError> {
         let reason = "--import is for a single node, which can grow into a cluster after the import; \
             in a cluster, run HOLDFAST IMPORT on the leader";
         return Err(ServerError::Cluster(reason.to_owned()));
+    }
+    Ok(())
+}
+
+/// Refuses heartbeats that are too rare to keep the leader's lease valid.
+fn check_timeouts(config: &Config) -> Result<(), ServerError> {
+    if config.election_timeout < config.heartbeat_interval * 4 {
+        return Err(ServerError::Cluster(format!(
+            "holdfast-election-timeout-ms ({}) must be at least 4 times holdfast-heartbeat-interval-ms ({})",
+            config.election_timeout.as_millis(),
+            config.heartbeat_interval.as_millis()
+        )));
     }
     Ok(())
 }

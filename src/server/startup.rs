@@ -74,6 +74,9 @@ pub(super) fn raft_options(
     options.peers = peers.cloned();
     options.force_alone = config.once.force_new_cluster;
     options.loss = loss;
+    options.heartbeat_interval = config.heartbeat_interval;
+    options.election_timeout_min = config.election_timeout * 2 / 3;
+    options.election_timeout_max = config.election_timeout;
     options.lagging_log_bytes_max = config.laggards.lagging_log_bytes_max;
     options.wal.method = config.log_files.method;
     options.wal.segment_bytes = config.log_files.segment_bytes;

@@ -52,6 +52,7 @@ pub(crate) fn wake_caught_up(shard: &mut Shard, mut wake: impl FnMut(SessionId))
 pub(crate) fn is_stalled(shard: &Shard) -> bool {
     let behind_since = shard.read_index_waits.behind_since;
     behind_since.is_some_and(|(at, since)| {
-        at == shard.replication.applied_end() && since.elapsed() >= STALLED_AFTER
+        at == shard.replication.applied_end()
+            && since.elapsed() >= shard.raft().scale_timeout(STALLED_AFTER)
     })
 }

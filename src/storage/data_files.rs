@@ -43,6 +43,7 @@ fn is_own_name(name: &str) -> bool {
         || Marker::is_own_name(name)
         || files::is_own_name(name)
         || holdfast_raft::is_incoming_snapshot(name)
+        || holdfast_raft::is_election_timeout_record(name)
 }
 
 /// Unlike `Path::exists`, this counts a dangling symbolic link.

@@ -150,7 +150,8 @@ impl AddressChanges {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let (nodes, is_leader) = self.members();
-            let is_lost = !is_leader && self.leader_contact.silence() > SILENCE_MAX;
+            let silence_max = self.local.election_timeout.scale(SILENCE_MAX);
+            let is_lost = !is_leader && self.leader_contact.silence() > silence_max;
             let known = nodes
                 .get(&own.id)
                 .filter(|known| known.dir_id == own.dir_id);

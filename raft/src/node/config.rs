@@ -11,6 +11,10 @@ use crate::{Options, RaftError};
 /// Capacity in openraft's request queue for messages other than proposals.
 const API_CHANNEL_RESERVE: u64 = 1024;
 
+/// A follower that has acknowledged entries this recently needs no heartbeat. Independent of the
+/// options, because the follower's election timeout may be shorter than the leader's.
+const HEARTBEAT_SKIP_MAX_MS: u64 = 50;
+
 /// Builds and validates openraft's configuration.
 ///
 /// # Errors
@@ -26,7 +30,7 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
     let config = Config {
         cluster_name: "holdfast".to_owned(),
         heartbeat_interval,
-        heartbeat_min_interval: Some(heartbeat_interval / 2),
+        heartbeat_min_interval: Some((heartbeat_interval / 2).min(HEARTBEAT_SKIP_MAX_MS)),
         election_timeout_min: milliseconds(options.election_timeout_min),
         election_timeout_max,
         enable_pre_vote: Some(true),

@@ -21,10 +21,10 @@ use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
 use crate::transport::forwarding;
-use crate::types::codec;
 use crate::types::error::log_failed;
 use crate::types::proposal::{Proposal, Proposals};
 use crate::types::queue::Events;
+use crate::types::{ElectionTimeout, codec};
 use crate::{Entry, Options, ProposeError, RaftError, SnapshotPosition, Status};
 
 /// A handle to a running Raft node. Clones refer to the same node, and every method may be called
@@ -370,7 +370,20 @@ impl Raft {
     /// How long a leader or a follower may be silent before it counts as gone: the election timeout.
     #[must_use]
     pub fn leader_timeout(&self) -> std::time::Duration {
-        std::time::Duration::from_millis(self.shared.raft.config().election_timeout_max)
+        ElectionTimeout::of(self.shared.raft.config()).duration()
+    }
+
+    /// Scales a time limit that suits the default election timeout: it grows in proportion to a
+    /// longer timeout, and never shrinks.
+    #[must_use]
+    pub fn scale_timeout(&self, limit: std::time::Duration) -> std::time::Duration {
+        ElectionTimeout::of(self.shared.raft.config()).scale(limit)
+    }
+
+    /// Lets the lease follow election timeouts above the default. Call it once no member can go
+    /// back to release 0.1.0, which waits out only the default timeout after a restart.
+    pub fn allow_long_leases(&self) {
+        self.shared.store.leadership.allow_long_leases();
     }
 
     /// The latest membership in the log, committed or not.

@@ -17,6 +17,7 @@ use crate::node::change::{Change, ChangeError, Done, refused};
 use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::{LocalNode, Purpose};
+use crate::types::ElectionTimeout;
 
 /// The timeout for a leadership transfer.
 const TRANSFER_MAX: Duration = Duration::from_millis(1500);
@@ -31,8 +32,10 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(10);
 /// leadership transfer.
 const STALLED_MAX: Duration = Duration::from_secs(3);
 
-/// The timeout for probing the target of a leadership transfer.
+/// The timeout for probing the target of a leadership transfer, beyond [`PROBE_ROUND_TRIPS`].
 const PROBE_MAX: Duration = Duration::from_millis(250);
+/// The round trips of a connection with TLS.
+const PROBE_ROUND_TRIPS: u32 = 4;
 /// How long a change waits for the previous one to commit.
 const OTHER_CHANGE_MAX: Duration = Duration::from_secs(10);
 /// How often a change polls the condition that it waits for.
@@ -42,8 +45,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// hold only for the membership that they saw.
 pub(crate) type ChangeLock = Arc<tokio::sync::Mutex<()>>;
 
-async fn wait_for(change_lock: &ChangeLock) -> Result<MutexGuard<'_, ()>, ChangeError> {
-    let waited = tokio::time::timeout(OTHER_CHANGE_MAX, change_lock.lock()).await;
+/// One of the limits above, scaled to this node's election timeout.
+fn scaled(raft: &OpenRaft, limit: Duration) -> Duration {
+    ElectionTimeout::of(raft.config()).scale(limit)
+}
+
+async fn wait_for<'a>(
+    raft: &OpenRaft,
+    change_lock: &'a ChangeLock,
+) -> Result<MutexGuard<'a, ()>, ChangeError> {
+    let waited = tokio::time::timeout(scaled(raft, OTHER_CHANGE_MAX), change_lock.lock()).await;
     waited.map_err(|_| refused("timed out waiting for another cluster change"))
 }
 
@@ -56,7 +67,7 @@ pub(crate) async fn run_to_completion(
 ) {
     let mut changing = std::pin::pin!(changing);
     let mut held_at = Instant::now();
-    while held_at.elapsed() < STALLED_MAX {
+    while held_at.elapsed() < leadership.election_timeout.scale(STALLED_MAX) {
         if let Ok(outcome) = tokio::time::timeout(PROBE_MAX, &mut changing).await {
             return done(outcome);
         }
@@ -87,7 +98,7 @@ pub(crate) async fn change(
         change,
         Change::Init | Change::Transfer { .. } | Change::TryTransfer { .. }
     ) {
-        guard = Some(wait_for(&change_lock).await?);
+        guard = Some(wait_for(&raft, &change_lock).await?);
         finish_joint_change(&raft).await?;
     }
     match change {
@@ -343,7 +354,7 @@ async fn promote_when_caught_up(
             has_all = caught_up(raft, id) => has_all?,
             () = becomes_unreachable(local, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
         }
-        let _guard = wait_for(change_lock).await?;
+        let _guard = wait_for(raft, change_lock).await?;
         commit(raft, ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
     };
     votes.await.map_err(|error| {
@@ -357,9 +368,10 @@ async fn promote_when_caught_up(
 /// that loads a snapshot does not answer them.
 async fn becomes_unreachable(local: &LocalNode, address: &str) {
     let mut reached_at = Instant::now();
-    while reached_at.elapsed() < UNREACHABLE_MAX {
-        tokio::time::sleep(SILENCE_MAX).await;
-        let dialing = tokio::time::timeout(SILENCE_MAX, local.options.dial.dial(address));
+    let silence_max = local.election_timeout.scale(SILENCE_MAX);
+    while reached_at.elapsed() < local.election_timeout.scale(UNREACHABLE_MAX) {
+        tokio::time::sleep(silence_max).await;
+        let dialing = tokio::time::timeout(silence_max, local.options.dial.dial(address));
         if matches!(dialing.await, Ok(Ok(_))) {
             reached_at = Instant::now();
         }
@@ -384,7 +396,7 @@ async fn majority_answers(raft: &OpenRaft, voters: &[u64]) -> Result<(), usize> 
         if count > voters.len() / 2 {
             return Ok(());
         }
-        if began.elapsed() >= CATCH_UP_MAX {
+        if began.elapsed() >= scaled(raft, CATCH_UP_MAX) {
             return Err(count);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -403,7 +415,7 @@ async fn ready(raft: &OpenRaft, id: u64, before: Duration) -> Result<(), ChangeE
         }
         Ok(())
     };
-    let ready = tokio::time::timeout(CATCH_UP_MAX, is_ready).await;
+    let ready = tokio::time::timeout(scaled(raft, CATCH_UP_MAX), is_ready).await;
     let lacking = ChangeError::NotReady(id, "does not answer, or has not caught up");
     ready.unwrap_or(Err(lacking))
 }
@@ -443,9 +455,12 @@ async fn may_lead(
     if let Some(local) = local {
         // The target may have died since its last heartbeat, and clients wait during a transfer.
         let node = member(raft, to)?;
-        let probing = local.connect_member(to, &node, Purpose::Probe);
-        let probed = tokio::time::timeout(PROBE_MAX, probing).await;
-        if !matches!(probed, Ok(Ok(_))) {
+        let latency = leadership.promises.latency(to).unwrap_or_default();
+        let connecting = (latency * PROBE_ROUND_TRIPS).min(local.election_timeout.duration());
+        // The transfer then uses this link.
+        let probing = local.open_spare(to, &node, Purpose::Append);
+        let probed = tokio::time::timeout(PROBE_MAX + connecting, probing).await;
+        if !matches!(probed, Ok(Ok(()))) {
             return Err(ChangeError::NotReady(to, "does not answer"));
         }
     }
@@ -455,7 +470,7 @@ async fn may_lead(
             "cannot extend its log; see its server log",
         ));
     }
-    ready(raft, to, SILENCE_MAX).await
+    ready(raft, to, scaled(raft, SILENCE_MAX)).await
 }
 
 async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(), ChangeError> {
@@ -468,7 +483,8 @@ async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(
         }
         Ok(())
     };
-    if let Ok(moved) = tokio::time::timeout(TRANSFER_MAX, moved).await {
+    let transfer_max = scaled(raft, TRANSFER_MAX);
+    if let Ok(moved) = tokio::time::timeout(transfer_max, moved).await {
         return moved;
     }
     let leader = metrics.borrow_watched().current_leader;
@@ -481,6 +497,6 @@ async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(
         raft.trigger().elect(false).await.map_err(refused)?;
     }
     Err(refused(format!(
-        "node {to} did not become the leader within {TRANSFER_MAX:?}"
+        "node {to} did not become the leader within {transfer_max:?}"
     )))
 }

@@ -20,9 +20,11 @@ pub struct Options {
     pub clients: Option<tokio::sync::mpsc::UnboundedSender<crate::ClientLink>>,
     /// Time between a leader's heartbeats.
     pub heartbeat_interval: Duration,
-    /// The lower bound of the election timeout.
+    /// The least that a follower of a silent leader waits after `election_timeout_max`, before it
+    /// campaigns. The most is `election_timeout_max` again.
     pub election_timeout_min: Duration,
-    /// The upper bound of the election timeout, and the length of the leader lease.
+    /// How long this node refuses to vote after it has heard from a leader. The leader's lease
+    /// follows the shortest such timeout among the voters.
     pub election_timeout_max: Duration,
     /// The limit on committed payload bytes queued in [`Events`](crate::Events). Above it, delivery
     /// waits for the server.

@@ -15,12 +15,14 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::Fatal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::node::address_changes::AddressChanges;
 use crate::node::bootstrap;
 use crate::node::change::{Change, Done};
 use crate::node::membership::{self, ChangeLock};
 use crate::node::outbox::Outbox;
+use crate::node::timers::Timers;
 use crate::node::watcher::watch;
 use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::{self, Leadership};
@@ -33,7 +35,7 @@ use crate::transport::forwarding::{self, Connected};
 use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::server::Service;
 use crate::types::error::{fatal, log_failed};
-use crate::types::{LogId, TypeConfig};
+use crate::types::{ElectionTimeout, LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
 
 /// Requests to the raft thread other than proposals. The queue is unbounded because they are few:
@@ -86,8 +88,7 @@ pub(crate) async fn build(
     let network = Network {
         local: parts.local.clone(),
         flush_notifier: store.flush_notifier.clone(),
-        quorum_followers: parts.leadership.quorum_followers.clone(),
-        peer_disks: parts.leadership.peer_disks.clone(),
+        leadership: Arc::clone(&parts.leadership),
         retention: store.retention.clone(),
     };
     store.start_building();
@@ -109,6 +110,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     let serving = listen(&raft, options, &parts);
     let announcing = address_changes(&raft, &parts)
         .map(|address_changes| tokio::spawn(address_changes.announce()));
+    let timing = timers(&raft, &parts).map(|timers| tokio::spawn(timers.run()));
     let mut joining = None;
     match start_campaigning(&raft, options, &parts).await {
         Ok(task) => joining = task,
@@ -158,7 +160,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     parts.leadership.end();
     submitting.abort();
     parts.outbox.submit(&raft);
-    for task in joining.iter().chain(&serving).chain(&announcing) {
+    for task in [joining, serving, announcing, timing].into_iter().flatten() {
         task.abort();
     }
     if let Err(error) = raft.shutdown().await {
@@ -167,9 +169,14 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     watching.abort();
 }
 
-/// How long a restarted node must not vote or campaign: the longest lease that it may have granted.
-fn vote_delay(options: &Options) -> Duration {
-    options.election_timeout_max.saturating_mul(6) / 5
+fn timers(raft: &OpenRaft, parts: &Parts) -> Option<Timers> {
+    Some(Timers {
+        raft: raft.clone(),
+        local: parts.local.clone()?,
+        wal: parts.wal.clone(),
+        leadership: Arc::clone(&parts.leadership),
+        leader_contact: parts.leader_contact.clone(),
+    })
 }
 
 fn address_changes(raft: &OpenRaft, parts: &Parts) -> Option<AddressChanges> {
@@ -186,14 +193,9 @@ fn address_changes(raft: &OpenRaft, parts: &Parts) -> Option<AddressChanges> {
 fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandle<()>> {
     let local = parts.local.clone()?;
     let accept = local.options.accept.clone()?;
-    let silence = if parts.store.is_uninitialized() || has(Mutant::VotesAtOnce) {
-        Duration::ZERO
-    } else {
-        vote_delay(options)
-    };
     let address_changes = address_changes(raft, parts)?;
     let service = Service {
-        admission: Admission::new(local.clone(), raft.clone(), parts.store.clone(), silence),
+        admission: Admission::new(local.clone(), raft.clone(), parts.store.clone()),
         local,
         raft: raft.clone(),
         wal: parts.wal.clone(),
@@ -271,14 +273,15 @@ async fn start_campaigning(
     // openraft forgets on restart which leader it granted a lease. The transport refuses vote
     // requests for the same period.
     raft.runtime_config().elect(false);
-    let vote_delay = vote_delay(options);
+    let local = parts.local.as_ref();
+    let delay_ends = local.map_or_else(Instant::now, |local| local.vote_gate.restart_delay_ends());
     let (raft, wal, leader_contact) = (
         raft.clone(),
         parts.wal.clone(),
         parts.leader_contact.clone(),
     );
     Ok(Some(tokio::spawn(async move {
-        tokio::time::sleep(vote_delay).await;
+        tokio::time::sleep_until(delay_ends).await;
         campaign_while_disk_has_space(&raft, &wal, &leader_contact).await;
     })))
 }
@@ -288,9 +291,9 @@ async fn start_campaigning(
 /// A leader with a full disk can serve only reads, so such a node campaigns only if no other does.
 /// Once it has used its reserve it never campaigns, because it could win and be unable to lead.
 async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contact: &LeaderContact) {
+    let silence_min = ElectionTimeout::of(raft.config()).scale(FULL_CAMPAIGNS_AFTER);
     loop {
-        let is_last_resort =
-            !wal.has_drawn_on_reserve() && leader_contact.silence() >= FULL_CAMPAIGNS_AFTER;
+        let is_last_resort = !wal.has_drawn_on_reserve() && leader_contact.silence() >= silence_min;
         raft.runtime_config()
             .elect(!wal.is_exhausted() || is_last_resort);
         tokio::time::sleep(SPACE_INTERVAL).await;

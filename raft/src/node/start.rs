@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
+use holdfast_wal::mutants::{Mutant, has};
 use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
 use tokio::sync::mpsc;
 
@@ -18,6 +20,7 @@ use crate::node::config::config;
 use crate::node::handle::Shared;
 use crate::node::outbox::Outbox;
 use crate::node::raft_thread::{self, Control, Parts};
+use crate::node::restart_delay;
 use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::Leadership;
 use crate::state::lease::Lease;
@@ -26,12 +29,14 @@ use crate::state::quorum_followers::QuorumFollowers;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::address_book::AddressBook;
+use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
+use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus};
-use crate::types::LogId;
 use crate::types::error::log_failed;
 use crate::types::proposal::Proposals;
 use crate::types::queue::{self, EventQueue, Events};
+use crate::types::{ElectionTimeout, LogId};
 use crate::{Loss, Node, Options, Raft, RaftError};
 
 /// See [`Raft::start`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
@@ -137,12 +142,13 @@ pub(crate) fn prepare(
         return Err(RaftError::Options("node ids start at 1".to_owned()));
     }
     let config = config(&options)?;
+    let election_timeout = ElectionTimeout::of(&config);
     let (queue, events) = queue::events(options.events_bytes_max);
     let lease = Lease::new();
     let leadership = Leadership::new(
         options.node_id,
         lease.clone(),
-        options.election_timeout_max,
+        election_timeout,
         queue.clone(),
     );
     prepare_loss(&mut options)?;
@@ -172,7 +178,7 @@ pub(crate) fn prepare(
     );
     let parts = Parts {
         change_lock: Arc::default(),
-        local: local_node_of(&options, &queue),
+        local: local_node_of(&options, election_timeout, &store, &queue)?,
         wal: wal.clone(),
         store: store.clone(),
         delivered: delivered.clone(),
@@ -304,8 +310,21 @@ fn force_alone(store: &LogStore, options: &Options) -> Result<(), RaftError> {
 }
 
 /// The transport's view of this node, if it has peers.
-fn local_node_of(options: &Options, queue: &EventQueue) -> Option<LocalNode> {
-    options.peers.clone().map(|peers| LocalNode {
+fn local_node_of(
+    options: &Options,
+    election_timeout: ElectionTimeout,
+    store: &LogStore,
+    queue: &EventQueue,
+) -> Result<Option<LocalNode>, RaftError> {
+    let Some(peers) = options.peers.clone() else {
+        return Ok(None);
+    };
+    let mut delay = restart_delay::record(&peers.dir, election_timeout)
+        .map_err(|error| RaftError::Directory(Arc::new(error)))?;
+    if store.is_uninitialized() || has(Mutant::VotesAtOnce) {
+        delay = Duration::ZERO;
+    }
+    Ok(Some(LocalNode {
         address_book: AddressBook::default(),
         id: options.node_id,
         dir_id: options.wal.log_id,
@@ -313,7 +332,10 @@ fn local_node_of(options: &Options, queue: &EventQueue) -> Option<LocalNode> {
         queue: queue.clone(),
         membership_status: MembershipStatus::default(),
         refusal_log: RefusalLog::default(),
-    })
+        election_timeout,
+        vote_gate: VoteGate::new(delay),
+        link_pool: LinkPool::default(),
+    }))
 }
 
 /// Makes a log failure that does not abort the process stop this node. The log's callbacks never

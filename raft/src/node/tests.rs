@@ -8,6 +8,8 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use holdfast_wal::Wal;
+use holdfast_wal::storage::SimulatedDisk;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -20,6 +22,8 @@ mod address_changes;
 mod forgeries;
 mod lost_disks;
 mod refusals;
+mod slow_network;
+mod timeouts;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -191,6 +195,12 @@ struct Cluster {
     cuts: Cuts,
     secret: Vec<u8>,
     may_form: bool,
+    /// For the nodes that do not use the default.
+    election_timeouts: BTreeMap<u64, Duration>,
+    /// Replaces the connections that can be cut.
+    dial: Option<Arc<dyn Dial>>,
+    /// For the nodes whose log is not in their directory.
+    log_disks: BTreeMap<u64, SimulatedDisk>,
     disks: BTreeMap<u64, Disk>,
     nodes: BTreeMap<u64, Node>,
 }
@@ -237,6 +247,9 @@ impl Cluster {
             cuts: Cuts::default(),
             secret: b"secret".to_vec(),
             may_form: true,
+            election_timeouts: BTreeMap::new(),
+            dial: None,
+            log_disks: BTreeMap::new(),
             disks: (1..=count)
                 .map(|id| (id, Disk::new(u8::try_from(id).expect("few nodes"))))
                 .collect(),
@@ -269,6 +282,11 @@ impl Cluster {
         };
         let mut options = Options::new(id, disk.dir.path().to_owned(), disk.dir_id);
         options.force_alone = force_alone;
+        if let Some(&timeout) = self.election_timeouts.get(&id) {
+            options.heartbeat_interval = timeout / 6;
+            options.election_timeout_min = timeout * 2 / 3;
+            options.election_timeout_max = timeout;
+        }
         options.wal.segment_bytes = 1 << 20;
         options.wal.spares_count = 0;
         options.wal.reserve_count = 1;
@@ -278,14 +296,16 @@ impl Cluster {
             secret: self.secret.clone(),
             belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
             accept: Some(Arc::new(TcpAccept(vec![listener]))),
-            dial: Arc::new(CuttableDial {
-                from: id,
-                nodes: self
-                    .list
-                    .iter()
-                    .map(|listed| (listed.peer_address.clone(), listed.id))
-                    .collect(),
-                cuts: self.cuts.clone(),
+            dial: self.dial.clone().unwrap_or_else(|| {
+                Arc::new(CuttableDial {
+                    from: id,
+                    nodes: self
+                        .list
+                        .iter()
+                        .map(|listed| (listed.peer_address.clone(), listed.id))
+                        .collect(),
+                    cuts: self.cuts.clone(),
+                })
             }),
             seed: id,
             dir: disk.dir.path().to_owned(),
@@ -294,7 +314,12 @@ impl Cluster {
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
         });
-        let (raft, events) = Raft::start(options).expect("the node starts");
+        let started = Raft::start_with(options, |wal| match self.log_disks.get(&id) {
+            Some(disk) => Wal::open_on(wal, disk.clone()),
+            None => Wal::open(wal),
+        });
+        let (raft, events) = started.expect("the node starts");
+        raft.allow_long_leases();
         let node = Node {
             raft,
             events,

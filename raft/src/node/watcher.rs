@@ -2,6 +2,7 @@
 //! [`Leadership`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::alias::WatchReceiverOf;
@@ -15,14 +16,16 @@ use crate::state::leadership::Leadership;
 use crate::state::stall::Stall;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::LocalNode;
-use crate::types::TypeConfig;
 use crate::types::error::fatal;
+use crate::types::{ElectionTimeout, TypeConfig};
 
 /// Follows openraft's role and health until it stops.
 pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Option<LocalNode>) {
     let mut server = raft.server_metrics();
     let mut data = raft.data_metrics();
-    let (mut has_changed, mut stall) = (true, Stall::default());
+    let election_timeout = ElectionTimeout::of(raft.config());
+    let silence_max = election_timeout.scale(SILENCE_MAX);
+    let (mut has_changed, mut stall) = (true, Stall::new(election_timeout));
     loop {
         if has_changed {
             observe(&server.borrow_watched(), &leadership, local.as_ref());
@@ -43,7 +46,11 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
                 Err(_) => break,
             },
         };
-        note_acks(&data.borrow_watched(), &leadership, &mut stall);
+        note_silent(&data.borrow_watched(), &leadership, silence_max);
+        if !is_stalled(&data.borrow_watched(), &mut stall) {
+            let members = Arc::clone(&server.borrow_watched().membership_config);
+            leadership.renew_lease(members.membership().get_joint_config());
+        }
     }
     let state = raft.metrics().borrow_watched().running_state.clone();
     let error = state
@@ -52,18 +59,19 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
     leadership.failed(error);
 }
 
-/// Records unresponsive followers, and renews the lease unless commits have stalled.
-fn note_acks(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, stall: &mut Stall) {
+/// Records unresponsive followers.
+fn note_silent(data: &RaftDataMetrics<TypeConfig>, leadership: &Leadership, silence_max: Duration) {
     let acks = data.heartbeat.iter().flatten();
     let silent = acks.filter(|(id, at)| {
-        **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= SILENCE_MAX)
+        **id != leadership.node_id && at.is_none_or(|at| at.into_inner().elapsed() >= silence_max)
     });
     leadership.peer_disks.note_silent(silent.map(|(id, _)| *id));
+}
+
+/// Whether commits have stalled. The lease is not renewed then.
+fn is_stalled(data: &RaftDataMetrics<TypeConfig>, stall: &mut Stall) -> bool {
     let [committed, last] = [data.cluster_committed, data.last_log].map(|at| at.map(|at| at.index));
-    let is_stalled = stall.has_lasted(committed, last, tokio::time::Instant::now());
-    if let Some(acked) = data.last_quorum_acked.filter(|_| !is_stalled) {
-        leadership.quorum_acked(acked.into_inner());
-    }
+    stall.has_lasted(committed, last, tokio::time::Instant::now())
 }
 
 /// Waits for new acknowledgements. Skips them while the lease is fresh, because they arrive on the

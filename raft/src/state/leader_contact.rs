@@ -1,4 +1,4 @@
-//! When this node last heard from the leader.
+//! When this node last heard from the leader, and whether the leader has closed a connection since.
 //!
 //! openraft keeps naming a leader that has long been silent, so the server needs this as well.
 
@@ -6,21 +6,39 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The time of the last leader contact. Clones share it.
+/// No connection was closed since the last contact.
+const CONNECTED: u64 = u64::MAX;
+
+/// The last leader contact. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderContact {
     origin: Instant,
-    /// Milliseconds since `origin`.
-    at_ms: Arc<AtomicU64>,
+    shared: Arc<Shared>,
+}
+
+/// Times are in milliseconds since `origin`.
+#[derive(Debug)]
+struct Shared {
+    at_ms: AtomicU64,
+    leader: AtomicU64,
+    disconnected_at_ms: AtomicU64,
+    disconnected: Notify,
 }
 
 impl LeaderContact {
     pub(crate) fn new() -> Self {
+        let shared = Shared {
+            at_ms: AtomicU64::new(0),
+            leader: AtomicU64::new(0),
+            disconnected_at_ms: AtomicU64::new(CONNECTED),
+            disconnected: Notify::new(),
+        };
         Self {
             origin: Instant::now(),
-            at_ms: Arc::default(),
+            shared: Arc::new(shared),
         }
     }
 
@@ -29,13 +47,45 @@ impl LeaderContact {
     }
 
     /// Records a message from the leader.
-    pub(crate) fn note(&self) {
-        self.at_ms.store(self.now_ms(), Ordering::Relaxed);
+    pub(crate) fn note(&self, leader: u64) {
+        let shared = &self.shared;
+        shared.at_ms.store(self.now_ms(), Ordering::Relaxed);
+        shared.leader.store(leader, Ordering::Relaxed);
+        shared
+            .disconnected_at_ms
+            .store(CONNECTED, Ordering::Relaxed);
+    }
+
+    /// The leader of the last contact; 0 if there was none.
+    pub(crate) fn leader(&self) -> u64 {
+        self.shared.leader.load(Ordering::Relaxed)
     }
 
     /// The time since the last contact, or since startup if there was none.
     pub(crate) fn silence(&self) -> Duration {
-        let at_ms = self.at_ms.load(Ordering::Relaxed);
+        let at_ms = self.shared.at_ms.load(Ordering::Relaxed);
         Duration::from_millis(self.now_ms().saturating_sub(at_ms))
+    }
+
+    /// Records that node `id` has closed a Raft connection.
+    pub(crate) fn note_disconnect(&self, id: u64) {
+        if id == self.leader() {
+            let shared = &self.shared;
+            shared
+                .disconnected_at_ms
+                .store(self.now_ms(), Ordering::Relaxed);
+            shared.disconnected.notify_one();
+        }
+    }
+
+    /// When the leader last closed a connection, unless it was heard from afterwards.
+    pub(crate) fn disconnected_at(&self) -> Option<Instant> {
+        let at_ms = self.shared.disconnected_at_ms.load(Ordering::Relaxed);
+        (at_ms != CONNECTED).then(|| self.origin + Duration::from_millis(at_ms))
+    }
+
+    /// Waits for [`Self::note_disconnect`]. Only one task may wait.
+    pub(crate) async fn disconnect(&self) {
+        self.shared.disconnected.notified().await;
     }
 }

@@ -12,17 +12,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wal::mutants::{Mutant, has};
 use openraft::ServerState;
-use openraft::alias::InstantOf;
 use tokio::sync::Notify;
 
 use crate::state::lease::{Awake, Lease};
 use crate::state::peer_disks::PeerDisks;
+use crate::state::promises::Promises;
 use crate::state::quorum_followers::QuorumFollowers;
 use crate::types::queue::EventQueue;
-use crate::types::{Members, TypeConfig, Vote};
+use crate::types::{ElectionTimeout, Members, Vote};
 use crate::{Event, Node, RaftError};
 
-/// The share of the lease during which replies may be sent. The rest is a margin for clock drift
+/// The share of the election timeout during which replies may be sent. The rest is a margin for clock drift
 /// and for pauses between a lease check and the reply.
 const LEASE_PERCENT: u32 = 60;
 /// A lease with at least this share left is not renewed yet.
@@ -46,6 +46,11 @@ struct State {
     known: Option<(u64, Option<(u64, Node)>)>,
     /// The node has failed or was shut down, so no further leadership is announced.
     ended: bool,
+    /// No member can be restarted with release 0.1.0, which would not wait out a longer promise
+    /// than the default.
+    is_upgraded: bool,
+    /// The length of the lease at its latest renewal.
+    lease_length: Duration,
     awake: Awake,
 }
 
@@ -55,11 +60,13 @@ struct State {
 pub(crate) struct Leadership {
     pub(crate) node_id: u64,
     lease: Lease,
-    lease_length: Duration,
+    pub(crate) election_timeout: ElectionTimeout,
     queue: EventQueue,
     state: Mutex<State>,
-    /// Wakes the metrics watcher when leadership starts.
+    /// Wakes the metrics watcher when leadership starts, and after a promise that openraft does not
+    /// learn of at once.
     pub(crate) changed: Notify,
+    pub(crate) promises: Promises,
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) peer_disks: PeerDisks,
 }
@@ -68,17 +75,17 @@ impl Leadership {
     pub(crate) fn new(
         node_id: u64,
         lease: Lease,
-        lease_length: Duration,
+        election_timeout: ElectionTimeout,
         queue: EventQueue,
     ) -> Arc<Self> {
-        let lease_length = lease_length * LEASE_PERCENT / 100;
         Arc::new(Self {
             node_id,
             lease,
-            lease_length,
+            election_timeout,
             queue,
             state: Mutex::default(),
             changed: Notify::new(),
+            promises: Promises::default(),
             quorum_followers: QuorumFollowers::default(),
             peer_disks: PeerDisks::default(),
         })
@@ -183,18 +190,43 @@ impl Leadership {
         self.lease.end();
     }
 
-    /// Renews the lease: a quorum has acknowledged a message that was sent at `acked`.
-    pub(crate) fn quorum_acked(&self, acked: InstantOf<TypeConfig>) {
+    /// Renews the lease from what these voters have promised.
+    pub(crate) fn renew_lease(&self, voter_sets: &[BTreeSet<u64>]) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
         if state.leading == state.transferred || state.sole_voter {
             return;
         }
+        let Some(promise) = self.promises.of_quorum(self.node_id, term, voter_sets) else {
+            return;
+        };
+        let length = promise.timeout.min(self.timeout_max(&state)).duration() * LEASE_PERCENT / 100;
         let was_held = self.lease.is_valid_in(term);
-        self.lease.renew(acked, self.lease_length, &mut state.awake);
+        state.lease_length = length;
+        self.lease.renew(promise.since, length, &mut state.awake);
         if !was_held && self.lease.is_valid_in(term) {
             self.queue.push(Event::LeaseHeld);
         }
+    }
+
+    /// The longest promise that this node relies on.
+    fn timeout_max(&self, state: &State) -> ElectionTimeout {
+        match state.is_upgraded {
+            true => self.election_timeout,
+            false => self.election_timeout.min(ElectionTimeout::DEFAULT),
+        }
+    }
+
+    /// See [`Raft::allow_long_leases`](crate::Raft::allow_long_leases).
+    pub(crate) fn allow_long_leases(&self) {
+        self.lock().is_upgraded = true;
+    }
+
+    /// On the leader, the shortest timeout that its heartbeats must meet, if that is below its own.
+    pub(crate) fn shorter_timeout(&self) -> Option<ElectionTimeout> {
+        let state = self.lock();
+        let shortest = self.promises.shortest_timeout(state.leading?)?;
+        Some(shortest.min(self.timeout_max(&state))).filter(|it| *it < self.election_timeout)
     }
 
     /// Whether this node is the leader and its lease is valid.
@@ -205,7 +237,7 @@ impl Leadership {
 
     /// How long lease renewal can still be skipped.
     pub(crate) fn lease_is_fresh_for(&self) -> Option<Duration> {
-        let stale = self.lease_length * FRESH_PERCENT / 100;
+        let stale = self.lock().lease_length * FRESH_PERCENT / 100;
         self.lease.remaining()?.checked_sub(stale)
     }
 
@@ -277,29 +309,45 @@ pub(crate) fn is_sole_voter(members: &Members, node_id: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use openraft::Instant as _;
-
     use super::*;
+    use crate::state::promises::Promise;
     use crate::types::LeaderId;
 
     #[test]
     fn a_leadership_transfer_ends_the_lease_for_the_term() {
         let (queue, _events) = crate::types::queue::events(1 << 20);
         let lease = Lease::new();
-        let leadership = Leadership::new(1, lease.clone(), Duration::from_secs(60), queue);
+        let timeout = ElectionTimeout::from_millis(60_000);
+        let leadership = Leadership::new(1, lease.clone(), timeout, queue);
+        let acknowledge = |term| {
+            let promise = Promise {
+                term,
+                sent_at: tokio::time::Instant::now(),
+                latency: Duration::ZERO,
+                timeout,
+            };
+            leadership.promises.note(2, promise);
+            leadership.renew_lease(&[BTreeSet::from([1, 2])]);
+        };
         let lead = |term| {
             leadership.voted(&Vote {
                 leader_id: LeaderId { term, voted_for: 1 },
                 committed: true,
             });
             assert!(leadership.blank_applied(term, 1), "term {term}");
-            leadership.quorum_acked(InstantOf::<TypeConfig>::now());
+            acknowledge(term);
         };
         lead(6);
+        assert!(
+            lease.remaining() <= Some(Duration::from_millis(360)),
+            "a voter may be downgraded"
+        );
+        leadership.allow_long_leases();
+        acknowledge(6);
         assert!(lease.is_valid_in(6));
         leadership.begin_transfer();
         assert!(!lease.is_valid_in(6));
-        leadership.quorum_acked(InstantOf::<TypeConfig>::now());
+        acknowledge(6);
         assert!(!lease.is_valid_in(6), "a late answer gives none");
         lead(8);
         assert!(lease.is_valid_in(8));

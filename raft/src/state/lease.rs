@@ -14,13 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wal::mutants::{Mutant, has};
-use openraft::Instant as _;
-use openraft::alias::InstantOf;
+use tokio::time::Instant;
 
 pub(crate) use clock::Awake;
 use clock::Clock;
-
-use crate::types::TypeConfig;
 
 /// No lease is held.
 const NONE: u64 = 0;
@@ -86,7 +83,7 @@ impl Lease {
     }
 
     /// Extends the lease to `acked + length`, unless the host was suspended since `acked`.
-    pub(crate) fn renew(&self, acked: InstantOf<TypeConfig>, length: Duration, awake: &mut Awake) {
+    pub(crate) fn renew(&self, acked: Instant, length: Duration, awake: &mut Awake) {
         // Read the clock before the age, so that a delay between the two can only shorten the
         // lease.
         let now = self.clock.now();

@@ -8,18 +8,28 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::types::ElectionTimeout;
+
 /// How long pending entries may stay uncommitted. Longer than a leadership transfer, which is tried
 /// first.
 const STALL_MAX: Duration = Duration::from_secs(3);
 
 /// Tracks how long the commit index has not moved.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Stall {
+    limit: Duration,
     /// The commit index when uncommitted entries were first seen after it, and the time of that.
     waiting: Option<(Option<u64>, Instant)>,
 }
 
 impl Stall {
+    pub(crate) fn new(election_timeout: ElectionTimeout) -> Self {
+        Self {
+            limit: election_timeout.scale(STALL_MAX),
+            waiting: None,
+        }
+    }
+
     /// Whether commits have stalled, given the current commit index and last log index.
     pub(crate) fn has_lasted(
         &mut self,
@@ -33,7 +43,7 @@ impl Stall {
             return false;
         }
         let (_, since) = self.waiting.get_or_insert((committed, now));
-        now.duration_since(*since) >= STALL_MAX
+        now.duration_since(*since) >= self.limit
     }
 }
 
@@ -43,7 +53,7 @@ mod tests {
 
     #[test]
     fn neither_an_idle_log_nor_a_slow_one_is_stalled() {
-        let (mut stall, began) = (Stall::default(), Instant::now());
+        let (mut stall, began) = (Stall::new(ElectionTimeout::DEFAULT), Instant::now());
         let steps = [
             (5, 5, false),
             (5, 5, false),

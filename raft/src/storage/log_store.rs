@@ -43,7 +43,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
-    leadership: Arc<Leadership>,
+    pub(crate) leadership: Arc<Leadership>,
     state: Arc<Mutex<State>>,
     pub(crate) flush_notifier: FlushNotifier,
     pub(crate) retention: Retention,

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
-use tokio::time::Instant;
 
 use crate::RaftError;
 use crate::storage::log_store::LogStore;
@@ -24,32 +22,17 @@ pub(crate) struct Admission {
     local: LocalNode,
     raft: OpenRaft,
     store: LogStore,
-    /// A restart forgets which leader was granted a lease, so no votes are granted until the
-    /// longest possible lease has expired.
-    votes_from: Instant,
     position_check: Arc<Mutex<PositionCheck>>,
 }
 
 impl Admission {
-    /// Votes are granted only after `silence` has passed.
-    pub(crate) fn new(
-        local: LocalNode,
-        raft: OpenRaft,
-        store: LogStore,
-        silence: Duration,
-    ) -> Self {
+    pub(crate) fn new(local: LocalNode, raft: OpenRaft, store: LogStore) -> Self {
         Self {
             local,
             raft,
             store,
-            votes_from: Instant::now() + silence,
             position_check: Arc::default(),
         }
-    }
-
-    /// Whether this node may take part in an election.
-    pub(crate) fn may_vote(&self) -> bool {
-        Instant::now() >= self.votes_from
     }
 
     /// Checks that the vote names the caller itself and has a plausible term.

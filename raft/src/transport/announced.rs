@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::ElectionTimeout;
+
 /// The newest format level that this version supports.
 pub(crate) const LEVEL_MAX: u32 = 2;
 
@@ -14,10 +16,23 @@ pub(crate) const LEVEL_MAX: u32 = 2;
 pub(crate) struct Announced {
     /// The newest format level that the node supports.
     pub(crate) level: u32,
+    /// The node's election timeout. A node that announces none ignores those of its peers.
+    pub(crate) election_timeout_ms: Option<u32>,
+}
+
+impl Announced {
+    /// How long the node refuses to vote after it has acknowledged a leader's request.
+    pub(crate) fn election_timeout(self) -> ElectionTimeout {
+        self.election_timeout_ms
+            .map_or(ElectionTimeout::DEFAULT, ElectionTimeout::from_millis)
+    }
 }
 
 impl Default for Announced {
     fn default() -> Self {
-        Self { level: 1 }
+        Self {
+            level: 1,
+            election_timeout_ms: None,
+        }
     }
 }

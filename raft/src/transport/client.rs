@@ -1,12 +1,13 @@
 //! Outgoing Raft requests: openraft's network traits.
 //!
 //! Appends are pipelined, and responses arrive in request order. A link outlives the streams that
-//! use it. openraft drops a stream whose response is late; the next stream then receives that
-//! response and skips it by its sequence number. So a slow follower causes no reconnects, and every
-//! future here is cancel-safe.
+//! use it: when openraft drops a stream, the next one receives the outstanding responses. So a slow
+//! follower causes no reconnects, and every future here is cancel-safe.
 
+use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
@@ -20,20 +21,22 @@ use openraft::raft::{
 };
 use openraft::{AnyError, OptionalSend};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::Node;
-use crate::state::peer_disks::PeerDisks;
-use crate::state::quorum_followers::QuorumFollowers;
+use crate::state::leadership::Leadership;
 use crate::storage::log_store::{FlushNotifier, Retention};
 use crate::storage::state_machine::SnapshotFile;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::message::{self, kind};
-use crate::transport::{LocalNode, Purpose, snapshot};
-use crate::types::TypeConfig;
+use crate::transport::{HEARTBEAT_SILENCE_MAX, LocalNode, Purpose, SILENCE_MAX, snapshot};
+use crate::types::{ElectionTimeout, TypeConfig};
 
 mod appends;
+mod elections;
+mod heartbeat;
 
-use appends::Appends;
+use appends::{Appends, InFlight};
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
@@ -45,8 +48,7 @@ pub(crate) struct Network {
     pub(crate) local: Option<LocalNode>,
     /// Is told about each acknowledgement.
     pub(crate) flush_notifier: FlushNotifier,
-    pub(crate) quorum_followers: QuorumFollowers,
-    pub(crate) peer_disks: PeerDisks,
+    pub(crate) leadership: Arc<Leadership>,
     pub(crate) retention: Retention,
 }
 
@@ -54,8 +56,7 @@ pub(crate) struct Network {
 pub(crate) struct Peer {
     local: Option<LocalNode>,
     flush_notifier: FlushNotifier,
-    quorum_followers: QuorumFollowers,
-    peer_disks: PeerDisks,
+    leadership: Arc<Leadership>,
     retention: Retention,
     target: u64,
     node: Node,
@@ -64,6 +65,10 @@ pub(crate) struct Peer {
     /// A separate task, so that connecting continues if the waiting future is dropped.
     connecting: Option<JoinHandle<io::Result<Link>>>,
     next_seq: u64,
+    /// When the link was opened, or last carried a response.
+    answered_at: Instant,
+    /// The heartbeats on the link that outlasted their streams.
+    unanswered: VecDeque<InFlight>,
 }
 
 impl Drop for Peer {
@@ -79,8 +84,7 @@ impl Peer {
         Self {
             local: network.local.clone(),
             flush_notifier: network.flush_notifier.clone(),
-            quorum_followers: network.quorum_followers.clone(),
-            peer_disks: network.peer_disks.clone(),
+            leadership: Arc::clone(&network.leadership),
             retention: network.retention.clone(),
             target,
             node: node.clone(),
@@ -88,7 +92,28 @@ impl Peer {
             link: None,
             connecting: None,
             next_seq: 1,
+            answered_at: Instant::now(),
+            unanswered: VecDeque::new(),
         }
+    }
+
+    fn local(&self) -> io::Result<&LocalNode> {
+        let reason = "this node was started without peers (--cluster)";
+        let local = self.local.as_ref();
+        local.ok_or_else(|| io::Error::new(io::ErrorKind::Unsupported, reason))
+    }
+
+    fn election_timeout(&self) -> ElectionTimeout {
+        let local = self.local.as_ref();
+        local.map_or(ElectionTimeout::DEFAULT, |local| local.election_timeout)
+    }
+
+    /// How long a request may stay unanswered before the link is considered dead.
+    fn silence_max(&self) -> Duration {
+        self.election_timeout().scale(match self.purpose {
+            Purpose::Control => HEARTBEAT_SILENCE_MAX,
+            _ => SILENCE_MAX,
+        })
     }
 
     /// The link, connecting first if necessary.
@@ -96,6 +121,8 @@ impl Peer {
         if self.link.is_none() {
             let made = self.connect().await?;
             self.link = Some(made);
+            self.answered_at = Instant::now();
+            self.unanswered.clear();
         }
         self.link
             .as_mut()
@@ -103,17 +130,14 @@ impl Peer {
     }
 
     async fn connect(&mut self) -> io::Result<Link> {
+        let local = self.local()?.clone();
         let connecting = match &mut self.connecting {
             Some(connecting) => connecting,
             none => {
-                let Some(local) = self.local.clone() else {
-                    let reason = "this node was started without peers (--cluster)";
-                    return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
-                };
                 let (target, node, purpose) = (self.target, self.node.clone(), self.purpose);
                 none.insert(tokio::spawn(async move {
-                    let connected = local.connect_member(target, &node, purpose).await;
-                    connected.map(|(link, _)| link)
+                    let connected = local.take_link(target, &node, purpose).await;
+                    connected.map(|(_, link)| link)
                 }))
             }
         };
@@ -139,33 +163,6 @@ impl Peer {
         let seq = self.next_seq;
         self.next_seq += 1;
         seq
-    }
-
-    /// Sends one request and waits for its response.
-    async fn request_once(
-        &mut self,
-        request_kind: u8,
-        answer_kind: u8,
-        wait: Duration,
-        write: impl FnOnce(&mut bytes::BytesMut),
-    ) -> Rpc<Frame> {
-        let seq = self.take_seq();
-        let exchange = async {
-            let link = self.link().await?;
-            link.push(request_kind, seq, write)?;
-            loop {
-                let frame = link.exchange().await?;
-                if frame.seq == seq {
-                    return expect(frame, answer_kind);
-                }
-            }
-        };
-        match tokio::time::timeout(wait, exchange).await {
-            Ok(Ok(frame)) => Ok(frame),
-            Ok(Err(error)) => Err(self.drop_link(&error)),
-            // A late response would be skipped, but the next request should not queue behind it.
-            Err(_) => Err(self.drop_link(&io::ErrorKind::TimedOut.into())),
-        }
     }
 }
 
@@ -228,14 +225,20 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Rpc<AppendStream<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
+            let began = Instant::now();
             if let Err(error) = self.link().await {
                 return Err(self.drop_link(&error));
+            }
+            if self.purpose == Purpose::Control {
+                let answer = heartbeat::send(self, input, began, option.hard_ttl());
+                let answers: AppendStream<'s> = Box::pin(futures_util::stream::once(answer));
+                return Ok(answers);
             }
             let appends = Appends::new(self, input);
             let answers = futures_util::stream::unfold(appends, |mut appends| async move {
@@ -250,17 +253,19 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.request_vote(kind::VOTE, &request, &option).await
+        let voted = self.request_vote(kind::VOTE, request).await;
+        voted.map_err(|error| self.drop_link(&error))
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.request_vote(kind::PRE_VOTE, &request, &option).await
+        let voted = self.request_pre_vote(request).await;
+        voted.map_err(|error| self.drop_link(&error))
     }
 
     async fn full_snapshot(
@@ -270,13 +275,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let Some(local) = self.local.clone() else {
-            let error = io::Error::new(
-                io::ErrorKind::Unsupported,
-                "this node was started without peers",
-            );
-            return Err(self.drop_link(&error).into());
-        };
+        let local = self
+            .local()
+            .cloned()
+            .map_err(|error| self.drop_link(&error))?;
         let sending = async {
             let link = self.link().await?;
             snapshot::send(link, &local, vote, &snapshot).await
@@ -304,28 +306,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
-        let write = |out: &mut bytes::BytesMut| message::put_transfer(out, &request);
-        let answered = self
-            .request_once(kind::TRANSFER, kind::TRANSFERRED, option.hard_ttl(), write)
-            .await;
-        answered.map(|_| Ok(()))
-    }
-}
-
-impl Peer {
-    async fn request_vote(
-        &mut self,
-        request_kind: u8,
-        request: &VoteRequest<TypeConfig>,
-        option: &RPCOption,
-    ) -> Rpc<VoteResponse<TypeConfig>> {
-        let write = |out: &mut bytes::BytesMut| message::put_vote_request(out, request);
-        let frame = self
-            .request_once(request_kind, kind::VOTED, option.hard_ttl(), write)
-            .await?;
-        message::take_vote_response(frame.body, &request.vote)
+        // openraft also starts a transfer by itself, when the leader has been removed.
+        self.leadership.begin_transfer();
+        let write = move |out: &mut bytes::BytesMut| message::put_transfer(out, &request);
+        let answered = self.request(kind::TRANSFER, kind::TRANSFERRED, write).await;
+        answered
+            .map(|_| Ok(()))
             .map_err(|error| self.drop_link(&error))
     }
 }

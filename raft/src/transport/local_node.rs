@@ -9,8 +9,11 @@ use crate::transport::address_book::AddressBook;
 use crate::transport::announced::{Announced, LEVEL_MAX};
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
+use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::{RefusalLog, Side};
+use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
+use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
 use crate::{ClusterId, Event, Node, RaftError, SnapshotPosition};
 
@@ -28,6 +31,9 @@ pub(crate) struct LocalNode {
     pub(crate) membership_status: MembershipStatus,
     pub(crate) address_book: AddressBook,
     pub(crate) refusal_log: RefusalLog,
+    pub(crate) election_timeout: ElectionTimeout,
+    pub(crate) vote_gate: VoteGate,
+    pub(crate) link_pool: LinkPool,
 }
 
 impl std::fmt::Debug for LocalNode {
@@ -47,7 +53,10 @@ impl LocalNode {
 
     /// What this node announces in every handshake.
     pub(super) const fn announced(&self) -> Announced {
-        Announced { level: LEVEL_MAX }
+        Announced {
+            level: LEVEL_MAX,
+            election_timeout_ms: Some(self.election_timeout.as_millis()),
+        }
     }
 
     pub(super) fn info(&self, expected_dir_id: Option<[u8; 16]>) -> NodeInfo {
@@ -179,7 +188,7 @@ impl LocalNode {
             self.note_peer(to, &answerer);
             Ok((link, answerer))
         };
-        let connected = tokio::time::timeout(CONNECT_MAX, connecting)
+        let connected = tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         if let Err(error) = &connected {

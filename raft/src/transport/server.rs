@@ -22,9 +22,15 @@ use crate::transport::message::{self, kind};
 use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::refusal_log::{Side, UNAUTHENTICATED};
 use crate::transport::{
-    CONNECT_MAX, ClientLink, Incoming, LocalNode, Purpose, forwarding, handshake, snapshot,
+    CONNECT_MAX, ClientLink, Incoming, LocalNode, Purpose, SILENCE_MAX, forwarding, handshake,
+    snapshot,
 };
-use crate::types::TypeConfig;
+use crate::types::{ElectionTimeout, TypeConfig};
+
+mod elections;
+mod idle;
+
+use idle::IdleTimer;
 
 /// The limit on unanswered appends per connection.
 const PENDING_COUNT_MAX: usize = 64;
@@ -92,14 +98,20 @@ impl Service {
         let mut link = Link::new(stream);
         let admitted = tokio::select! {
             biased;
-            admitted = tokio::time::timeout(CONNECT_MAX, self.handshake(&mut link)) => admitted,
+            admitted = tokio::time::timeout(self.connect_max(), self.handshake(&mut link)) => admitted,
             _ = evicted => return Err(io::Error::other("too many pending handshakes")),
         };
         let Some(caller) = admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))? else {
             return Ok(());
         };
         match caller.purpose {
-            Purpose::Append | Purpose::Control => self.serve_raft(link, &caller).await,
+            Purpose::Append | Purpose::Control => {
+                let served = self.serve_raft(link, &caller).await;
+                if served.is_err() {
+                    self.leader_contact.note_disconnect(caller.id);
+                }
+                served
+            }
             Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
             Purpose::Probe => Ok(()),
@@ -108,7 +120,8 @@ impl Service {
 
     /// Passes a forwarded client connection to the server.
     async fn take_client(&self, link: Link, from: u64) -> io::Result<()> {
-        let answering = tokio::time::timeout(CONNECT_MAX, forwarding::answer(link, from)).await;
+        let answering =
+            tokio::time::timeout(self.connect_max(), forwarding::answer(link, from)).await;
         let link = answering.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
         let clients = self.clients.as_ref().ok_or(io::ErrorKind::Unsupported)?;
         clients.send(link).map_err(io::Error::other)
@@ -141,6 +154,23 @@ impl Service {
         Ok(Some(caller))
     }
 
+    fn connect_max(&self) -> Duration {
+        self.local.election_timeout.scale(CONNECT_MAX)
+    }
+
+    /// The caller's timeout counts too, because its heartbeats may be further apart than this node's.
+    fn idle_timer(&self, link: &Link, caller: &Caller) -> IdleTimer {
+        let timeout = self
+            .local
+            .election_timeout
+            .max(link.announced().election_timeout());
+        IdleTimer::new(
+            caller.id,
+            self.leader_contact.clone(),
+            timeout.scale(SILENCE_MAX),
+        )
+    }
+
     fn log_refusal(&self, node: u64, reason: &str) {
         self.local.refusal_log.log(Side::Local, node, reason);
     }
@@ -149,7 +179,12 @@ impl Service {
     async fn serve_snapshot(&self, mut link: Link, caller: &Caller) -> io::Result<()> {
         loop {
             // An idle sender keeps its connection without holding the lock.
-            let offered = link.next().await?;
+            let mut idle = self.idle_timer(&link, caller);
+            let offered = tokio::select! {
+                biased;
+                offered = link.next() => offered?,
+                () = idle.expired() => return Ok(()),
+            };
             let Ok(_guard) = self.receiving.try_lock() else {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
             };
@@ -177,6 +212,7 @@ impl Service {
         let mut answers = pin!(self.raft.stream_append(input));
         let mut pending = VecDeque::new();
         let mut reported_full = None;
+        let mut idle = self.idle_timer(&link, caller);
         loop {
             let may_take = pending.len() < PENDING_COUNT_MAX;
             if !may_take && caller.purpose == Purpose::Control {
@@ -207,10 +243,12 @@ impl Service {
                     tokio::select! { biased; sent = link.flush() => sent?, () = std::future::ready(()) => {} }
                 }
                 frame = link.exchange(), if may_take => {
+                    idle.note_frame();
                     if let Some(request) = self.take(&mut link, caller, frame?, &mut pending).await? {
                         requests.send(request).await.map_err(io::Error::other)?;
                     }
                 }
+                () = idle.expired(), if pending.is_empty() => return Ok(()),
             }
         }
     }
@@ -234,7 +272,11 @@ impl Service {
                 }
                 // Record the contact now: the response waits for the disk, and clients should not.
                 if self.admission.is_current(&request.vote) {
-                    self.leader_contact.note();
+                    self.leader_contact.note(caller.id);
+                    let is_assumed = link.announced().election_timeout_ms.is_none();
+                    if is_assumed && self.local.election_timeout < ElectionTimeout::DEFAULT {
+                        self.local.vote_gate.promise_default_timeout();
+                    }
                 }
                 pending.push_back(frame.seq);
                 return Ok(Some(request));
@@ -243,41 +285,11 @@ impl Service {
             kind::TRANSFER if self.wal.has_drawn_on_reserve() => {
                 return Err(full(link, frame.seq).await);
             }
-            kind::TRANSFER => {
-                let request = message::take_transfer(frame.body)?;
-                self.admission.check_vote(caller, request.from_leader())?;
-                let handled = self.raft.handle_transfer_leader(request).await;
-                match handled.map_err(io::Error::other)? {
-                    Ok(()) => link.push(kind::TRANSFERRED, frame.seq, |_| {})?,
-                    Err(error) => link.push(kind::UNAVAILABLE, frame.seq, |out| {
-                        out.put_slice(error.to_string().as_bytes());
-                    })?,
-                }
-            }
+            kind::TRANSFER => self.transfer(link, caller, frame).await?,
             other => return Err(malformed(format!("frame kind {other} is not a request"))),
         }
         link.flush().await?;
         Ok(None)
-    }
-
-    async fn vote(&self, link: &mut Link, caller: &Caller, frame: Frame) -> io::Result<()> {
-        let mut request = message::take_vote_request(frame.body)?;
-        self.admission.check_vote(caller, &request.vote)?;
-        if !self.admission.may_vote() {
-            let reason = b"this node has just started and waits for any earlier lease to expire";
-            return link.push(kind::UNAVAILABLE, frame.seq, |out| out.put_slice(reason));
-        }
-        self.admission
-            .waive_learners_log(caller, &mut request)
-            .await?;
-        let response = match frame.kind {
-            kind::VOTE => self.raft.vote(request).await,
-            _ => self.raft.pre_vote(request).await,
-        };
-        let response = response.map_err(io::Error::other)?;
-        link.push(kind::VOTED, frame.seq, |out| {
-            message::put_vote_response(out, &response);
-        })
     }
 }
 

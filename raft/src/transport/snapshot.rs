@@ -16,6 +16,7 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes};
 use holdfast_wal::uncached;
 use openraft::alias::SnapshotOf;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -117,7 +118,8 @@ pub(crate) async fn send(
     };
     let text = serde_json::to_vec(&offer).map_err(io::Error::other)?;
     link.push(kind::SNAPSHOT_OFFER, 0, |out| out.put_slice(&text))?;
-    let mut at = number(&answer(link, kind::SNAPSHOT_ACCEPT).await?)?;
+    let silence_max = local.election_timeout.scale(SILENCE_MAX);
+    let mut at = number(&answer(link, kind::SNAPSHOT_ACCEPT, silence_max).await?)?;
     if at > size {
         return Err(malformed(format!(
             "the receiver claims to have {at} of {size} bytes"
@@ -147,11 +149,12 @@ pub(crate) async fn send(
         }
         at += part.len() as u64;
         link.push(kind::SNAPSHOT_PART, at, |out| out.put_slice(&part))?;
-        flush(link).await?;
+        flush(link, silence_max).await?;
         pace(began, at - first, rate).await;
     }
     link.push(kind::SNAPSHOT_END, at, |_| {})?;
-    message::take_vote_alone(answer(link, kind::SNAPSHOT_INSTALLED).await?, &vote)
+    let installed = answer(link, kind::SNAPSHOT_INSTALLED, silence_max).await?;
+    message::take_vote_alone(installed, &vote)
 }
 
 fn open(path: &Path) -> io::Result<(File, u64, u64)> {
@@ -182,16 +185,16 @@ async fn pace(began: Instant, bytes: u64, bytes_per_second: u64) {
     }
 }
 
-async fn flush(link: &mut Link) -> io::Result<()> {
-    tokio::time::timeout(SILENCE_MAX, link.flush())
+async fn flush(link: &mut Link, silence_max: Duration) -> io::Result<()> {
+    tokio::time::timeout(silence_max, link.flush())
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Waits for a frame of the expected kind. Each "busy" frame restarts the timeout.
-async fn answer(link: &mut Link, expected: u8) -> io::Result<Bytes> {
+async fn answer(link: &mut Link, expected: u8, silence_max: Duration) -> io::Result<Bytes> {
     loop {
-        let frame = tokio::time::timeout(SILENCE_MAX, link.exchange())
+        let frame = tokio::time::timeout(silence_max, link.exchange())
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
         match frame.kind {
@@ -328,7 +331,7 @@ pub(crate) async fn receive(
     link.push(kind::SNAPSHOT_ACCEPT, 0, |out| out.put_u64_le(resumed_at))?;
     link.flush().await?;
     loop {
-        let frame = tokio::time::timeout(PART_MAX, link.next())
+        let frame = tokio::time::timeout(local.election_timeout.scale(PART_MAX), link.next())
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
         match frame.kind {
@@ -405,9 +408,26 @@ async fn install(
         .check_positions(&offer.vote(), std::iter::once(last))
         .await?;
     let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
-    installed
-        .map(|response| response.vote)
-        .map_err(io::Error::other)
+    let vote = installed.map_err(io::Error::other)?.vote;
+    if vote != offer.vote() {
+        return Ok(vote);
+    }
+    // openraft acknowledges a snapshot at or below its commit index at once, although those entries
+    // may not be synced yet. It answers an empty append only when they are.
+    let barrier = AppendEntriesRequest {
+        vote,
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    match raft
+        .append_entries(barrier)
+        .await
+        .map_err(io::Error::other)?
+    {
+        AppendEntriesResponse::HigherVote(higher) => Ok(higher),
+        _ => Ok(vote),
+    }
 }
 
 /// Runs slow work, and sends "busy" frames meanwhile.

@@ -4,10 +4,20 @@
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures_util::Stream;
+use rustix::net::sockopt;
+use tokio::net::TcpStream;
 
 use crate::transport::PeerStream;
+
+/// How long a connection is idle before each TCP keepalive probe.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// The kernel closes a connection whose data or probes stay unacknowledged for this long. That
+/// includes a live peer whose receive buffer is full, so the limit must outlast a slow command.
+/// Raft's own connections have shorter limits.
+const USER_TIMEOUT_MS: u32 = 20_000;
 
 /// A connection attempt in progress.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn PeerStream>>> + Send>>;
@@ -26,8 +36,8 @@ impl Dial for TcpDial {
     fn dial(&self, address: &str) -> Dialing {
         let address = address.to_owned();
         Box::pin(async move {
-            let stream = tokio::net::TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
+            let stream = TcpStream::connect(address).await?;
+            set_options(&stream)?;
             let stream: Box<dyn PeerStream> = Box::new(stream);
             Ok(stream)
         })
@@ -63,8 +73,8 @@ fn incoming_at(listener: &std::net::TcpListener) -> io::Result<Incoming> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
     let accept = |listener: tokio::net::TcpListener| async move {
         let accepted = listener.accept().await.map(|(stream, address)| {
-            if let Err(error) = stream.set_nodelay(true) {
-                tracing::debug!(%address, "cannot set TCP_NODELAY on a peer socket: {error}");
+            if let Err(error) = set_options(&stream) {
+                tracing::debug!(%address, "cannot set the options of a peer socket: {error}");
             }
             let stream: Box<dyn PeerStream> = Box::new(stream);
             stream
@@ -72,4 +82,35 @@ fn incoming_at(listener: &std::net::TcpListener) -> io::Result<Incoming> {
         Some((accepted, listener))
     };
     Ok(Box::pin(futures_util::stream::unfold(listener, accept)))
+}
+
+/// Sets the options of every peer socket. TLS runs on top of these sockets.
+fn set_options(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
+    Ok(sockopt::set_tcp_user_timeout(stream, USER_TIMEOUT_MS)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::StreamExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn both_ends_of_a_connection_detect_a_dead_peer() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("an address").to_string();
+        let mut incoming = TcpAccept(vec![listener]).incoming().expect("it listens");
+        let dialed = TcpDial.dial(&address).await.expect("it connects");
+        let accepted = incoming.next().await.expect("a caller").expect("accepted");
+        for stream in [dialed, accepted] {
+            let stream = stream.into_any().downcast::<TcpStream>().expect("TCP");
+            assert_eq!(sockopt::socket_keepalive(&*stream), Ok(true));
+            assert_eq!(sockopt::tcp_keepidle(&*stream), Ok(KEEPALIVE_INTERVAL));
+            assert_eq!(sockopt::tcp_user_timeout(&*stream), Ok(USER_TIMEOUT_MS));
+        }
+    }
 }

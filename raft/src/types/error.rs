@@ -46,8 +46,8 @@ pub enum RaftError {
     /// The thread or its runtime could not be created.
     #[error("cannot start the raft thread: {0}")]
     Thread(#[source] Arc<io::Error>),
-    /// The cluster identity could not be stored in the data directory.
-    #[error("cannot store the cluster id in the data directory: {0}")]
+    /// The cluster identity or the election timeout could not be stored in the data directory.
+    #[error("cannot store the cluster's state in the data directory: {0}")]
     Directory(#[source] Arc<io::Error>),
     /// This node's log is missing an entry that it acknowledged. Its data directory was restored
     /// from an older copy, or the disk lost writes that it had reported as synced.

@@ -43,6 +43,21 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-heartbeat-interval-ms", 10, 15_000, "100").at_start_unlike_redis().sets(
+        "Milliseconds between the leader's heartbeats. At most a quarter of `holdfast-election-timeout-ms`.",
+        |config, value| {
+            config.heartbeat_interval = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("holdfast-election-timeout-ms", 200, 60_000, "600").at_start_unlike_redis().sets(
+        "Milliseconds after the last contact with the leader before this node votes for another. At least four times the round \
+         trip between nodes.",
+        |config, value| {
+            config.election_timeout = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
     memory("holdfast-transfer-rate-limit", 0, LONG_MAX, "100mb").at_start_unlike_redis().sets(
         "Maximum bytes per second for sending a snapshot to another node; 0 means no limit.",
         |config, value| {

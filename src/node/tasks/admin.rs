@@ -85,7 +85,8 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
     // The step-down arrives as an event in log order. Nothing may run here before it.
     let told = Instant::now();
     poll_until(shared, |shard| {
-        shard.phase() != Phase::Leading || told.elapsed() >= STEP_DOWN_MAX
+        shard.phase() != Phase::Leading
+            || told.elapsed() >= shard.raft().scale_timeout(STEP_DOWN_MAX)
     })
     .await;
     info!(to, took = ?began.elapsed(), "another node is the leader");
@@ -100,7 +101,8 @@ async fn prepare(
 ) -> Result<u64, ChangeError> {
     let to = find_successor(shared, request, began).await?;
     advance(shared, TransferStage::Draining)?;
-    let drain_max = request.timeout.unwrap_or(began.elapsed() + DRAIN_MAX);
+    let drain_max = shared.borrow().shard.raft().scale_timeout(DRAIN_MAX);
+    let drain_max = request.timeout.unwrap_or(began.elapsed() + drain_max);
     while !drain(&mut shared.borrow_mut()) {
         if began.elapsed() >= drain_max {
             if request.is_forced {

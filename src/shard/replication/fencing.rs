@@ -1,23 +1,25 @@
 //! Fences a leader whose lease has expired, and resumes it when a quorum answers again. See "Leader
 //! lease" in `docs/internals/invariants.md`.
 
-use std::time::Duration;
-
 use holdfast_engine::Keyspace;
+use holdfast_engine::level::FormatLevel;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication};
 use crate::shard::cluster::healthy_voters;
 
-/// How long after its lease has expired a leader is fenced. A leader uses only 60 % of the lease
-/// period, and this is the remainder.
-const FENCE_AFTER: Duration = Duration::from_millis(240);
+/// How long after its lease has expired a leader is fenced, as a share of the election timeout. The
+/// lease lasts 60 % of that timeout, and this is the remainder.
+const FENCE_AFTER_PERCENT: u32 = 40;
 
 impl Replication {
     /// Fences a leader whose lease has expired, and resumes it when the lease is renewed. Called
     /// several times a second.
     pub fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
+        if keyspace.format_level() >= FormatLevel::TWO {
+            self.raft.allow_long_leases();
+        }
         if self.lease.is_valid_in(self.term) {
             self.lease_expired_since = None;
             return match self.phase {
@@ -35,7 +37,7 @@ impl Replication {
             return None;
         }
         let expired_since = *self.lease_expired_since.get_or_insert_with(Instant::now);
-        if expired_since.elapsed() < FENCE_AFTER {
+        if expired_since.elapsed() < self.raft.leader_timeout() * FENCE_AFTER_PERCENT / 100 {
             return None;
         }
         warn!(

@@ -47,7 +47,7 @@ impl Forger {
             let frame = loop {
                 let answer = tokio::time::timeout(TIMEOUT, link.exchange()).await;
                 let frame = answer.expect("the node hangs").ok()?;
-                if frame.kind != kind::DISK_OK {
+                if ![kind::DISK_OK, kind::SNAPSHOT_BUSY].contains(&frame.kind) {
                     break frame;
                 }
             };
@@ -166,6 +166,56 @@ fn a_dead_snapshot_sender_does_not_block_the_next() {
         assert!(began.elapsed() < TIMEOUT, "the dead one keeps its turn");
         std::thread::sleep(Duration::from_millis(200));
     }
+}
+
+#[test]
+fn a_snapshot_of_committed_entries_is_acknowledged_only_once_they_are_synced() {
+    let mut cluster = Cluster::of(3);
+    let disk = SimulatedDisk::new(crate::Method::Fdatasync);
+    cluster.log_disks.insert(1, disk.clone());
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.write("before", &[1, 2, 3]);
+    cluster.stop(2);
+    cluster.stop(3);
+    let mut position = applied_at(&cluster.nodes[&1]);
+    let vote = Vote::new_committed(position.term + 5, 2);
+    let first = append_of(vote, at(position.term, position.index), b"synced");
+    let mut appender = Forger::of(&cluster, 1);
+    assert_eq!(appender.append(&cluster, &first), "taken");
+
+    disk.observe(Arc::new(|_| std::thread::sleep(Duration::from_millis(500))));
+    let second = append_of(vote, first.entries[0].log_id, b"not synced yet");
+    let mut link = appender.link.take().expect("it is open");
+    link.push(kind::APPEND, 2, |out| message::put_append(out, &second))
+        .expect("room");
+    appender.runtime.block_on(link.flush()).expect("sent");
+    (position.term, position.index) = (vote.leader_id.term, position.index + 2);
+    cluster.until("it is committed", |nodes| {
+        nodes[&1].raft.status().committed_index == Some(position.index)
+    });
+
+    let offer = serde_json::json!({
+        "term": position.term, "leader": 2, "position": position, "size": 0, "written_ns": 0,
+    });
+    let mut sender = Forger {
+        purpose: Purpose::Snapshot,
+        ..Forger::of(&cluster, 1)
+    };
+    let put = |out: &mut BytesMut| out.extend_from_slice(offer.to_string().as_bytes());
+    sender
+        .say(&cluster, kind::SNAPSHOT_OFFER, put)
+        .expect("accepted");
+    let answer = sender
+        .say(&cluster, kind::SNAPSHOT_END, |_| {})
+        .expect("an answer");
+    assert_eq!(answer.kind, kind::SNAPSHOT_INSTALLED);
+
+    let crashed = disk.after_crash(holdfast_wal::storage::Crash::LosesAll);
+    disk.observe(Arc::new(|_| {}));
+    cluster.stop(1);
+    cluster.log_disks.insert(1, crashed);
+    cluster.start(1);
+    assert_eq!(cluster.nodes[&1].raft.log_end(), position.index + 1);
 }
 
 /// xorshift64.

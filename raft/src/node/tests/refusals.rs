@@ -3,8 +3,11 @@
 use super::*;
 use crate::transport::address_book::AddressBook;
 use crate::transport::frame::Link;
+use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
+use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus, Purpose};
+use crate::types::ElectionTimeout;
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
 
@@ -73,6 +76,9 @@ impl FakePeer {
             membership_status: self.membership_status.clone(),
             address_book: AddressBook::default(),
             refusal_log: RefusalLog::default(),
+            election_timeout: ElectionTimeout::DEFAULT,
+            vote_gate: VoteGate::new(Duration::ZERO),
+            link_pool: LinkPool::default(),
         };
         let address = &local.listed(called).expect("a listed node").peer_address;
         let connecting = local.connect(to, address, Some(expected), purpose);

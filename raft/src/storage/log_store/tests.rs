@@ -119,7 +119,12 @@ pub(crate) fn open(dir: &TempDir) -> LogStore {
     let (queue, _) = crate::types::queue::events(1 << 20);
     LogStore::new(
         wal,
-        Leadership::new(1, Lease::new(), Duration::from_secs(1), queue),
+        Leadership::new(
+            1,
+            Lease::new(),
+            crate::types::ElectionTimeout::DEFAULT,
+            queue,
+        ),
     )
     .expect("its vote decodes")
 }

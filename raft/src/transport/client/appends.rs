@@ -10,11 +10,12 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 use tokio::time::{Instant, Sleep};
 
 use super::{Peer, Rpc, expect};
+use crate::state::promises::Promise;
 use crate::state::quorum_followers::LagThreshold;
-use crate::transport::SILENCE_MAX;
 use crate::transport::frame::{Frame, malformed};
 use crate::transport::membership_status::Confirmed;
 use crate::transport::message::{self, SentAppend, kind};
+use crate::transport::{LocalNode, Purpose};
 use crate::types::{LogId, TypeConfig};
 
 /// The limit on unacknowledged bytes. Every response, even to a heartbeat, waits until all earlier
@@ -25,35 +26,12 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 const IN_FLIGHT_COUNT_MAX: usize = 64;
 
 /// An unacknowledged append.
-struct InFlight {
+pub(super) struct InFlight {
     seq: u64,
     asked: SentAppend,
     bytes: usize,
     has_entries: bool,
     sent_at: Instant,
-}
-
-/// No new request is taken from openraft while the oldest has been in flight for longer than this.
-///
-/// openraft applies a response to every request in flight that ends at or before the acknowledged
-/// index, and renews the lease from the newest one's send time. After a process pause, the response
-/// to a request sent before the pause could vouch for one sent after it, which no follower has
-/// seen. A deposed leader would then serve reads. This limit bounds the error to well within the
-/// lease's safety margin.
-const LATE: Duration = Duration::from_millis(100);
-
-/// The next request. Stays pending while a response is late; that response wakes the task.
-async fn next_unless_late<S: Stream + Unpin>(
-    input: &mut S,
-    sent_at: Option<Instant>,
-) -> Option<S::Item> {
-    std::future::poll_fn(|context| {
-        if sent_at.is_some_and(|sent_at| sent_at.elapsed() > LATE) {
-            return std::task::Poll::Pending;
-        }
-        input.poll_next_unpin(context)
-    })
-    .await
 }
 
 /// How long a request that only updates the commit index waits for one with entries, which carries
@@ -101,8 +79,8 @@ pub(super) struct Appends<'s, S> {
     /// This stream's unacknowledged requests.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
-    /// When the follower is considered gone, if requests are still in flight.
-    deadline: Instant,
+    /// When the request of the latest response was sent.
+    last_answered_sent_at: Instant,
     /// Fires at or before the next deadline of this stream.
     timer: Pin<Box<Sleep>>,
     is_timer_set: bool,
@@ -114,7 +92,13 @@ impl<S> Drop for Appends<'_, S> {
         // Without a stream this follower acknowledges nothing, yet would never count as lagging.
         // Heartbeat streams send no entries, so their end does not matter.
         if self.last_sent.is_some() {
-            self.peer.quorum_followers.leave(self.peer.target);
+            self.peer
+                .leadership
+                .quorum_followers
+                .leave(self.peer.target);
+        }
+        if self.peer.purpose == Purpose::Control {
+            self.peer.unanswered = std::mem::take(&mut self.in_flight);
         }
     }
 }
@@ -122,6 +106,7 @@ impl<S> Drop for Appends<'_, S> {
 impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s, S> {
     /// The peer must be connected.
     pub(super) fn new(peer: &'s mut Peer, input: S) -> Self {
+        let in_flight = std::mem::take(&mut peer.unanswered);
         Self {
             peer,
             input,
@@ -131,13 +116,28 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             sent_commit: None,
             batching: None,
             lag_threshold: LagThreshold::default(),
-            in_flight: VecDeque::new(),
-            in_flight_bytes: 0,
-            deadline: Instant::now(),
+            in_flight_bytes: in_flight.iter().map(|request| request.bytes).sum(),
+            in_flight,
+            last_answered_sent_at: Instant::now(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             is_timer_set: false,
             ended: false,
         }
+    }
+
+    pub(super) const fn peer(&self) -> &Peer {
+        self.peer
+    }
+
+    /// When the request was sent that the latest response answers.
+    pub(super) const fn last_answered_sent_at(&self) -> Instant {
+        self.last_answered_sent_at
+    }
+
+    /// When the follower is considered gone, if requests are in flight.
+    fn deadline(&self) -> Option<Instant> {
+        let oldest = self.in_flight.front()?;
+        Some(oldest.sent_at.max(self.peer.answered_at) + self.peer.silence_max())
     }
 
     /// The next response. `None` once the input has ended and every request is answered.
@@ -172,7 +172,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             if self.input_ended && !is_waiting {
                 return Ok(None);
             }
-            let sent_at = self.in_flight.front().map(|oldest| oldest.sent_at);
             self.set_timer();
             let link = self.peer.link.as_mut().ok_or(io::ErrorKind::NotConnected)?;
             let may_take = !self.input_ended
@@ -187,7 +186,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
                         return Ok(Some(result));
                     }
                 }
-                request = next_unless_late(&mut self.input, sent_at), if may_take => match request {
+                request = self.input.next(), if may_take => match request {
                     Some(request) => self.send_or_hold(request)?,
                     None => self.input_ended = true,
                 },
@@ -203,7 +202,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     /// and rearmed when it fires: every reset wakes the runtime, and most held requests are sent
     /// before their deadline.
     fn set_timer(&mut self) {
-        let answer_due = (!self.in_flight.is_empty()).then_some(self.deadline);
+        let answer_due = self.deadline();
         let held_due = self.held.as_ref().map(|held| held.due);
         let batching_due = self.batching.as_ref().map(|batching| batching.next_check);
         let all_due = [answer_due, held_due, batching_due];
@@ -218,7 +217,12 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
 
     fn on_timer(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        if !self.in_flight.is_empty() && now >= self.deadline {
+        if self.deadline().is_some_and(|deadline| now >= deadline) {
+            if let Some(local) = &self.peer.local
+                && self.peer.purpose == Purpose::Control
+            {
+                local.link_pool.note_lost(self.peer.target);
+            }
             let reason = "timed out waiting for a response";
             return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
@@ -229,6 +233,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             if now >= batching.until
                 || self
                     .peer
+                    .leadership
                     .quorum_followers
                     .needs_more_followers(now, self.lag_threshold)
             {
@@ -241,19 +246,23 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    /// Fails if the process was paused after a request was taken. Whether that request is sent or
-    /// held, an older response would vouch for it (see [`LATE`]).
-    fn check_for_pause(&self) -> io::Result<()> {
-        let oldest = self.in_flight.front();
-        if oldest.is_none_or(|oldest| oldest.sent_at.elapsed() <= 2 * LATE) {
-            return Ok(());
+    /// Fails if the follower's heartbeat link has timed out while this link was idle. This one is
+    /// then probably dead too, and entries should not wait to find out.
+    fn check_idle_link(&self) -> io::Result<()> {
+        let peer = &self.peer;
+        let is_lost = |local: &LocalNode| {
+            local
+                .link_pool
+                .was_lost_since(peer.target, peer.answered_at)
+        };
+        if peer.purpose == Purpose::Append && peer.local.as_ref().is_some_and(is_lost) {
+            let reason = "the follower stopped answering while this connection was idle";
+            return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
         }
-        let reason = "this process was paused";
-        Err(io::Error::new(io::ErrorKind::TimedOut, reason))
+        Ok(())
     }
 
     fn send_or_hold(&mut self, mut request: AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
-        self.check_for_pause()?;
         // This request supersedes the held one.
         let held = self.held.take();
         if let Some(last) = request.entries.last().map(|entry| entry.log_id) {
@@ -271,17 +280,16 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             if Some(last) > request.leader_commit
                 && let Some((committed, since)) = self.sent_commit
                 && now < since + COMMIT_INTERVAL
-                && !self.peer.quorum_followers.is_expedited(now)
+                && !self.peer.leadership.quorum_followers.is_expedited(now)
             {
                 request.leader_commit = committed;
             }
             self.send(&request)?;
-            let may_batch =
-                !self
-                    .peer
-                    .quorum_followers
-                    .sent(self.peer.target, now, self.lag_threshold)
-                    && is_recent;
+            let may_batch = !self.peer.leadership.quorum_followers.sent(
+                self.peer.target,
+                now,
+                self.lag_threshold,
+            ) && is_recent;
             self.batching = may_batch.then(|| Batching {
                 until: now + BATCH_INTERVAL,
                 next_check: now + self.lag_threshold.duration(),
@@ -305,7 +313,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     }
 
     fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
-        self.check_for_pause()?;
+        if self.in_flight.is_empty() {
+            self.check_idle_link()?;
+        }
         if self
             .sent_commit
             .is_none_or(|(committed, _)| committed != request.leader_commit)
@@ -320,9 +330,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             message::put_append(out, request);
             bytes = out.len() - before;
         })?;
-        if self.in_flight.is_empty() {
-            self.deadline = Instant::now() + SILENCE_MAX;
-        }
         self.in_flight.push_back(InFlight {
             seq,
             asked: SentAppend::of(request),
@@ -341,7 +348,10 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         if matches!(frame.kind, kind::DISK_OK | kind::DISK_FULL) {
             let is_full = frame.kind == kind::DISK_FULL;
-            self.peer.peer_disks.note_report(self.peer.target, is_full);
+            self.peer
+                .leadership
+                .peer_disks
+                .note_report(self.peer.target, is_full);
             return Ok(None);
         }
         // A lower sequence number is a response for a stream that was dropped.
@@ -358,17 +368,31 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             )));
         }
         self.in_flight_bytes -= answered.bytes;
+        self.last_answered_sent_at = answered.sent_at;
+        self.peer.answered_at = Instant::now();
+        let latency = self.peer.answered_at - answered.sent_at;
         if answered.has_entries {
-            self.lag_threshold.note(answered.sent_at.elapsed());
+            self.lag_threshold.note(latency);
         }
-        self.deadline = Instant::now() + SILENCE_MAX;
         let result = message::take_append_result(frame.kind, frame.body, &answered.asked)?;
         let term = answered.asked.vote.leader_id.term;
         match &result {
             Ok(Some(last)) => self.note_confirmed(term, last.index),
             Err(StreamAppendError::Conflict(at)) => self.check_conflict(term, at.index)?,
-            Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
+            Ok(None) => {}
+            Err(StreamAppendError::HigherVote(_)) => return Ok(Some(result)),
         }
+        let link = self.peer.link.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        let promise = Promise {
+            term,
+            sent_at: answered.sent_at,
+            latency,
+            timeout: link.announced().election_timeout(),
+        };
+        self.peer
+            .leadership
+            .promises
+            .note(self.peer.target, promise);
         Ok(Some(result))
     }
 
@@ -376,6 +400,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         self.peer.flush_notifier.confirmed(index);
         let oldest = self.in_flight.front().map(|oldest| oldest.sent_at);
         self.peer
+            .leadership
             .quorum_followers
             .answered(self.peer.target, oldest);
         if let Some(local) = &self.peer.local {

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::*;
+use crate::state::lease::Lease;
 use crate::state::quorum_followers::LagThreshold;
 use crate::types::{EntryPayload, LeaderId, LogEntry, LogId, Members, Payload, Vote};
 
@@ -33,30 +33,36 @@ fn request(previous: u64, entries: usize, committed: u64) -> AppendEntriesReques
     }
 }
 
+fn leadership() -> Arc<Leadership> {
+    let (queue, _events) = crate::types::queue::events(1 << 20);
+    Leadership::new(1, Lease::new(), ElectionTimeout::DEFAULT, queue)
+}
+
+/// A client of node 2, and the other end of its link.
+fn connected(leadership: &Arc<Leadership>, purpose: Purpose) -> (Peer, Link) {
+    let (local, there) = tokio::io::duplex(1 << 16);
+    let network = Network {
+        local: None,
+        flush_notifier: FlushNotifier::default(),
+        leadership: Arc::clone(leadership),
+        retention: Retention::default(),
+    };
+    let mut peer = Peer::new(&network, 2, &Node::default(), purpose);
+    peer.link = Some(Link::new(Box::new(local)));
+    (peer, Link::new(Box::new(there)))
+}
+
 async fn received(requests: Vec<AppendEntriesRequest<TypeConfig>>) -> Vec<(usize, u64)> {
-    received_in(&QuorumFollowers::default(), requests).await
+    received_in(&leadership(), requests).await
 }
 
 /// Sends the requests to a follower that accepts everything. Returns the entry count and commit
 /// index of each request that it received.
 async fn received_in(
-    quorum_followers: &QuorumFollowers,
+    leadership: &Arc<Leadership>,
     requests: Vec<AppendEntriesRequest<TypeConfig>>,
 ) -> Vec<(usize, u64)> {
-    let (local, there) = tokio::io::duplex(1 << 16);
-    let mut peer = Peer::new(
-        &Network {
-            peer_disks: PeerDisks::default(),
-            local: None,
-            flush_notifier: FlushNotifier::default(),
-            quorum_followers: quorum_followers.clone(),
-            retention: Retention::default(),
-        },
-        2,
-        &Node::default(),
-        Purpose::Append,
-    );
-    peer.link = Some(Link::new(Box::new(local)));
+    let (mut peer, mut link) = connected(leadership, Purpose::Append);
     let asking = async move {
         let option = RPCOption::new(Duration::from_secs(1));
         let input = futures_util::stream::iter(requests);
@@ -66,7 +72,6 @@ async fn received_in(
             .await;
     };
     let following = async move {
-        let mut link = Link::new(Box::new(there));
         let mut received = Vec::new();
         while let Ok(frame) = link.next().await {
             let request = message::take_append(frame.body).expect("a request");
@@ -95,8 +100,8 @@ async fn the_commit_index_is_sent_with_the_next_entries_or_alone() {
         request(6, 0, 6),
     ];
     assert_eq!(received(requests.clone()).await, [(1, 3), (1, 3), (0, 6)]);
-    let read_at = QuorumFollowers::default();
-    read_at.expedite();
+    let read_at = leadership();
+    read_at.quorum_followers.expedite();
     assert_eq!(
         received_in(&read_at, requests).await,
         [(1, 3), (1, 5), (0, 6)]
@@ -114,12 +119,13 @@ async fn a_follower_outside_the_quorum_gets_batched_requests() {
     let voters = BTreeSet::from([1, 2, 3]);
     let nodes: BTreeMap<u64, Node> = voters.iter().map(|id| (*id, Node::default())).collect();
     let members = Members::new(vec![voters], nodes).expect("three voters");
-    let quorum_followers = QuorumFollowers::default();
+    let leadership = leadership();
+    let quorum_followers = &leadership.quorum_followers;
     quorum_followers.members_changed(&members, 1);
     let time_for = async |committed| {
         let began = Instant::now();
         let requests = vec![request(4, 1, committed), request(5, 1, committed)];
-        received_in(&quorum_followers, requests).await;
+        received_in(&leadership, requests).await;
         began.elapsed()
     };
     assert_eq!(time_for(4).await, Duration::ZERO, "it is a quorum follower");
@@ -130,4 +136,43 @@ async fn a_follower_outside_the_quorum_gets_batched_requests() {
     assert!(quorum_followers.sent(3, Instant::now(), LagThreshold::default()));
     assert!(time_for(4).await >= Duration::from_millis(2));
     assert_eq!(time_for(9).await, Duration::ZERO, "it has to catch up");
+}
+
+/// Sends a heartbeat as openraft does. Returns whether it counts as acknowledged.
+async fn heartbeat(peer: &mut Peer) -> bool {
+    let interval = Duration::from_millis(100);
+    let next = Instant::now() + interval;
+    let sending = peer.append_entries(request(4, 0, 4), RPCOption::new(interval));
+    let answer = tokio::time::timeout_at(next, sending).await;
+    tokio::time::sleep_until(next).await;
+    matches!(answer, Ok(Ok(AppendEntriesResponse::Success)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_response_promises_only_from_its_own_heartbeat() {
+    let leadership = leadership();
+    let (mut peer, mut link) = connected(&leadership, Purpose::Control);
+    let began = Instant::now();
+    assert!(!heartbeat(&mut peer).await);
+    assert!(!heartbeat(&mut peer).await);
+    let first = link.next().await.expect("a heartbeat");
+    let put = |out: &mut bytes::BytesMut| message::put_append_result(out, &Ok(Some(log_id(4))));
+    link.push(kind::APPENDED, first.seq, put).expect("room");
+    link.flush().await.expect("sent");
+    assert!(heartbeat(&mut peer).await);
+    let promise = leadership
+        .promises
+        .of_quorum(1, 1, &[BTreeSet::from([1, 2])]);
+    assert_eq!(promise.map(|promise| promise.since), Some(began));
+    assert!(!heartbeat(&mut peer).await, "one response counts once");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_link_without_responses_is_dropped() {
+    let (mut peer, _silent) = connected(&leadership(), Purpose::Control);
+    let began = Instant::now();
+    while peer.link.is_some() && began.elapsed() < SILENCE_MAX {
+        assert!(!heartbeat(&mut peer).await);
+    }
+    assert_eq!(began.elapsed().as_secs(), HEARTBEAT_SILENCE_MAX.as_secs());
 }

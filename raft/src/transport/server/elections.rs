@@ -1,0 +1,97 @@
+//! Serves vote requests and leadership transfers.
+
+use std::io;
+
+use bytes::BufMut as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use super::Service;
+use crate::transport::Purpose;
+use crate::transport::frame::{Frame, Link};
+use crate::transport::handshake::Caller;
+use crate::transport::message::{self, kind};
+
+impl Service {
+    /// Queues the response to a pre-vote or vote request.
+    pub(super) async fn vote(
+        &self,
+        link: &mut Link,
+        caller: &Caller,
+        frame: Frame,
+    ) -> io::Result<()> {
+        let mut request = message::take_vote_request(frame.body)?;
+        self.admission.check_vote(caller, &request.vote)?;
+        self.admission
+            .waive_learners_log(caller, &mut request)
+            .await?;
+        // Checked last, so that no append can reach openraft between the check and the request.
+        let gate = &self.local.vote_gate;
+        let allowed = match frame.kind {
+            kind::VOTE if request.leadership_transfer => gate.check_transfer(),
+            _ => gate.check_election(),
+        };
+        if let Err(reason) = allowed {
+            return link.push(kind::UNAVAILABLE, frame.seq, |out| {
+                out.put_slice(reason.as_bytes())
+            });
+        }
+        let response = match frame.kind {
+            kind::VOTE => self.raft.vote(request).await,
+            _ => self.raft.pre_vote(request).await,
+        };
+        let response = response.map_err(io::Error::other)?;
+        if response.vote_granted {
+            gate.note_granted(caller.id);
+        }
+        link.push(kind::VOTED, frame.seq, |out| {
+            message::put_vote_response(out, &response);
+        })
+    }
+
+    /// Queues the response to the leader's announcement of a transfer.
+    pub(super) async fn transfer(
+        &self,
+        link: &mut Link,
+        caller: &Caller,
+        frame: Frame,
+    ) -> io::Result<()> {
+        let request = message::take_transfer(frame.body)?;
+        self.admission.check_vote(caller, request.from_leader())?;
+        if *request.to_node_id() == self.local.id {
+            self.connect_to_voters(caller.id).await;
+        }
+        let handled = self.raft.handle_transfer_leader(request).await;
+        match handled.map_err(io::Error::other)? {
+            Ok(()) => link.push(kind::TRANSFERRED, frame.seq, |_| {}),
+            Err(error) => link.push(kind::UNAVAILABLE, frame.seq, |out| {
+                out.put_slice(error.to_string().as_bytes());
+            }),
+        }
+    }
+
+    /// Opens the links for the one round of votes that a transfer gets. Waits only for the link to
+    /// `leader`, since any other voter may be down.
+    async fn connect_to_voters(&self, leader: u64) {
+        let members = self
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let members = members.membership();
+        for id in members.voter_ids().filter(|id| *id != self.local.id) {
+            let Some(node) = members.get_node(&id) else {
+                continue;
+            };
+            self.local.prepare_spare(id, node, Purpose::Control);
+            if id != leader {
+                self.local.prepare_spare(id, node, Purpose::Append);
+            }
+        }
+        if let Some(node) = members.get_node(&leader) {
+            let opening = self.local.open_spare(leader, node, Purpose::Append);
+            // After a failure, the vote request connects again.
+            drop(tokio::time::timeout(self.local.election_timeout.duration(), opening).await);
+        }
+    }
+}
