@@ -208,12 +208,8 @@ fn overrides_local(
         return shard.replication().live_leader().is_some();
     }
     match command.full_name {
-        // A Redis replica acknowledges the stream that it receives from the leader.
-        "replconf" => session
-            .upstream
-            .as_deref()
-            .and_then(Upstream::replica)
-            .is_some(),
+        // The leader feeds a Redis replica, so it needs its options and acknowledgements.
+        "replconf" => session.is_replica() || shard.replication().live_leader().is_some(),
         // These subcommands change the data, which only the leader may do.
         "debug" => {
             let subcommand = arguments.get(1).copied().unwrap_or_default();

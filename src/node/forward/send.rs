@@ -16,6 +16,7 @@ use crate::client::forwarding::trunks::Route;
 use crate::client::forwarding::upstream::{Effect, Exec, Forwarded, Link, Request, Upstream};
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
+use crate::client::replicas;
 use crate::client::session::{ReplyMode, Session};
 use crate::client::{Clients, blocked_timeout};
 use crate::node::core::Core;
@@ -205,6 +206,7 @@ fn record_leader_state(
             upstream.has_feed = true;
             clients.add_monitor(session); // For the commands that run on this node.
         }
+        "replconf" => replicas::options::mirror(session, arguments),
         "sync" | "psync" => {
             upstream.has_feed = true;
             upstream.replica = Some("wait_bgsave");
