@@ -92,6 +92,10 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
         }
     };
     let half_closed = grace::run(shared, was_leader, stop_accepting).await;
+    // This node may have been elected during the grace period.
+    if !was_leader {
+        admin::transfer_before_exit(shared).await;
+    }
     // Start draining only now, so that commands which waited for the transfer are forwarded to the
     // new leader.
     shared.borrow_mut().process.start_draining();

@@ -143,6 +143,29 @@ fn a_blocked_client_is_served_during_the_grace_period() {
 }
 
 #[test]
+fn no_element_is_lost_to_the_blocked_clients_of_an_exiting_node() {
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&["--holdfast-shutdown-grace-ms", "0"]);
+        let mut waiters: Vec<_> = (0..200).map(|_| hosts[exiting].client()).collect();
+        for waiter in &mut waiters {
+            waiter.tell("BLPOP jobs 0");
+        }
+        let mut observer = hosts[0].client();
+        eventually("they wait", || observer.info("blocked_clients") == 200);
+        let mut survivor = hosts[2].client();
+        hosts[exiting].terminate();
+        for _ in 0..200 {
+            let reply = survivor.ask("RPUSH jobs job");
+            assert!(reply.parse::<usize>().is_ok(), "{reply}");
+        }
+        hosts[exiting].await_exit();
+        let replies = waiters.into_iter().map(Client::rest);
+        let served = replies.filter(|reply| reply.ends_with(b"job\r\n")).count();
+        assert_eq!(survivor.ask("LLEN jobs"), (200 - served).to_string());
+    }
+}
+
+#[test]
 fn a_second_signal_ends_the_grace_period() {
     let mut hosts = ready_cluster(&LONG_GRACE);
     let mut client = hosts[1].client();
