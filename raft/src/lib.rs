@@ -41,4 +41,5 @@ pub use types::error::{ProposeError, RaftError};
 pub use types::event::{
     Entry, EntryKind, Event, InstallTicket, Membership, Node, Rejection, SnapshotPosition,
 };
+pub use types::format_levels::{FORMAT_LEVEL_MAX, FormatLevels};
 pub use types::queue::Events;

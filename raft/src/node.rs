@@ -14,6 +14,7 @@
 //! | `restart_delay` | how long a restarted node stays out of elections |
 //! | `start` | recovers the log and starts the raft thread |
 //! | `timers` | campaigns when the leader's process has died; extra heartbeats |
+//! | `upgrade` | prepares all members for a new format level |
 //! | `watcher` | follows openraft's metrics |
 
 mod address_changes;
@@ -28,6 +29,7 @@ mod raft_thread;
 pub(crate) mod restart_delay;
 pub(crate) mod start;
 mod timers;
+mod upgrade;
 mod watcher;
 
 #[cfg(test)]

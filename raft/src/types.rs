@@ -8,6 +8,7 @@
 //! | `election_timeout` | the timeout that other time limits are derived from |
 //! | `error` | errors at the crate boundary |
 //! | `event` | what the server learns from Raft |
+//! | `format_levels` | the format level of the data directory, and those that peers support |
 //! | `proposal` | the outcome of a proposal |
 //! | `queue` | the event queue from the raft thread to the server |
 //! | `runtime` | the async runtime that openraft runs on |
@@ -18,6 +19,7 @@ mod config;
 mod election_timeout;
 pub(crate) mod error;
 pub(crate) mod event;
+pub(crate) mod format_levels;
 pub(crate) mod proposal;
 pub(crate) mod queue;
 pub(crate) mod runtime;

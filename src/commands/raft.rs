@@ -6,6 +6,7 @@ use std::rc::Rc;
 use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 use holdfast_raft::Change;
 
@@ -16,8 +17,9 @@ use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{admission, blocking};
-use crate::shard::cluster;
 use crate::shard::leadership::{self, TransferRequest};
+use crate::shard::replication::Phase;
+use crate::shard::{cluster, format_level};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -26,7 +28,8 @@ const RAFT: Command<ServerHandler> =
     Command::<ServerHandler>::new("raft", Group::Cluster, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, INDEX, ADMITS, COUNTS, HELP,
+            STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, UPGRADE, INDEX, ADMITS, COUNTS,
+            HELP,
         ])
         .doc(
             "0.1.0",
@@ -115,6 +118,14 @@ const TRANSFER: Command<ServerHandler> = change(
     ID,
 )
 .arity(Exactly(3));
+
+const UPGRADE: Command<ServerHandler> = change(
+    "upgrade",
+    upgrade,
+    "Raises the format level once all nodes support it. Older versions cannot be used afterwards.",
+    &[],
+)
+.arity(Exactly(2));
 
 /// The flags of subcommands that followers send on behalf of their clients. MONITOR and SLOWLOG
 /// skip them, because no client sent them.
@@ -254,6 +265,40 @@ fn transfer(
     Ok(())
 }
 
+/// Marks the directories of all members. The task that answers the session then logs the level.
+fn upgrade(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let failed = |text: String| CommandError::Raft(text.into());
+    if core.shard.phase() != Phase::Leading {
+        return Err(failed(older_nodes(core)));
+    }
+    if core.config.cluster.is_empty() {
+        let stored = core.shard.format_levels().upgrade_alone();
+        stored.map_err(|error| failed(format!("cannot store the format level: {error}")))?;
+    } else if core.shard.keyspace().format_level() < FormatLevel::NEWEST {
+        begin(core, session, args, Change::Upgrade);
+        return Ok(());
+    }
+    wait(core, session, args);
+    core.shard.leadership().report(Some(session.id), Ok(()));
+    Ok(())
+}
+
+/// A follower's refusal of RAFT UPGRADE, from what the members announced to it.
+fn older_nodes(core: &Core) -> String {
+    let newest = FormatLevel::NEWEST;
+    let members = core.shard.raft().membership().nodes.into_keys();
+    let older = members.filter_map(|id| {
+        let level = format_level::supported_by(&core.shard, id).filter(|level| *level < newest)?;
+        Some(format!("node {id} supports only level {level}"))
+    });
+    let older = older.collect::<Vec<_>>().join(", ");
+    format!("format level {newest} needs every member: {older}; upgrade these nodes first")
+}
+
 /// Blocks the session until the change has completed.
 fn wait(core: &mut Core, session: &mut Session, args: &Args<'_>) {
     blocking::block_for_work(core, session, args.all());
@@ -277,7 +322,7 @@ fn status(
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let phase = phase_name(core.shard.phase());
     let reply = &mut session.out.reply;
-    reply.map(9);
+    reply.map(10);
     let fields = [
         ("node", number(status.id)),
         ("term", number(status.term)),
@@ -302,7 +347,7 @@ fn status(
             (false, true) => "voter",
             (false, false) => "learner",
         };
-        reply.map(5);
+        reply.map(6);
         reply.bulk(b"id");
         reply.integer(number(*id));
         reply.bulk(b"role");
@@ -313,7 +358,12 @@ fn status(
         reply.bulk(node.address.as_bytes());
         reply.bulk(b"lag");
         reply.integer(peer.map_or(-1, |peer| number(peer.lag_entries)));
+        let supported = format_level::supported_by(&core.shard, *id);
+        reply.bulk(b"level");
+        reply.integer(supported.map_or(-1, |level| level.0.into()));
     }
+    reply.bulk(b"level");
+    reply.integer(core.shard.keyspace().format_level().0.into());
     Ok(())
 }
 
@@ -363,6 +413,8 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "    Replaces a member that has lost its data directory with an empty node.",
         "TRANSFER <id>",
         "    Transfers leadership to another voter without failing any client's command.",
+        "UPGRADE",
+        "    Raises the format level once all nodes support it. Older versions cannot be used afterwards.",
         "ADMITS <command>",
         "    Checks whether MULTI would queue a command on this node. Used by followers.",
         "COUNTS",

@@ -6,7 +6,7 @@
 use crate::comparison;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::level::FormatLevel;
+use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
 
 /// Raises the format level. Its argument is the new level.
@@ -28,6 +28,7 @@ pub fn is_control(words: &[&[u8]]) -> bool {
 pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLevel) {
     if level > keyspace.format_level() {
         keyspace.raise_format_level(level);
+        keyspace.dirty.mark_batch();
         effects.push(DatabaseIndex(0), &[LEVEL, level.to_string().as_bytes()]);
     }
 }
@@ -62,12 +63,7 @@ fn level_of(arguments: &[&[u8]]) -> Result<FormatLevel, ReplayError> {
     let level = level.ok_or_else(|| ReplayError::Unknown {
         name: String::from_utf8_lossy(&[&[LEVEL], arguments].concat().join(&b' ')).into_owned(),
     })?;
-    match level.is_supported() {
-        true => Ok(level),
-        false => Err(ReplayError::Unknown {
-            name: format!("HOLDFAST.LEVEL {level}"),
-        }),
-    }
+    NewerFormat::of_level(level).map_or(Ok(level), |newer| Err(newer.into()))
 }
 
 #[cfg(test)]

@@ -2,7 +2,11 @@
 //!
 //! It is replicated state, and only rises. See `docs/internals/formats.md`.
 
+mod newer;
+
 use std::fmt;
+
+pub use newer::{IDENTITY_MAGIC, NewerFormat, newer_batch, newer_identity, newer_snapshot};
 
 /// A format level. It may be newer than this version supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,6 +16,7 @@ use crate::effects::{Effects, Piece, next_piece};
 use crate::error::CommandError;
 use crate::execute::Engine;
 use crate::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE, Keyspace, Mode};
+use crate::level::NewerFormat;
 
 /// Why effects could not be replayed. The keyspace must not be used any more.
 #[derive(Debug, Error)]
@@ -32,6 +33,9 @@ pub enum ReplayError {
         /// Its name.
         name: String,
     },
+    /// The effect raises the format level beyond this version.
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
     /// The database does not exist here.
     #[error(
         "the effect is for database {0}, and this node has fewer: raise `databases`, at least until a snapshot was taken without its keys"

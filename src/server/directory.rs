@@ -8,7 +8,8 @@ use std::fs::{File, TryLockError};
 use std::path::Path;
 
 use holdfast_config::Config;
-use holdfast_raft::PeerOptions;
+use holdfast_engine::level::FormatLevel;
+use holdfast_raft::{FormatLevels, PeerOptions};
 use tracing::warn;
 
 use super::{ServerError, rejoin};
@@ -16,6 +17,7 @@ use crate::shard::cluster;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
 use crate::storage::marker::Marker;
+use crate::storage::newer;
 use crate::transfer::import;
 
 /// Exclusive use of a data directory, until this value is dropped.
@@ -24,6 +26,7 @@ pub(super) struct Claim {
     pub(super) identity: Identity,
     /// Raft's peer options, if `cluster` is set.
     pub(super) peers: Option<PeerOptions>,
+    pub(super) format_levels: FormatLevels,
     _lock: File,
 }
 
@@ -37,6 +40,9 @@ impl Claim {
             return Err(ServerError::NothingToExport(config.dir.clone()));
         }
         let lock = lock(&config.dir)?;
+        if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
+            return Err(IdentityError::Newer { path, source }.into());
+        }
         refuse_import_in_cluster(config)?;
         if config.once.rejoin {
             rejoin::run(config)?;
@@ -46,7 +52,14 @@ impl Claim {
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
         }
-        let mut identity = Identity::load_or_create(&config.dir, config.node_id)?;
+        // A new member gets its level from its cluster.
+        let level = if config.cluster.is_empty() {
+            FormatLevel::NEWEST
+        } else {
+            FormatLevel::ONE
+        };
+        let mut identity = Identity::load_or_create_at(&config.dir, config.node_id, level)?;
+        let format_levels = format_levels(&config.dir)?;
         if !config.once.rejoin && Marker::REJOINED.is_set(&config.dir) {
             let removed = Marker::REJOINED.remove(&config.dir);
             removed.map_err(ServerError::Directory)?;
@@ -55,7 +68,8 @@ impl Claim {
         if config.once.force_new_cluster {
             identity.leave_cluster();
         }
-        let peers = cluster::peers(config, &identity).map_err(ServerError::Cluster)?;
+        let peers =
+            cluster::peers(config, &identity, &format_levels).map_err(ServerError::Cluster)?;
         if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
             let reason = "--export is for a single node: in a cluster, only a quorum knows which entries \
                 are committed; run HOLDFAST EXPORT on the leader";
@@ -71,9 +85,18 @@ impl Claim {
         Ok(Self {
             identity,
             peers,
+            format_levels,
             _lock: lock,
         })
     }
+}
+
+fn format_levels(dir: &Path) -> Result<FormatLevels, IdentityError> {
+    let (level, dir) = (identity::format_level(dir)?, dir.to_owned());
+    let persist = move |level| {
+        identity::raise_format_level(&dir, FormatLevel(level)).map_err(std::io::Error::other)
+    };
+    Ok(FormatLevels::new(level.0, Box::new(persist)))
 }
 
 /// Records a successful start. After one without `--force-new-cluster`, that option takes effect

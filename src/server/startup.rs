@@ -117,6 +117,7 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
             .use_id_range_of(identity.node_id);
         core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
+    core.shard.set_format_levels(claim.format_levels.clone());
     let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.shard
         .snapshots_mut()

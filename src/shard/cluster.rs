@@ -14,8 +14,8 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, Listed, PeerClocks, PeerOptions, PeerStatus, Raft, Status,
-    TcpAccept, TcpDial,
+    Accept, Belonging, ClusterId, Dial, FormatLevels, Listed, PeerClocks, PeerOptions, PeerStatus,
+    Raft, Status, TcpAccept, TcpDial,
 };
 use tracing::warn;
 
@@ -83,7 +83,11 @@ pub(crate) fn peer_port_offset(config: &Config, id: u64) -> i32 {
 ///
 /// # Errors
 /// The options contradict each other, or the peer port is in use.
-pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerOptions>, String> {
+pub(crate) fn peers(
+    config: &Config,
+    identity: &Identity,
+    format_levels: &FormatLevels,
+) -> Result<Option<PeerOptions>, String> {
     if config.cluster.is_empty() {
         return Ok(None);
     }
@@ -137,7 +141,7 @@ pub(crate) fn peers(config: &Config, identity: &Identity) -> Result<Option<PeerO
         list,
         may_form: !config.once.rejoin,
         secret: config.cluster_secret.clone().into_bytes(),
-        belonging: cluster_identity(&config.dir, identity),
+        belonging: cluster_identity(&config.dir, identity, format_levels),
         accept: Some(accept),
         dial,
         seed: identity.hash_seed,
@@ -208,7 +212,11 @@ fn listener_is_local(listener: &TcpListener) -> bool {
         .is_ok_and(|address| address.ip().is_loopback())
 }
 
-fn cluster_identity(dir: &Path, identity: &Identity) -> Arc<Belonging> {
+fn cluster_identity(
+    dir: &Path,
+    identity: &Identity,
+    format_levels: &FormatLevels,
+) -> Arc<Belonging> {
     let (dir, identity) = (dir.to_owned(), identity.clone());
     let cluster = identity.cluster_id.map(|id| ClusterId {
         id,
@@ -222,7 +230,7 @@ fn cluster_identity(dir: &Path, identity: &Identity) -> Arc<Belonging> {
         };
         joined.store(&dir).map_err(io::Error::other)
     };
-    Arc::new(Belonging::new(cluster, Box::new(persist)))
+    Arc::new(Belonging::new(cluster, Box::new(persist)).with_format_levels(format_levels.clone()))
 }
 
 /// Whether a peer has answered the leader recently.

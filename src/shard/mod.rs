@@ -12,6 +12,7 @@
 //! | `clock` | the leader's monotonic time |
 //! | `cluster` | turns the cluster options into Raft's peer options |
 //! | `consistency` | makes the nodes compare their data |
+//! | `format_level` | decides when the leader raises the format level |
 //! | `blocked`, `watch` | which sessions wait for a key, or watch one |
 //! | `sync_waits`, `read_index` | which sessions wait for followers, or for this node to catch up |
 
@@ -19,6 +20,7 @@ pub mod blocked;
 pub mod clock;
 pub mod cluster;
 pub mod consistency;
+pub(crate) mod format_level;
 pub(crate) mod group_commit;
 pub mod leadership;
 pub mod loading;
@@ -32,7 +34,7 @@ use std::time::Duration;
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::{Engine, Keyspace};
-use holdfast_raft::{Event, Raft};
+use holdfast_raft::{Event, FormatLevels, Raft};
 
 use blocked::BlockedKeys;
 use clock::LeaderClock;
@@ -59,6 +61,7 @@ pub(crate) struct Shard {
     loading: Loading,
     leadership: Leadership,
     consistency: ConsistencyCheck,
+    format_levels: FormatLevels,
     blocked: BlockedKeys,
     watches: Watches,
     sync_waits: SyncWaits,
@@ -78,11 +81,22 @@ impl Shard {
             loading: Loading::default(),
             leadership: Leadership::default(),
             consistency: ConsistencyCheck::default(),
+            format_levels: FormatLevels::default(),
             blocked: BlockedKeys::default(),
             watches: Watches::default(),
             sync_waits: SyncWaits::default(),
             read_index_waits: ReadIndexWaits::default(),
         }
+    }
+
+    /// The format levels of the data directory and of the peers.
+    pub(crate) const fn format_levels(&self) -> &FormatLevels {
+        &self.format_levels
+    }
+
+    /// Shares the format levels with Raft. Without this the shard stays at level 1.
+    pub(crate) fn set_format_levels(&mut self, format_levels: FormatLevels) {
+        self.format_levels = format_levels;
     }
 
     /// This node's role in the group.

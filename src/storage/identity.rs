@@ -1,5 +1,5 @@
 //! The identity file, which ties a data directory to one node and one cluster and is checked at
-//! every start.
+//! every start. Its version is the directory's format level, so an older release refuses it.
 //!
 //! A directory with a log but without a valid identity is refused, and never treated as new. See
 //! "Node identity and bootstrap" in `docs/internals/invariants.md`.
@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use holdfast_engine::level::{FormatLevel, IDENTITY_MAGIC, NewerFormat, newer_identity};
 use thiserror::Error;
 
 use crate::platform::random::random_u64;
@@ -16,8 +17,6 @@ use crate::storage::marker::Marker;
 
 const FILE: &str = "identity";
 const TEMPORARY: &str = "identity.new";
-const MAGIC: &str = "holdfast-identity";
-const VERSION: &str = "1";
 
 /// The id of a new node without `node-id`.
 pub(crate) const DEFAULT_NODE_ID: u64 = 1;
@@ -88,6 +87,14 @@ pub enum IdentityError {
         /// What the line contains.
         found: String,
     },
+    /// A newer version wrote this file of the directory.
+    #[error("{}: {source}; nothing was changed", path.display())]
+    Newer {
+        /// The file.
+        path: PathBuf,
+        /// Its format.
+        source: NewerFormat,
+    },
     /// The directory belongs to another node.
     #[error("{} belongs to node {found}, not to node {expected} (node-id)", path.display())]
     OtherNode {
@@ -112,6 +119,29 @@ pub enum IdentityError {
     /// The directory has a log but no identity file.
     #[error("{} holds a log but no identity file: restore `{FILE}` from a backup", .0.display())]
     Missing(PathBuf),
+}
+
+/// The identity file of a data directory.
+pub(crate) fn path(dir: &Path) -> PathBuf {
+    dir.join(FILE)
+}
+
+/// The format level of a data directory. Without an identity file it is 1.
+///
+/// # Errors
+/// The file is invalid or cannot be read.
+pub(crate) fn format_level(dir: &Path) -> Result<FormatLevel, IdentityError> {
+    Ok(Identity::read(dir)?.map_or(FormatLevel::ONE, |(_, level)| level))
+}
+
+/// Raises the format level of a data directory durably.
+///
+/// # Errors
+/// The identity file is missing or invalid, or cannot be replaced.
+pub(crate) fn raise_format_level(dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
+    let stored = Identity::read(dir)?;
+    let (identity, current) = stored.ok_or_else(|| IdentityError::Missing(dir.to_owned()))?;
+    identity.store_at(dir, level.max(current))
 }
 
 /// Whether a file in the data directory is the identity, judged by its name.
@@ -183,23 +213,29 @@ impl Identity {
     /// # Errors
     /// See [`IdentityError`]. Nothing was changed.
     pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
+        Self::load_or_create_at(dir, node_id, FormatLevel::ONE)
+    }
+
+    /// Like [`Self::load_or_create`], but a new directory gets this format level.
+    pub(crate) fn load_or_create_at(
+        dir: &Path,
+        node_id: Option<u64>,
+        level: FormatLevel,
+    ) -> Result<Self, IdentityError> {
         match Self::load(dir, node_id)? {
             Some(identity) => Ok(identity),
-            None => Self::create(dir, node_id.unwrap_or(DEFAULT_NODE_ID)),
+            None => Self::create(dir, node_id.unwrap_or(DEFAULT_NODE_ID), level),
         }
     }
 
     /// Reads the directory's identity, if it has one.
     pub(crate) fn load(dir: &Path, node_id: Option<u64>) -> Result<Option<Self>, IdentityError> {
-        let path = dir.join(FILE);
-        let identity = match fs::read_to_string(&path) {
-            Ok(text) => Self::parse(&text, &path)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed("read", &path)(error)),
+        let Some((identity, _)) = Self::read(dir)? else {
+            return Ok(None);
         };
         match node_id {
             Some(expected) if expected != identity.node_id => Err(IdentityError::OtherNode {
-                path,
+                path: path(dir),
                 expected,
                 found: identity.node_id,
             }),
@@ -207,7 +243,19 @@ impl Identity {
         }
     }
 
-    fn create(dir: &Path, node_id: u64) -> Result<Self, IdentityError> {
+    fn read(dir: &Path) -> Result<Option<(Self, FormatLevel)>, IdentityError> {
+        let path = path(dir);
+        match fs::read_to_string(&path) {
+            Ok(text) => match newer_identity(text.as_bytes()) {
+                Some(source) => Err(IdentityError::Newer { path, source }),
+                None => Self::parse(&text, &path).map(Some),
+            },
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(failed("read", &path)(error)),
+        }
+    }
+
+    fn create(dir: &Path, node_id: u64, level: FormatLevel) -> Result<Self, IdentityError> {
         if dir.join(LOG_DIRECTORY).exists() {
             return Err(IdentityError::Missing(dir.to_owned()));
         }
@@ -222,7 +270,7 @@ impl Identity {
             cluster_id: None,
             former_cluster_id: None,
         };
-        identity.store(dir)?;
+        identity.store_at(dir, level)?;
         Ok(identity)
     }
 
@@ -231,24 +279,28 @@ impl Identity {
         self.former_cluster_id = self.cluster_id.take().or(self.former_cluster_id);
     }
 
-    /// Replaces the identity file atomically and durably.
+    /// Replaces the identity file atomically and durably, and keeps its format level.
     ///
     /// # Errors
     /// An I/O error. The file then holds either the old or the new identity.
     pub(crate) fn store(&self, dir: &Path) -> Result<(), IdentityError> {
+        self.store_at(dir, format_level(dir)?)
+    }
+
+    fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
         let temporary = dir.join(TEMPORARY);
         let mut file = File::create(&temporary).map_err(failed("create", &temporary))?;
-        file.write_all(self.text().as_bytes())
+        file.write_all(self.text(level).as_bytes())
             .map_err(failed("write", &temporary))?;
         file.sync_all().map_err(failed("sync", &temporary))?;
         fs::rename(&temporary, dir.join(FILE)).map_err(failed("rename", &temporary))?;
         sync_directory(dir).map_err(failed("sync", dir))
     }
 
-    fn text(&self) -> String {
+    fn text(&self, level: FormatLevel) -> String {
         let log_id = hex(&self.log_id);
         let mut body = format!(
-            "{MAGIC} {VERSION}\nnode-id {}\nlog-id {log_id}\nhash-seed {:016x}\n",
+            "{IDENTITY_MAGIC} {level}\nnode-id {}\nlog-id {log_id}\nhash-seed {:016x}\n",
             self.node_id, self.hash_seed
         );
         if let Some(cluster_id) = &self.cluster_id {
@@ -261,7 +313,7 @@ impl Identity {
         format!("{body}crc32 {checksum:08x}\n")
     }
 
-    fn parse(text: &str, path: &Path) -> Result<Self, IdentityError> {
+    fn parse(text: &str, path: &Path) -> Result<(Self, FormatLevel), IdentityError> {
         let damaged = |line: usize, expected| IdentityError::Damaged {
             path: path.to_owned(),
             line,
@@ -274,8 +326,8 @@ impl Identity {
                 .strip_prefix(name)?
                 .strip_prefix(' ')
         };
-        let version = value(1, MAGIC).filter(|version| *version == VERSION);
-        version.ok_or_else(|| damaged(1, "the header of format version 1"))?;
+        let level = value(1, IDENTITY_MAGIC).and_then(|text| FormatLevel::parse(text.as_bytes()));
+        let level = level.ok_or_else(|| damaged(1, "the header with the format level"))?;
         let node_id = value(2, "node-id").and_then(|text| text.parse().ok());
         let log_id = value(3, "log-id").and_then(parse_hex);
         let hash_seed = value(4, "hash-seed").and_then(|text| u64::from_str_radix(text, 16).ok());
@@ -289,8 +341,8 @@ impl Identity {
                 .find_map(|line| value(*line, "former-cluster-id"))
                 .and_then(parse_hex),
         };
-        if identity.text() == text {
-            Ok(identity)
+        if identity.text(level) == text {
+            Ok((identity, level))
         } else {
             Err(damaged(5, "the checksum of the lines above"))
         }
@@ -338,6 +390,19 @@ mod tests {
             Identity::load_or_create(dir.path(), None).expect("read"),
             first
         );
+    }
+
+    #[test]
+    fn the_format_level_outlasts_other_changes_and_never_falls() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut identity = Identity::load_or_create(dir.path(), None).expect("made");
+        assert_eq!(format_level(dir.path()).expect("read"), FormatLevel::ONE);
+        raise_format_level(dir.path(), FormatLevel::TWO).expect("written");
+        identity.cluster_id = Some([1; 16]);
+        identity.store(dir.path()).expect("written");
+        raise_format_level(dir.path(), FormatLevel::ONE).expect("written");
+        let stored = Identity::read(dir.path()).expect("read");
+        assert_eq!(stored, Some((identity, FormatLevel::TWO)));
     }
 
     #[test]

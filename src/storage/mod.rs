@@ -5,6 +5,7 @@
 //! | `identity` | records which node and cluster the directory belongs to |
 //! | `data_files`, `marker` | list Holdfast's own files; record facts that a restart needs |
 //! | `first_log` | creates the log exactly once |
+//! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `export` | rewrites a snapshot for another server |
 
@@ -13,4 +14,5 @@ pub mod export;
 pub(crate) mod first_log;
 pub mod identity;
 pub(crate) mod marker;
+pub(crate) mod newer;
 pub mod snapshot;

@@ -4,6 +4,7 @@ mod banner;
 mod descriptors;
 mod directory;
 mod failover;
+mod format_level;
 mod forwarding;
 mod modes;
 mod replicas;

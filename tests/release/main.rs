@@ -6,6 +6,7 @@
 
 mod client;
 mod fixtures;
+mod format_level;
 mod interface;
 mod nodes;
 mod rust_paths;

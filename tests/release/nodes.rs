@@ -32,7 +32,8 @@ impl Nodes {
         Self::open("cluster", 3)
     }
 
-    fn open(fixture: &str, count: usize) -> Self {
+    /// Any fixture with `count` nodes.
+    pub(crate) fn open(fixture: &str, count: usize) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         fixtures::unpack(fixture, folder.path());
         let mut nodes = Self {
@@ -114,7 +115,8 @@ impl Nodes {
         clients.iter_mut().all(is_current).then_some(clients)
     }
 
-    fn path(&self, kind: &str, id: usize) -> PathBuf {
+    /// A node's `node` directory, `socket` or `log`.
+    pub(crate) fn path(&self, kind: &str, id: usize) -> PathBuf {
         self.folder.path().join(format!("{kind}-{id}"))
     }
 

@@ -45,6 +45,19 @@ pub enum WalError {
         /// The value found.
         found: String,
     },
+    /// A newer version wrote this segment. Nothing was changed on disk.
+    #[error(
+        "{file}: {what} {version} is newer than this version supports; use the version of Holdfast \
+         that wrote it, or a later one"
+    )]
+    Newer {
+        /// The segment file.
+        file: String,
+        /// What the number is.
+        what: &'static str,
+        /// The stored number.
+        version: u8,
+    },
     /// A file operation failed.
     #[error("{action} {file}: {source}")]
     Io {

@@ -13,6 +13,7 @@
 //! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |
 //! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
 //! | `frame`, `record`, `segment`, `fields` | the on-disk format |
+//! | `newer` | recognizes segment files of a newer format |
 //! | `archive` | compressed copies of purged segments |
 //! | `storage` | the disk as a trait, with real and simulated implementations |
 //! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
@@ -29,6 +30,7 @@ mod frame;
 mod group_log;
 mod kernel;
 pub mod mutants;
+mod newer;
 mod options;
 mod preallocator;
 mod reader;
@@ -52,6 +54,7 @@ pub use busy_poll::BusyPoll;
 pub use busy_poll::BusyPoll as Lookout;
 pub use error::WalError;
 pub use frame::{Chain, Fault, FrameHeader};
+pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
 pub use segment::SegmentHeader;

@@ -345,6 +345,11 @@ impl RawRecord {
         (self.kind == kinds::TRUNCATE_AFTER).then_some(index)
     }
 
+    /// The record's kind, if only a newer version knows it.
+    pub(crate) fn newer_kind(&self) -> Option<u8> {
+        (self.kind > kinds::CHECKPOINT).then_some(self.kind)
+    }
+
     /// Decodes the record. `body` is the frame body that it was split from.
     pub(crate) fn decode(&self, body: &[u8]) -> Result<Record, Fault> {
         let stored = body.get(self.payload.clone()).unwrap_or_default();

@@ -416,6 +416,13 @@ fn find_file(
     let mut block = [0u8; BLOCK];
     file.read_at(&mut block, 0)
         .map_err(|e| WalError::io("read", name.as_str(), e))?;
+    if let Some(version) = crate::segment::newer_version(&block) {
+        return Err(WalError::Newer {
+            file: name,
+            what: "log segment version",
+            version,
+        });
+    }
     // A header with another sequence number is stale: the file was recycled.
     let header = SegmentHeader::decode(&block).filter(|header| header.sequence == sequence);
     if let Some(header) = &header {

@@ -80,13 +80,7 @@ impl SegmentHeader {
     }
 
     fn decode_copy(bytes: &[u8]) -> Option<SegmentHeader> {
-        const CHECKED: usize = COPY_BYTES - 4;
-        let mut fields = Fields::new(bytes);
-        let checked = fields.bytes(CHECKED)?;
-        if fields.u32()? != crc32fast::hash(checked) {
-            return None;
-        }
-        let mut fields = Fields::new(checked);
+        let mut fields = Fields::new(checked_part(bytes)?);
         if fields.bytes(MAGIC.len())? != MAGIC.as_slice() {
             return None;
         }
@@ -119,6 +113,28 @@ impl SegmentHeader {
             && self.base.0.is_multiple_of(HEADER_BYTES)
             && self.base.0.checked_add(self.segment_bytes).is_some()
     }
+}
+
+/// The version in a header block, if it is newer than this one. A newer header may have another
+/// layout, so two copies that agree count as much as a valid checksum.
+pub(crate) fn newer_version(block: &[u8]) -> Option<u8> {
+    let (own, name) = MAGIC.split_last()?;
+    let version_at = |at: usize| {
+        let version = block.get(at..)?.strip_prefix(name)?.first()?;
+        (version > own).then_some(*version)
+    };
+    let is_intact = |at: &usize| block.get(*at..).and_then(checked_part).is_some();
+    let [first, second] = COPIES_AT.map(version_at);
+    let intact = COPIES_AT.into_iter().filter(is_intact).find_map(version_at);
+    intact.or(first.filter(|_| first == second))
+}
+
+/// The fields of one copy of the header, if its checksum is valid.
+fn checked_part(copy: &[u8]) -> Option<&[u8]> {
+    const CHECKED: usize = COPY_BYTES - 4;
+    let mut fields = Fields::new(copy);
+    let checked = fields.bytes(CHECKED)?;
+    (fields.u32()? == crc32fast::hash(checked)).then_some(checked)
 }
 
 /// The name of the segment file with this sequence number.
@@ -184,6 +200,16 @@ mod tests {
                 assert_eq!(SegmentHeader::decode(&rotten), None, "byte {byte}");
             }
         }
+    }
+
+    #[test]
+    fn one_changed_version_byte_is_rot_and_two_are_a_newer_format() {
+        let mut block = header().encode();
+        assert_eq!(newer_version(&block), None);
+        block[7] = 2;
+        assert_eq!(newer_version(&block), None);
+        block[BLOCK / 2 + 7] = 2;
+        assert_eq!(newer_version(&block), Some(2));
     }
 
     #[test]

@@ -58,7 +58,7 @@ impl Frame {
     /// Its records, in order.
     ///
     /// # Errors
-    /// `Corrupt` for a record that has a valid checksum but that this version cannot decode.
+    /// `Newer` for a record of an unknown kind; `Corrupt` for one that is malformed despite its valid checksum.
     pub fn records(&self) -> impl Iterator<Item = Result<(GroupId, Record), WalError>> + '_ {
         self.records
             .iter()
@@ -74,6 +74,13 @@ impl Frame {
     }
 
     pub(crate) fn decode(&self, raw: &RawRecord) -> Result<Record, WalError> {
+        if let Some(version) = raw.newer_kind() {
+            return Err(WalError::Newer {
+                file: self.file.clone(),
+                what: "record kind",
+                version,
+            });
+        }
         raw.decode(&self.body)
             .map_err(|fault| corrupt(self.file.clone(), self.offset, fault))
     }

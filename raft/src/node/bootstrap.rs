@@ -29,7 +29,7 @@ use crate::storage::state_machine::OpenRaft;
 use crate::transport::{Listed, LocalNode, Purpose};
 use crate::types::Members;
 use crate::types::error::fatal;
-use crate::{ChangeError, ClusterId, Node, RaftError};
+use crate::{ChangeError, ClusterId, FORMAT_LEVEL_MAX, Node, RaftError};
 
 /// The smallest node list that bootstraps automatically.
 const LISTED_COUNT_MIN: usize = 3;
@@ -269,6 +269,12 @@ async fn initialize(
             listed.id
         );
     }
+    // The others get the level in their first handshake as members.
+    let levels = local.format_levels();
+    let others = members.keys().filter(|id| **id != local.id);
+    let supported = others.map(|id| levels.of_peer(*id).unwrap_or(1));
+    let raised = levels.raise(supported.fold(FORMAT_LEVEL_MAX, u32::min));
+    raised.map_err(|error| RaftError::Directory(error.into()))?;
     let cluster = local.own_or_new_cluster()?;
     tracing::info!(%cluster, nodes = members.len(), "bootstrapping a new cluster");
     match raft.initialize(members).await {

@@ -44,6 +44,9 @@ pub enum Change {
         /// The target's id.
         to: u64,
     },
+    /// Raises the data directories of all members to the newest format level. The server may then
+    /// log that level; see [`FormatLevels::agreed`](crate::FormatLevels::agreed).
+    Upgrade,
     /// Only the joint phase of a removal, as left behind by a leader that fails midway.
     #[cfg(test)]
     HalfRemove {

@@ -12,8 +12,8 @@ use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
 use crate::Node;
-use crate::node::bootstrap;
 use crate::node::change::{Change, ChangeError, Done, refused};
+use crate::node::{bootstrap, upgrade};
 use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::{LocalNode, Purpose};
@@ -123,6 +123,7 @@ pub(crate) async fn change(
             }
             Ok(())
         }
+        Change::Upgrade => upgrade::run(&local.ok_or(ChangeError::Alone)?, &members(&raft).1).await,
         Change::TryTransfer { to } => may_lead(&raft, &leadership, local, to).await,
         Change::Transfer { to } => {
             may_lead(&raft, &leadership, local, to).await?;

@@ -9,6 +9,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use crate::RaftError;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::OpenRaft;
+use crate::transport::announced::Announced;
 use crate::transport::frame::malformed;
 use crate::transport::handshake::Caller;
 use crate::transport::membership_status::MembershipAt;
@@ -185,6 +186,19 @@ impl Admission {
             }
             _ => Err(format!("node {} is in no cluster", caller.id)),
         }
+    }
+
+    /// Records an admitted caller's format level. If the caller is in this cluster, raises the
+    /// directory to the caller's level, before any entry or snapshot of that level can arrive.
+    pub(crate) fn adopt_level(&self, caller: &Caller, announced: &Announced) -> Result<(), String> {
+        let levels = self.local.format_levels();
+        levels.note_peer(caller.id, announced.level);
+        let cluster = self.local.options.belonging.cluster();
+        if cluster.is_none() || cluster != caller.info.cluster {
+            return Ok(());
+        }
+        let raised = levels.raise(announced.required_level);
+        raised.map_err(|error| format!("node {} cannot store the format level: {error}", caller.to))
     }
 
     /// Refuses a former member that has not learned of its removal. An uncommitted removal does not

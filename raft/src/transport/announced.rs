@@ -7,15 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::ElectionTimeout;
 
-/// The newest format level that this version supports.
-pub(crate) const LEVEL_MAX: u32 = 2;
-
 /// A node's announcement. The default is that of release 0.1.0, which announces nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Announced {
     /// The newest format level that the node supports.
     pub(crate) level: u32,
+    /// The level of its data directory, which its peers must support.
+    pub(crate) required_level: u32,
     /// The node's election timeout. A node that announces none ignores those of its peers.
     pub(crate) election_timeout_ms: Option<u32>,
 }
@@ -26,6 +25,22 @@ impl Announced {
         self.election_timeout_ms
             .map_or(ElectionTimeout::DEFAULT, ElectionTimeout::from_millis)
     }
+
+    /// Checks that this node, `id`, and node `peer_id` support each other's format level.
+    pub(super) fn check_peer(&self, id: u64, peer_id: u64, peer: &Self) -> Result<(), String> {
+        let check = |(old_id, old): (u64, &Self), (new_id, new): (u64, &Self)| {
+            if old.level >= new.required_level {
+                return Ok(());
+            }
+            Err(format!(
+                "node {new_id} uses format level {}, which is newer than node {old_id} supports \
+                 (level {}); upgrade node {old_id}",
+                new.required_level, old.level
+            ))
+        };
+        check((peer_id, peer), (id, self))?;
+        check((id, self), (peer_id, peer))
+    }
 }
 
 impl Default for Announced {
@@ -33,6 +48,30 @@ impl Default for Announced {
         Self {
             level: 1,
             election_timeout_ms: None,
+            required_level: 1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_must_support_each_others_level() {
+        let at = |level, required_level| -> Announced {
+            let text = format!(r#"{{"level":{level},"required_level":{required_level}}}"#);
+            serde_json::from_str(&text).expect("an announcement")
+        };
+        let released: Announced = serde_json::from_str("{}").expect("an announcement");
+        assert_eq!(at(2, 1).check_peer(1, 2, &released), Ok(()));
+        assert_eq!(at(2, 2).check_peer(1, 2, &at(3, 1)), Ok(()));
+        for (peer, advice) in [(released, "upgrade node 2"), (at(3, 3), "upgrade node 1")] {
+            let refusal = at(2, 2).check_peer(1, 2, &peer).expect_err("a refusal");
+            assert!(
+                refusal.contains("newer") && refusal.ends_with(advice),
+                "{refusal}"
+            );
         }
     }
 }

@@ -39,6 +39,13 @@ struct Hello {
     announced: Announced,
 }
 
+/// The part of HELLO that every protocol version has.
+#[derive(Debug, Deserialize)]
+struct HelloVersion {
+    version: u32,
+    from: u64,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 struct Challenge {
     nonce: Nonce,
@@ -160,9 +167,12 @@ async fn receive<T: for<'de> Deserialize<'de>>(
             frame.kind
         )));
     }
-    let value = serde_json::from_slice(&frame.body)
-        .map_err(|error| malformed(format!("invalid handshake: {error}")))?;
-    Ok((value, frame))
+    Ok((parse(&frame)?, frame))
+}
+
+fn parse<T: for<'de> Deserialize<'de>>(frame: &Frame) -> io::Result<T> {
+    serde_json::from_slice(&frame.body)
+        .map_err(|error| malformed(format!("invalid handshake: {error}")))
 }
 
 /// Runs the caller's side of the handshake. Returns the answerer's information.
@@ -191,6 +201,11 @@ pub(crate) async fn call(
     let (challenge, _) = receive::<Challenge>(link, kind::CHALLENGE).await?;
     transcript.add(&challenge.nonce);
     transcript.check(OF_ANSWERER, &challenge.proof)?;
+    if let Err(reason) = announced.check_peer(from, to, &challenge.announced) {
+        // An older node does not check levels, and would join this cluster if it got the proof.
+        send(link, kind::REFUSED, reason.as_bytes()).await?;
+        return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
+    }
     link.set_announced(challenge.announced);
 
     transcript.add(&to_json(&info));
@@ -214,15 +229,21 @@ pub(crate) async fn answer(
     secret: &[u8],
     announced: Announced,
 ) -> io::Result<(Caller, Answer)> {
-    let (hello, frame) = receive::<Hello>(link, kind::HELLO).await?;
+    let (hello, frame) = receive::<HelloVersion>(link, kind::HELLO).await?;
     if hello.version != PROTOCOL_VERSION {
+        let age = if hello.version > PROTOCOL_VERSION {
+            "newer"
+        } else {
+            "older"
+        };
         let reason = format!(
-            "this node uses peer protocol version {PROTOCOL_VERSION}, node {} version {}",
+            "this node uses peer protocol version {PROTOCOL_VERSION}, node {} version {}, which is {age}",
             hello.from, hello.version
         );
         send(link, kind::REFUSED, reason.as_bytes()).await?;
         return Err(malformed(reason));
     }
+    let hello: Hello = parse(&frame)?;
     let mut transcript = Transcript::new(secret);
     transcript.add(&frame.body);
     let nonce = nonce()?;
@@ -381,7 +402,10 @@ mod tests {
         );
         let refused = receive::<Challenge>(&mut calling, kind::CHALLENGE).await;
         let message = refused.map(drop).expect_err("another version").to_string();
-        assert!(message.contains("node 1 version 999"), "{message}");
+        assert!(
+            message.contains("node 1 version 999, which is newer"),
+            "{message}"
+        );
     }
 
     #[tokio::test]

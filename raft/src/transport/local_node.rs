@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::transport::address_book::AddressBook;
-use crate::transport::announced::{Announced, LEVEL_MAX};
+use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::link_pool::LinkPool;
@@ -15,7 +15,7 @@ use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
-use crate::{ClusterId, Event, Node, RaftError, SnapshotPosition};
+use crate::{ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, Node, RaftError, SnapshotPosition};
 
 /// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
 /// a TLS handshake too.
@@ -51,10 +51,15 @@ impl LocalNode {
         self.options.list.iter().find(|listed| listed.id == id)
     }
 
+    pub(crate) fn format_levels(&self) -> &FormatLevels {
+        &self.options.belonging.format_levels
+    }
+
     /// What this node announces in every handshake.
-    pub(super) const fn announced(&self) -> Announced {
+    pub(super) fn announced(&self) -> Announced {
         Announced {
-            level: LEVEL_MAX,
+            level: FORMAT_LEVEL_MAX,
+            required_level: self.format_levels().directory(),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
         }
     }
@@ -186,6 +191,7 @@ impl LocalNode {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
             self.note_peer(to, &answerer);
+            self.format_levels().note_peer(to, link.announced().level);
             Ok((link, answerer))
         };
         let connected = tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting)

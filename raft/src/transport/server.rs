@@ -131,10 +131,16 @@ impl Service {
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let (caller, answer) =
             handshake::answer(link, &self.local.options.secret, self.local.announced()).await?;
-        let admitted = match self.admission.admit(&caller) {
+        let announced = link.announced();
+        let supported = self
+            .local
+            .announced()
+            .check_peer(self.local.id, caller.id, &announced);
+        let admitted = match supported.and_then(|()| self.admission.admit(&caller)) {
             Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,
         };
+        let admitted = admitted.and_then(|()| self.admission.adopt_level(&caller, &announced));
         if let Err(reason) = admitted {
             self.log_refusal(caller.id, &reason);
             if let Err(error) = self.admission.check_single_node_bootstrap(&caller) {

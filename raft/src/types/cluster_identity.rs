@@ -6,6 +6,8 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use crate::FormatLevels;
+
 /// Identifies a cluster, and carries the seed that all its members share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterId {
@@ -30,6 +32,7 @@ pub(crate) type Persist = Box<dyn Fn(&ClusterId) -> io::Result<()> + Send + Sync
 pub struct Belonging {
     cluster: Mutex<Option<ClusterId>>,
     persist: Persist,
+    pub(crate) format_levels: FormatLevels,
 }
 
 impl std::fmt::Debug for Belonging {
@@ -48,6 +51,16 @@ impl Belonging {
         Self {
             cluster: Mutex::new(cluster),
             persist,
+            format_levels: FormatLevels::default(),
+        }
+    }
+
+    /// Uses the directory's own format level instead of the default.
+    #[must_use]
+    pub fn with_format_levels(self, format_levels: FormatLevels) -> Self {
+        Self {
+            format_levels,
+            ..self
         }
     }
 

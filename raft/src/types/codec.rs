@@ -63,6 +63,10 @@ pub(crate) fn decode_state(mut bytes: &[u8]) -> Result<LogStateRecord, RaftError
         what: "the log's state",
         reason: format!("{reason} ({length} bytes)"),
     };
+    if let Some(&version) = bytes.first().filter(|version| **version > STATE_VERSION) {
+        let what = "state record version";
+        return Err(RaftError::Newer { what, version });
+    }
     if length < STATE_HEAD_BYTES {
         return Err(malformed("expected at least 19 bytes"));
     }
@@ -140,6 +144,10 @@ pub(crate) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload, Raf
                 })?;
             Ok(EntryPayload::Membership(members_of(&membership)?))
         }
+        version if version > KIND_MEMBERSHIP => Err(RaftError::Newer {
+            what: "entry kind",
+            version,
+        }),
         unknown => Err(RaftError::Decode {
             what: "entry",
             reason: format!("unknown kind {unknown}"),

@@ -26,13 +26,24 @@ pub enum RaftError {
     /// Entries are in neither the log nor the snapshot, or the two contradict each other.
     #[error("{0}")]
     Gap(String),
-    /// A stored entry, vote or membership has a format that this version does not know.
+    /// A stored entry, vote or membership is malformed.
     #[error("stored {what} cannot be decoded: {reason}")]
     Decode {
         /// The item that failed to decode.
         what: &'static str,
         /// What was expected and what was found.
         reason: String,
+    },
+    /// A stored entry or vote is intact, but has a format that only a newer version knows.
+    #[error(
+        "{what} {version} in the log is newer than this version supports; use the version of \
+         Holdfast that wrote it, or a later one"
+    )]
+    Newer {
+        /// What the number is.
+        what: &'static str,
+        /// The stored number.
+        version: u8,
     },
     /// The options contradict each other or the directory.
     #[error("invalid options: {0}")]

@@ -1,5 +1,6 @@
 //! The INFO sections `replication` (the cluster in Redis's terms) and `raft`.
 
+use holdfast_engine::level::FormatLevel;
 use holdfast_net::Port;
 
 use super::sections::Text;
@@ -7,6 +8,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::topology;
 use crate::node::transfers::primary::LinkState;
+use crate::shard::format_level;
 use crate::shard::replication::Phase;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
@@ -118,6 +120,8 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("raft_lease_ms", lease_ms);
     text.line("raft_voters", ids(&status.voters));
     text.line("raft_learners", ids(&status.learners));
+    text.line("raft_format_level", core.shard.keyspace().format_level());
+    text.line("raft_format_level_max", FormatLevel::NEWEST);
     text.line("raft_batches_committed", core.shard.committed());
     text.line(
         "raft_uncommitted_bytes",
@@ -127,10 +131,12 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         let silence_ms = peer.silence.map_or(-1, |silence| {
             i128::try_from(silence.as_millis()).unwrap_or(-1)
         });
+        let level = format_level::supported_by(&core.shard, peer.id);
+        let level = level.map_or(-1, |level| i64::from(level.0));
         text.line(
             &format!("raft_peer{}", peer.id),
             format_args!(
-                "matched={},lag_entries={},silence_ms={silence_ms}",
+                "matched={},lag_entries={},silence_ms={silence_ms},level={level}",
                 index(peer.matched_index),
                 peer.lag_entries
             ),

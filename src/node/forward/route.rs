@@ -86,6 +86,10 @@ pub(crate) fn route(
             watch::clear(&mut core.shard, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
+        // The handler names the leader, which would only reject the subcommand as unknown.
+        "raft|upgrade" if crate::shard::format_level::is_leader_at_level_one(&core.shard) => {
+            return has_pending.then_some(Flow::Park);
+        }
         "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
         "sync" if session.syncs_functions_only => return read_at_index(core, session, has_pending),
         // If this WATCH were lost, it would fail an EXEC that precedes it.

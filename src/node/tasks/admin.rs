@@ -7,6 +7,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_engine::CommandError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{Change, ChangeError};
 use holdfast_resp::Reply;
 use tokio::sync::oneshot;
@@ -15,11 +16,11 @@ use tracing::{info, warn};
 use super::commit;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::blocking;
+use crate::node::exec::{blocking, completion};
 use crate::node::forward::step_down;
-use crate::shard::Shard;
 use crate::shard::leadership::{self, TransferRequest, TransferStage};
 use crate::shard::replication::Phase;
+use crate::shard::{Shard, format_level};
 
 /// How long commands may wait for the earlier ones to commit.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -178,7 +179,9 @@ pub(crate) async fn run_answers(shared: Shared) {
     let mut outcomes = shared.borrow_mut().shard.leadership_mut().take_outcomes();
     while let Some((id, outcome)) = outcomes.recv().await {
         let core = &mut *shared.borrow_mut();
+        format_level::log_if_due(&mut core.shard);
         answer(core, id, outcome);
+        completion::propagate(core);
         core.clients.wake_pending();
     }
 }
@@ -190,6 +193,18 @@ fn answer(core: &mut Core, id: SessionId, outcome: Result<(), ChangeError>) {
     }
     let raft_error = |text: &str| CommandError::Raft(text.into()).to_string();
     let text = match outcome {
+        Ok(()) if is_upgrading(core, id) => {
+            let keyspace = core.shard.keyspace();
+            if core.shard.phase() == Phase::Leading
+                && keyspace.format_level() == FormatLevel::NEWEST
+            {
+                let required_seq = keyspace.dirty.need_of_all();
+                return blocking::unblock_after_commit(core, required_seq, id, Reply::ok);
+            }
+            raft_error(
+                "a change of leader or a busy script interrupted the upgrade; run RAFT UPGRADE again",
+            )
+        }
         Ok(()) => return blocking::unblock_with(core, id, Reply::ok),
         Err(error @ ChangeError::Unknown) => format!("UNKNOWN {error}"),
         Err(ChangeError::NotLeader) => raft_error(
@@ -198,4 +213,11 @@ fn answer(core: &mut Core, id: SessionId, outcome: Result<(), ChangeError>) {
         Err(error) => raft_error(&error.to_string()),
     };
     blocking::unblock_with_error(core, id, &text);
+}
+
+/// Whether the RAFT command that a session waits in is UPGRADE, whose reply needs a commit.
+fn is_upgrading(core: &Core, id: SessionId) -> bool {
+    let session = core.clients.sessions().get(id);
+    let subcommand = session.and_then(|session| session.blocked.as_ref()?.command.get(1));
+    subcommand.is_some_and(|name| name.eq_ignore_ascii_case(b"upgrade"))
 }

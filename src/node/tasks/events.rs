@@ -139,6 +139,7 @@ fn start_leading(core: &mut Core) {
             .request_shutdown(1, "the system clock is too far ahead of the log");
     }
     core.tick();
+    crate::shard::format_level::log_if_due(&mut core.shard);
     eviction::on_limit_changed(core);
     let keys = core.shard.keyspace().keys_count();
     if let Err(error) = acl::record_configured_users(core) {

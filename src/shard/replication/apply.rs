@@ -5,8 +5,9 @@ use bytes::Bytes;
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchHeader, BatchId};
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::level::newer_batch;
 use holdfast_engine::lineage::{Body, Lineage, Verdict};
-use holdfast_engine::replay::replay;
+use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_raft::{Entry, EntryKind};
 use holdfast_wal::mutants::{Mutant, has};
 
@@ -89,10 +90,13 @@ impl Replication {
         }
         self.lineage
             .judge(payload)
-            .map_err(|source| ReplicationError::Batch {
-                index,
-                term,
-                source: source.into(),
+            .map_err(|source| match newer_batch(payload) {
+                Some(source) => ReplicationError::Newer { index, source },
+                None => ReplicationError::Batch {
+                    index,
+                    term,
+                    source: source.into(),
+                },
             })
     }
 
@@ -146,12 +150,16 @@ impl Replication {
         table: &CommandTable,
     ) -> Result<(), ReplicationError> {
         let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
-        replayed
-            .map(drop)
-            .map_err(|source| ReplicationError::Diverged {
+        replayed.map(drop).map_err(|source| match source {
+            ReplayError::Newer(source) => ReplicationError::Newer {
+                index: batch.index,
+                source,
+            },
+            source => ReplicationError::Diverged {
                 index: batch.index,
                 term: batch.term,
                 source,
-            })
+            },
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! The fatal errors of replication, and the replies to writes while the log cannot grow.
 
 use holdfast_engine::batch::BatchError;
+use holdfast_engine::level::NewerFormat;
 use holdfast_engine::replay::ReplayError;
 use holdfast_raft::{RaftError, Shortage};
 use thiserror::Error;
@@ -21,6 +22,14 @@ pub enum ReplicationError {
         /// The decoding error.
         source: BatchReadError,
     },
+    /// A newer version wrote a log entry.
+    #[error("log entry {index} cannot be read: {source}")]
+    Newer {
+        /// The entry's index.
+        index: u64,
+        /// Its format.
+        source: NewerFormat,
+    },
     /// An effect cannot be replayed, so this node's state differs from the leader's.
     #[error("log entry {index} (term {term}) cannot be applied, this node has diverged: {source}")]
     Diverged {
@@ -33,7 +42,7 @@ pub enum ReplicationError {
     },
 }
 
-/// A log entry that is not a batch, or whose format is newer than this build.
+/// A log entry that is not a batch.
 #[derive(Debug, Error)]
 #[error(transparent)]
 pub struct BatchReadError(#[from] BatchError);

@@ -2,6 +2,7 @@
 //! and log entries by index.
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::batch::BatchId;
 use holdfast_wal::mutants::{Mutant, has};
 
 use super::Replication;
@@ -42,6 +43,11 @@ impl Replication {
     /// Whether the last batches were committed by this node's own sync, as on a sole voter.
     pub(crate) const fn commits_locally(&self) -> bool {
         self.local_commit_seq > 0 && self.local_commit_seq >= self.committed_seq
+    }
+
+    /// Whether any batch has ever been committed, or is in flight.
+    pub(crate) fn has_batches(&self) -> bool {
+        self.tip != BatchId::default()
     }
 
     pub(super) fn has_uncommitted(&self) -> bool {

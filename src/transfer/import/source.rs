@@ -139,6 +139,14 @@ pub enum SourceError {
         /// The position and the cause.
         source: FormatError,
     },
+    /// A newer version of Holdfast wrote the file.
+    #[error("{}: {source}", path.display())]
+    Newer {
+        /// The file.
+        path: PathBuf,
+        /// Its format.
+        source: holdfast_engine::level::NewerFormat,
+    },
     /// A manifest is damaged.
     #[error("{}: {source}", path.display())]
     Manifest {
@@ -275,6 +283,10 @@ impl Reader<'_> {
     }
 
     fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
+        if let Some(source) = crate::storage::newer::of_snapshot(path) {
+            let path = path.to_owned();
+            return Err(SourceError::Newer { path, source });
+        }
         let stream = File::open(path).map_err(io_error(path))?;
         let size = stream.metadata().map_err(io_error(path))?.len();
         if size == 0 {

@@ -6,10 +6,12 @@
 //! | `rdb` | RDB files and Holdfast snapshots |
 //! | `aof` | append-only files |
 //! | `log` | Holdfast's Raft log, its archives and data directories |
+//! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
 
 pub mod aof;
 pub mod detect;
 pub mod log;
+pub(crate) mod newer;
 pub mod payload;
 pub mod rdb;

@@ -5,6 +5,7 @@
 mod fixtures;
 mod program;
 
+use std::fs;
 use std::path::Path;
 
 use holdfast_doctor::base::progress::Interrupt;
@@ -28,6 +29,79 @@ fn the_archive_restores_all_its_contents_from_its_first_entry() {
 #[test]
 fn a_data_directory_restores_all_its_contents() {
     check_restore("single", &["node-1"]);
+}
+
+#[test]
+fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
+    let snapshot = "node-1/snapshot-00000000000000000277.rdb";
+    let cases: [(&str, Raise); 3] = [
+        ("node-1/identity", |file: &mut [u8]| {
+            file["holdfast-identity ".len()] = b'3'
+        }),
+        ("node-1/wal/0000000000000003.seg", raise_segment),
+        (snapshot, raise_snapshot),
+    ];
+    for (name, raise) in cases {
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        unpack("single", scratch.path());
+        let mut file = fs::read(scratch.path().join(name)).expect("the fixture has it");
+        raise(&mut file);
+        fs::write(scratch.path().join(name), file).expect("written");
+        expect_newer(scratch.path(), "node-1");
+        if !name.ends_with("identity") {
+            expect_newer(scratch.path(), name);
+        }
+    }
+}
+
+#[test]
+fn an_archive_of_a_newer_format_is_unsupported_and_not_damaged() {
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    unpack("archive", scratch.path());
+    let path = scratch.path().join("log/c90316a9d8d99924e680710c4cfcd559");
+    let path = path.join("0000000000000002.00000000000000000223-00000000000000000457.seg.zst");
+    let packed = fs::read(&path).expect("the fixture has it");
+    let mut segment = zstd::decode_all(packed.as_slice()).expect("it is intact");
+    raise_segment(&mut segment);
+    let packed = zstd::encode_all(segment.as_slice(), 1).expect("memory");
+    fs::write(path, packed).expect("written");
+    expect_newer(scratch.path(), "log");
+}
+
+/// Gives a file a newer version mark.
+type Raise = fn(&mut [u8]);
+
+fn raise_segment(file: &mut [u8]) {
+    for at in [0, 2048] {
+        file[at + 7] += 1;
+        let checksum = crc32fast::hash(&file[at..at + 88]);
+        file[at + 88..at + 92].copy_from_slice(&checksum.to_le_bytes());
+    }
+}
+
+fn raise_snapshot(file: &mut [u8]) {
+    let field = b"hf-format\xc0";
+    let at = file.windows(field.len()).position(|bytes| bytes == field);
+    file[at.expect("the field exists") + field.len()] = 3;
+    let (body, checksum) = file.split_last_chunk_mut::<8>().expect("a checksum");
+    *checksum = holdfast_formats::crc64(0, body).to_le_bytes();
+}
+
+fn expect_newer(folder: &Path, input: &str) {
+    for line in [
+        &["check", input][..],
+        &["inspect", input],
+        &["repair", input, "--output", "out.rdb"],
+        &["restore", input, "--output", "out.rdb"],
+    ] {
+        let output = doctor(line, folder);
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(3), "{line:?}: {text}");
+        assert!(
+            text.contains("is newer") && !text.contains("damage"),
+            "{text}"
+        );
+    }
 }
 
 #[test]

@@ -158,8 +158,14 @@ pub fn kind_of(path: &Path, kind: InputKind) -> Result<InputKind, DoctorError> {
 /// Looks at what `path` holds.
 ///
 /// # Errors
-/// If it cannot be read.
+/// If it cannot be read, or a newer version of Holdfast wrote it.
 pub fn recognise(path: &Path) -> Result<InputKind, DoctorError> {
+    let kind = recognise_any_version(path)?;
+    super::newer::check_input(path, kind)?;
+    Ok(kind)
+}
+
+fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
     let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
     if metadata.is_dir() {
         return recognise_directory(path);

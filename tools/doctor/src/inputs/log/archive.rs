@@ -10,6 +10,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, Report, Severity};
 use crate::inputs::log::Origin;
+use crate::inputs::newer;
 
 /// The group of Raft's own log.
 const GROUP: GroupId = GroupId(0);
@@ -105,7 +106,7 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
     };
     let mut due = start_behind(archived, 0);
     while let Some(start) = due.filter(|start| *start <= end) {
-        let (reached, why) = read_run(&history, start, end, &mut summary, interrupt)?;
+        let (reached, why) = read_run(path, &history, start, end, &mut summary, interrupt)?;
         if reached == Some(end) {
             break;
         }
@@ -126,23 +127,30 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
 
 /// Reads as far as the segments follow one another.
 fn read_run(
+    path: &Path,
     history: &History,
     start: u64,
     end: u64,
     summary: &mut LogSummary,
     interrupt: &Interrupt,
 ) -> Result<(Option<u64>, String), DoctorError> {
-    let mut last = None;
+    let (mut last, mut supported) = (None, Ok(()));
     let visited = history.for_each_entry(GROUP, start..=end, |entry| {
         interrupt.check().map_err(|_| WalError::Closed)?;
+        supported = newer::check_entry(path, &entry);
+        if supported.is_err() {
+            return Err(WalError::Closed);
+        }
         summary.records += 1;
         summary.add_entry(&entry);
         last = Some(entry.index);
         Ok(())
     });
     interrupt.check()?;
+    supported?;
     let why = match visited {
         Ok(end) => end.reason,
+        Err(error @ WalError::Newer { .. }) => return Err(newer::log_error(path, &error)),
         Err(error) => error.to_string(),
     };
     Ok((last, why))

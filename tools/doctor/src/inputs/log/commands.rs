@@ -7,13 +7,14 @@ use std::path::Path;
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::{Entry, GroupId, WalError};
 
-use super::summary::{Batch, KIND_BLANK, KIND_PROPOSAL, summary};
+use super::summary::{Batch, KIND_BLANK, KIND_PROPOSAL, is_shown, summary};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::words_text;
 use crate::base::stdio::OUTPUT;
 use crate::inputs::log::Origin;
+use crate::inputs::newer;
 
 /// The group of Raft's own log.
 const GROUP: GroupId = GroupId(0);
@@ -40,6 +41,7 @@ pub fn list_commands(
     let mut failed = None;
     let visited = history.for_each_entry(GROUP, first..=u64::MAX, |entry| {
         let printed = interrupt.check().and_then(|()| {
+            newer::check_entry(path, &entry)?;
             print(&entry, out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
         });
         printed.map_err(|error| {
@@ -50,10 +52,7 @@ pub fn list_commands(
     match (failed, visited) {
         (Some(error), _) => Err(error),
         (None, Ok(_)) => Ok(Outcome::Good),
-        (None, Err(error)) => Err(DoctorError::NothingDone {
-            path: path.to_path_buf(),
-            what: error.to_string(),
-        }),
+        (None, Err(error)) => Err(newer::log_error(path, &error)),
     }
 }
 
@@ -86,6 +85,7 @@ fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
         };
         match piece {
             Piece::Database(number) => database = number.0,
+            Piece::Command if !is_shown(&words) => {}
             Piece::Command => {
                 let text = words_text(words.iter().copied());
                 writeln!(out, "{index} {time_ms} db {database}: {text}")?;

@@ -12,6 +12,7 @@ use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::progress::Interrupt;
 use crate::inputs::detect::{InputKind, recognise};
+use crate::inputs::newer;
 
 const IDENTITY: &str = "identity";
 const SNAPSHOT_PREFIX: &str = "snapshot-";
@@ -63,6 +64,15 @@ impl Origin {
                     what: format!("{} is neither a data directory nor an archive", kind.name()),
                 });
             }
+        }
+        if let Some(archive) = archive {
+            newer::check_segments(&holdfast_wal::archive::directory_of(
+                archive,
+                &origin.log_id,
+            ))?;
+        }
+        for snapshot in snapshots {
+            newer::check_input(snapshot, InputKind::Rdb)?;
         }
         let named = snapshots.iter().cloned();
         for snapshot in origin.snapshots_of_directory()?.into_iter().chain(named) {

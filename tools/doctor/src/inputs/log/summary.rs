@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use holdfast_engine::comparison;
+use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
 use holdfast_wal::{Entry, Fault, Record, WalError};
@@ -16,6 +18,7 @@ use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::shown_path;
+use crate::inputs::newer;
 
 /// The kinds of entries, as the raft crate numbers them.
 pub(crate) const KIND_PROPOSAL: u8 = 1;
@@ -105,10 +108,7 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
         path: path.to_path_buf(),
         what: "no segment has an intact header".to_owned(),
     })?;
-    let failed = |error: WalError| DoctorError::NothingDone {
-        path: path.to_path_buf(),
-        what: error.to_string(),
-    };
+    let failed = |error: WalError| newer::log_error(path, &error);
     let mut summary = LogSummary {
         segments: storage.len(),
         ..LogSummary::default()
@@ -128,9 +128,16 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
         for record in frame.records() {
             match record {
                 Ok((_, record)) => {
+                    if let Record::Entry(entry) = &record
+                        && let Err(error) = newer::check_entry(path, entry)
+                    {
+                        stopped = Some(error);
+                        return Err(WalError::Closed);
+                    }
                     is_sealed &= is_of_seal(&record);
                     summary.add(&record);
                 }
+                Err(error @ WalError::Newer { .. }) => return Err(error),
                 Err(error) => {
                     broken.get_or_insert(error.to_string());
                 }
@@ -157,6 +164,11 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
         summary.fault = what;
     }
     Ok(summary)
+}
+
+/// Whether reports show an effect. Of the control effects they show only the consistency check.
+pub(super) fn is_shown(words: &[&[u8]]) -> bool {
+    !is_control(words) || words.first() == Some(&comparison::EFFECT)
 }
 
 /// Whether a record may be in a frame that only seals those before it.
@@ -217,7 +229,9 @@ impl LogSummary {
             let Ok((piece, length)) = next_piece(rest, &mut words) else {
                 return;
             };
-            if let (Piece::Command, Some(name)) = (piece, words.first()) {
+            if let (Piece::Command, Some(name)) = (piece, words.first())
+                && is_shown(&words)
+            {
                 let name = String::from_utf8_lossy(name).to_ascii_uppercase();
                 *self.commands.entry(name).or_default() += 1;
             }

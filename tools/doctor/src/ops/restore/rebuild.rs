@@ -23,6 +23,7 @@ use crate::inputs::aof::replay::Replay;
 use crate::inputs::log::origin::{is_damaged, last_index};
 use crate::inputs::log::snapshot_position::{SnapshotFields, SnapshotPosition};
 use crate::inputs::log::{End, KIND_PROPOSAL, LogSummary, Origin, may_go_on};
+use crate::inputs::newer;
 use crate::inputs::rdb::{self, Method, RepairPaths};
 use crate::model::{ImageError, Item, read_image_and_fields};
 
@@ -169,7 +170,7 @@ pub(super) fn rebuild(
     }
     let mut state = begin(origin, options, &mut restored, interrupt)?;
     let ended = execute(
-        &history,
+        (origin.path(), &history),
         &mut state,
         options.until,
         &mut restored,
@@ -305,7 +306,7 @@ enum ReplayEnd {
 
 /// Executes the log behind a state.
 fn execute(
-    history: &History,
+    (path, history): (&Path, &History),
     state: &mut State,
     until: Until,
     restored: &mut Restored,
@@ -320,7 +321,10 @@ fn execute(
     }
     let mut stop = None;
     let visited = history.for_each_entry(GROUP, state.index + 1..=last, |entry| {
-        stop = step(&entry, state, until, restored, interrupt);
+        stop = match newer::check_entry(path, &entry) {
+            Ok(()) => step(&entry, state, until, restored, interrupt),
+            Err(error) => Some(Stop::Failed(error)),
+        };
         match stop {
             Some(_) => Err(WalError::Closed),
             None => Ok(()),
@@ -332,6 +336,7 @@ fn execute(
         (Some(Stop::Diverged { index, why }), _) => ReplayEnd::Diverged { index, why },
         (None, Ok(end)) if end.last_index == Some(last) => ReplayEnd::AsAsked,
         (None, Ok(end)) => ReplayEnd::AtEnd { reason: end.reason },
+        (None, Err(error @ WalError::Newer { .. })) => return Err(newer::log_error(path, &error)),
         (None, Err(error)) => {
             restored.missing.push(match error {
                 WalError::OutOfOrder {

@@ -1,0 +1,47 @@
+//! The release's directories stay at format level 1 until RAFT UPGRADE, and are at level 2 for good
+//! afterwards. `tests/upgrade` checks the same against the released binary.
+
+use std::fs;
+
+use crate::nodes::Nodes;
+
+#[test]
+fn a_single_node_is_upgraded_on_request() {
+    check_upgrade(Nodes::single());
+}
+
+#[test]
+fn a_cluster_is_upgraded_on_request_at_a_follower() {
+    check_upgrade(Nodes::cluster());
+}
+
+fn check_upgrade(mut nodes: Nodes) {
+    check_level(&mut nodes, 1);
+    for _ in 0..2 {
+        // An election may interrupt it.
+        nodes.wait_for(|nodes| {
+            let reply = nodes.try_clients()?.pop()?.ask(&["RAFT", "UPGRADE"]);
+            (reply == "OK").then_some(())
+        });
+    }
+    nodes.restart();
+    check_level(&mut nodes, 2);
+    // This start has only the snapshot to tell the level.
+    nodes.restart();
+    check_level(&mut nodes, 2);
+}
+
+/// Checks the level of each node, its identity file, and a snapshot that it takes now.
+fn check_level(nodes: &mut Nodes, level: u8) {
+    for mut client in nodes.clients() {
+        assert_eq!(client.ask(&["RAFT", "STATUS"])["level"], level);
+        assert_eq!(client.ask(&["SAVE"]), "OK");
+        let id = client.info_field("raft_node_id").parse().expect("an id");
+        let read = |name| fs::read(nodes.path("node", id).join(name)).expect("the file exists");
+        let header = format!("holdfast-identity {level}\n");
+        assert!(read("identity").starts_with(header.as_bytes()));
+        let field = [b"hf-format\xc0".as_slice(), &[level]].concat();
+        let snapshot = read("dump.rdb");
+        assert!(snapshot.windows(field.len()).any(|bytes| bytes == field));
+    }
+}
