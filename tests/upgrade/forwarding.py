@@ -1,0 +1,75 @@
+"""Checks that clients of every node can block, subscribe and run transactions, whichever version leads."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import redis
+from members import IDS, WAIT_SECONDS_MAX, wait_for
+
+ATTEMPTS_MAX = 5
+
+
+def check_forwarding(cluster):
+    for _ in range(ATTEMPTS_MAX):
+        term = current_term(cluster)
+        try:
+            return check_all_nodes(cluster)
+        except (AssertionError, redis.RedisError, TimeoutError):
+            # On a busy machine an election may happen by itself, and level 1 does not hide it.
+            if current_term(cluster) == term:
+                raise
+    raise AssertionError("the cluster keeps electing leaders")
+
+
+def current_term(cluster):
+    return max(int(cluster.client(node).info()["raft_term"]) for node in IDS)
+
+
+def check_all_nodes(cluster):
+    for node in IDS:
+        ports = cluster.port(node), cluster.port(node % len(IDS) + 1)
+        client, other = (
+            redis.Redis("127.0.0.1", port, decode_responses=True, socket_timeout=WAIT_SECONDS_MAX) for port in ports
+        )
+        with client, other:
+            for check in (check_blocking, check_subscription, check_transaction, check_pipeline):
+                other.delete("key")
+                check(client, other)
+
+
+def check_blocking(client, other):
+    with ThreadPoolExecutor(1) as pool:
+        popped = pool.submit(client.blpop, ["key"], WAIT_SECONDS_MAX // 2)
+        wait_for("BLPOP to block", lambda: popped.done() or client.info("clients")["blocked_clients"] > 0)
+        other.rpush("key", "job")
+        assert popped.result() == ("key", "job")
+    assert client.blpop(["key"], 0.01) is None
+
+
+def check_subscription(client, other):
+    with client.pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=WAIT_SECONDS_MAX)["type"] == "subscribe"
+        assert other.publish("news", "text") >= 1
+        assert subscriber.get_message(timeout=WAIT_SECONDS_MAX)["data"] == "text"
+
+
+def check_transaction(client, other):
+    with client.pipeline() as transaction:
+        transaction.watch("key")
+        other.set("key", 5)
+        transaction.multi()
+        transaction.incr("key")
+        try:
+            transaction.execute()
+        except redis.WatchError:
+            pass
+        else:
+            raise AssertionError("EXEC ignored a change of a watched key")
+        assert transaction.incr("key").get("key").execute() == [6, "6"]
+
+
+def check_pipeline(client, _):
+    with client.pipeline(transaction=False) as pipeline:
+        for _ in range(100):
+            pipeline.incr("key")
+        assert pipeline.execute() == list(range(1, 101))
