@@ -63,7 +63,13 @@ pub(super) fn forward(
     } else {
         upstream.push(session, Request::Command(forwarded), &[arguments]);
     }
-    record_leader_state(&mut core.clients, session, &mut upstream, command);
+    record_leader_state(
+        &mut core.clients,
+        session,
+        &mut upstream,
+        command,
+        arguments,
+    );
     session.upstream = Some(upstream);
     Flow::Go
 }
@@ -195,6 +201,7 @@ fn record_leader_state(
     session: &mut Session,
     upstream: &mut Upstream,
     command: &Registered,
+    arguments: &[&[u8]],
 ) {
     upstream.has_caching_choice &= command.has(Flags::KEEPS_CACHING_CHOICE);
     match command.full_name {
