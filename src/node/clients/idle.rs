@@ -27,7 +27,9 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
         let idle = now.duration_since(session.active);
         let is_waiting = waits_for_server(session);
         let output_idle = session.output_activity.sample(now, is_waiting);
-        let is_idle = !timeout.is_zero() && idle.min(output_idle) > timeout;
+        // Only a client's own node knows whether a command is on its way.
+        let is_idle =
+            !timeout.is_zero() && idle.min(output_idle) > timeout && session.on_trunk().is_none();
         let is_handshake_overdue = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
         if is_idle || is_handshake_overdue {
             session.close_now();
