@@ -19,6 +19,11 @@ pub(crate) fn is_present(command: &[impl AsRef<[u8]>]) -> bool {
     find(command).is_some()
 }
 
+/// The index of the timeout argument.
+pub(crate) fn position(command: &[impl AsRef<[u8]>]) -> Option<usize> {
+    find(command).map(|(at, _)| at)
+}
+
 /// Replaces the timeout by `remaining`.
 pub(crate) fn set(command: &mut OwnedCommand, remaining: Duration) {
     let Some((at, unit)) = find(command) else {

@@ -79,6 +79,8 @@ mod tests {
             "fcall_ro",
             // Its own test compares extraction with its option parser.
             "migrate",
+            // The wrapped command goes through the ACL check by itself.
+            "once",
             // The keys are at fixed positions.
             "memory|usage",
             "watch",

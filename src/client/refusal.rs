@@ -43,6 +43,8 @@ pub enum Refusal {
     Divided(&'static str),
     #[error("{0}")]
     Busy(CommandError),
+    #[error("{0}")]
+    Once(CommandError),
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,
     #[error("{0}")]

@@ -144,7 +144,9 @@ impl Stats {
         session: &Session,
     ) {
         self.commands += 1;
-        if self.slowlog.takes(micros) && !command.has(Flags::SKIP_SLOWLOG) {
+        // A call without arguments is part of another one, which gets the entry.
+        if self.slowlog.takes(micros) && !command.has(Flags::SKIP_SLOWLOG) && !arguments.is_empty()
+        {
             self.slowlog.add(micros, arguments, session);
         }
     }

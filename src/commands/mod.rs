@@ -13,6 +13,7 @@ pub mod info;
 pub mod latency;
 pub mod memory;
 pub mod migrate;
+mod once;
 pub mod persistence;
 pub mod pubsub;
 pub mod raft;
@@ -59,6 +60,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     slowlog::COMMANDS,
     server::COMMANDS,
     transactions::COMMANDS,
+    once::COMMANDS,
 ];
 
 /// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.

@@ -8,6 +8,7 @@ use holdfast_engine::{Args, CommandError};
 use super::ServerHandler;
 use crate::client::session::{Session, Transaction};
 use crate::node::core::Core;
+use crate::node::exec::once::{self, Lookup};
 use crate::node::exec::transaction;
 use crate::shard::watch;
 
@@ -135,12 +136,23 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     if transaction.is_broken {
         return Err(CommandError::ExecAborted);
     }
+    // The first attempt may itself have changed the watched keys, so the record comes first.
+    let attempt = match once::look_up_transaction(core, session, &transaction.commands)? {
+        Some(Lookup::Replayed) => return Ok(()),
+        Some(Lookup::Missing(attempt)) => Some(attempt),
+        None => None,
+    };
     if watch_failed {
         // The failure reveals a write that may not be committed yet, so the reply must wait.
         session.need = core.shard.keyspace().dirty.need_of_all();
         session.out.reply.null_array();
         return Ok(());
     }
+    let reply_start = session.out.reply.len();
     transaction::execute(core, session, transaction.commands);
+    if let Some(attempt) = attempt {
+        let record_seq = once::complete(core, session, attempt, reply_start);
+        session.need = session.need.max(record_seq);
+    }
     Ok(())
 }

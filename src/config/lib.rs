@@ -112,6 +112,8 @@ pub struct Config {
     pub scripts: ScriptLimits,
     /// `holdfast-script-growth-max`, in bytes.
     pub script_growth_bytes_max: usize,
+    /// `holdfast-once-reply-bytes-max`.
+    pub once_reply_bytes_max: usize,
     /// `holdfast-function-load-timeout`.
     pub function_load_timeout_ms: u64,
     /// `min-replicas-to-write` and `min-replicas-max-lag`.
@@ -264,6 +266,7 @@ impl Config {
             busy_reply_threshold_ms: 5000,
             scripts: ScriptLimits::default(),
             script_growth_bytes_max: 0,
+            once_reply_bytes_max: 0,
             function_load_timeout_ms: 0,
             min_replicas: MinReplicas::default(),
             clients_max: 0,

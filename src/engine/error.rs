@@ -429,6 +429,24 @@ pub enum CommandError {
     WatchInsideMulti,
     #[error("EXECABORT Transaction discarded because of previous errors.")]
     ExecAborted,
+    #[error("ONCEUSED the key was already used {0}")]
+    OnceUsed(&'static str),
+    #[error(
+        "ERR ONCE must be followed by a command, or be the first command of a transaction and have none"
+    )]
+    OnceMisplaced,
+    #[error(
+        "ERR '{0}' is not allowed with ONCE, which covers only data commands, scripts and PUBLISH"
+    )]
+    OnceUnsupported(&'static str),
+    #[error("ERR the key of ONCE must differ from the keys of the commands that it covers")]
+    OnceKeyInUse,
+    #[error(
+        "ERR ONCE is not allowed while its records can be evicted: set maxmemory-policy to noeviction"
+    )]
+    OnceEvictable,
+    #[error("EXECABORT Transaction discarded because ONCE is no longer allowed: {0}")]
+    OnceDenied(&'static str),
     #[error(
         "ERR AUTH <password> called without any password configured for the default user. \
          Are you sure your configuration is correct?"

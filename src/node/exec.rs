@@ -1,7 +1,7 @@
 //! The path of a command. `dispatch` names the steps, in this order:
 //!
 //! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
-//! 2. `call` runs its handler. `transaction`, `scripts` and `blocking` run commands through it too.
+//! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
 //! `internal` executes the writes that the server makes without a client.
@@ -14,5 +14,6 @@ pub(crate) mod completion;
 pub mod dispatch;
 pub(crate) mod inspect;
 pub mod internal;
+pub(crate) mod once;
 pub mod scripts;
 pub(crate) mod transaction;

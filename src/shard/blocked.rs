@@ -77,6 +77,14 @@ impl BlockedKeys {
         }
     }
 
+    /// Makes a blocked session also wait for `key` to get a value.
+    pub(crate) fn add_key(&mut self, id: SessionId, database: DatabaseIndex, key: &[u8]) {
+        if let Some(&ticket) = self.tickets.get(&id) {
+            let queue = self.queues.entry((database, key.into())).or_default();
+            queue.all.insert(ticket, id);
+        }
+    }
+
     /// Removes a session from the queues of its keys.
     pub(crate) fn remove(&mut self, id: SessionId, database: DatabaseIndex, keys: &[Box<[u8]>]) {
         let Some(ticket) = self.tickets.remove(&id) else {

@@ -36,7 +36,7 @@ const BLOCKING: [(&str, &str, &str); 11] = [
 ];
 
 /// Three nodes, a follower first.
-fn start_cluster() -> [Node; 3] {
+pub(super) fn start_cluster() -> [Node; 3] {
     let listeners = [(); 6].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     let ports = listeners.map(|listener| listener.local_addr().expect("it is bound").port());
     let member = |id: usize| format!("{id}=127.0.0.1:{}:{}", ports[id - 1], ports[id + 2]);

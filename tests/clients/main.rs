@@ -8,6 +8,7 @@ mod expired_fields;
 mod host;
 mod key_permissions;
 mod node;
+mod once;
 mod removal;
 mod scripts;
 

@@ -12,6 +12,7 @@ use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::commands::{ANYTIME, ServerHandler};
 use crate::node::core::Core;
+use crate::node::exec::once;
 
 const BITS_MAX: i64 = 4096;
 const BITS_DEFAULT: i64 = 256;
@@ -102,9 +103,15 @@ fn dry_run(
     if !command.spec.arity.accepts(words.len()) {
         return Err(CommandError::WrongArity(command.full_name.into()));
     }
-    match user.check(command, words) {
-        Ok(()) => session.out.reply.ok(),
-        Err(denied) => session.out.reply.bulk(&denied.dry_run_text(command, words)),
+    let wrapped = once::wrapped(&registry, command, words);
+    let mut lines = std::iter::once((command, words)).chain(wrapped);
+    let denial = lines.find_map(|(command, words)| {
+        let denied = user.check(command, words).err()?;
+        Some(denied.dry_run_text(command, words))
+    });
+    match denial {
+        None => session.out.reply.ok(),
+        Some(text) => session.out.reply.bulk(&text),
     }
     Ok(())
 }

@@ -185,6 +185,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    memory("holdfast-once-reply-bytes-max", 0, 256 << 20, "1mb").sets(
+        "Maximum size of a reply that ONCE keeps. After a larger reply, a retry gets `-ONCEUSED`.",
+        |config, value| {
+            config.once_reply_bytes_max = value.size();
+            Ok(())
+        },
+    ),
     integer("holdfast-migrations-max", 1, 10_000, "64").sets(
         "Maximum number of concurrent MIGRATE commands. Each uses a thread.",
         |config, value| {

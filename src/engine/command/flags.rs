@@ -101,6 +101,8 @@ impl Flags {
     pub const REPORTS_IDLE_TIME: Self = Self(1 << 41);
     /// A server command that a Redis primary may send in its replication stream.
     pub const ALLOW_FROM_PRIMARY: Self = Self(1 << 42);
+    /// Runs the command that follows its own arguments (ONCE).
+    pub const WRAPS_COMMAND: Self = Self(1 << 48);
 
     const NAMES: &[(Self, &'static str)] = &[
         (Self::WRITE, "write"),

@@ -4,6 +4,7 @@
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
 
+use super::once;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Requirements, Session};
@@ -24,20 +25,49 @@ pub(super) fn admit<'r>(
     registry: &'r Registry,
     arguments: &[&[u8]],
 ) -> Result<&'r Registered, Refusal> {
-    let found = match registry.find(arguments) {
+    let command = find(registry, arguments).inspect_err(|_| session.last_command = NO_COMMAND)?;
+    // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
+    session.last_command = command.full_name;
+    check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))?;
+    if command.has(Flags::WRAPS_COMMAND) {
+        check_once(core, session, registry, arguments)
+            .inspect_err(|_| session.count_rejected(command))?;
+    }
+    Ok(command)
+}
+
+#[inline]
+fn find<'r>(registry: &'r Registry, arguments: &[&[u8]]) -> Result<&'r Registered, Refusal> {
+    match registry.find(arguments) {
         Found::Command(command) => Ok(command),
         Found::UnknownCommand => Err(Refusal::unknown_command(arguments)),
         Found::UnknownSubcommand(container) => {
             Err(Refusal::unknown_subcommand(container.spec.name, arguments))
         }
-    };
-    let command = found.inspect_err(|_| session.last_command = NO_COMMAND)?;
-    // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
-    session.last_command = command.full_name;
-    check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))?;
-    Ok(command)
+    }
 }
 
+/// Checks a ONCE line, and the command that it wraps as if it had been sent alone.
+#[inline(never)]
+fn check_once(
+    core: &mut Core,
+    session: &Session,
+    registry: &Registry,
+    line: &[&[u8]],
+) -> Result<(), Refusal> {
+    once::admission::check_line(&core.config, session, line).map_err(Refusal::Once)?;
+    let [_, key, _, arguments @ ..] = line else {
+        return Ok(());
+    };
+    if arguments.is_empty() {
+        return Ok(());
+    }
+    let command = find(registry, arguments)?;
+    once::admission::check_wrapped(key, command, arguments).map_err(Refusal::Once)?;
+    check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))
+}
+
+#[inline]
 fn check(
     core: &mut Core,
     session: &Session,
@@ -56,7 +86,7 @@ fn check(
         check_node_state(core, session, command)?;
     }
     check_phase(core, command)?;
-    check_session_mode(session, command)
+    check_session_mode(session, command, arguments)
 }
 
 #[inline]
@@ -138,7 +168,11 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
 
 /// Checks the limits on replicas, monitors, subscribers and open transactions.
 #[inline]
-fn check_session_mode(session: &Session, command: &Registered) -> Result<(), Refusal> {
+fn check_session_mode(
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Refusal> {
     let uses_data = || {
         [Flags::WRITE, Flags::READONLY, Flags::MAY_REPLICATE]
             .into_iter()
@@ -155,8 +189,11 @@ fn check_session_mode(session: &Session, command: &Registered) -> Result<(), Ref
     {
         return Err(Refusal::SubscriberMode(command.full_name));
     }
-    if session.transaction.is_some() && command.has(Flags::NO_MULTI) {
+    let Some(transaction) = &session.transaction else {
+        return Ok(());
+    };
+    if command.has(Flags::NO_MULTI) {
         return Err(Refusal::NotInTransaction);
     }
-    Ok(())
+    once::admission::check_queued(transaction, command, arguments).map_err(Refusal::Once)
 }

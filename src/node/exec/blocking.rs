@@ -16,7 +16,7 @@ use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
 use holdfast_resp::Reply;
 
-use super::{call, completion, dispatch};
+use super::{call, completion, dispatch, once};
 use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
@@ -138,18 +138,22 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     let Found::Command(command) = registry.find(&arguments) else {
         return;
     };
-    if let Err(denied) = session.user.check(command, &arguments) {
-        if !is_key_ready(core.shard.keyspace(), command, blocked.database, key) {
+    let wrapped = once::wrapped(&registry, command, &arguments);
+    let mut lines = std::iter::once((command, arguments.as_slice())).chain(wrapped);
+    let denial = lines.find_map(|line| Some((line, session.user.check(line.0, line.1).err()?)));
+    if let Some(((refused, line), denied)) = denial {
+        let waiting = wrapped.map_or(command, |(inner, _)| inner);
+        if !is_key_ready(core.shard.keyspace(), waiting, blocked.database, key) {
             session.blocked = Some(blocked);
             return;
         }
-        acl::log_denial(core, session, command, &arguments, denied);
+        acl::log_denial(core, session, refused, line, denied);
         session.count_rejected(command);
         refuse_blocked(
             core,
             session,
             &blocked,
-            &Refusal::Denied(denied.text(command)),
+            &Refusal::Denied(denied.text(refused)),
         );
         return;
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
-use super::blocking;
+use super::{blocking, once};
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
@@ -102,6 +102,9 @@ pub(crate) fn execute(
                 blocking::block(&mut core.shard, session, *block, arguments);
             }
             (outcome.need, outcome.error)
+        }
+        Run::Server(_) if command.has(Flags::WRAPS_COMMAND) && !is_in_atomic_block => {
+            once::execute(core, session, command, arguments, caller)
         }
         Run::Server(index) => {
             session.may_block = caller.may_block;

@@ -6,7 +6,7 @@ use holdfast_engine::command::Flags;
 use smallvec::SmallVec;
 use tracing::warn;
 
-use super::{admission, backpressure, blocking, call, completion, transaction};
+use super::{admission, backpressure, blocking, call, completion, once, transaction};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
@@ -40,13 +40,20 @@ pub(crate) fn dispatch_renamed(
         return dispatch(core, session, arguments);
     }
     let mut original = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
-    match core.config.acl.renames.translate(&mut original) {
-        Some(original) => dispatch(core, session, original),
-        None => {
-            session.last_command = NO_COMMAND;
-            refuse(core, session, &Refusal::unknown_command(arguments))
-        }
-    }
+    let renames = &core.config.acl.renames;
+    let unknown = match renames.translate(&mut original) {
+        None => Some(arguments),
+        Some([name, _, _, _, ..]) if once::is_once(name) => renames
+            .translate(&mut original[once::PREFIX_LEN..])
+            .is_none()
+            .then(|| &arguments[once::PREFIX_LEN..]),
+        Some(_) => None,
+    };
+    let Some(unknown) = unknown else {
+        return dispatch(core, session, &original);
+    };
+    session.last_command = NO_COMMAND;
+    refuse(core, session, &Refusal::unknown_command(unknown))
 }
 
 /// Runs one command line of a session.

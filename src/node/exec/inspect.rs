@@ -3,7 +3,7 @@
 
 use holdfast_engine::command::Flags;
 
-use super::scripts;
+use super::{once, scripts};
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -38,7 +38,8 @@ pub(crate) fn transaction_writes(core: &Core, session: &Session) -> bool {
 }
 
 /// Whether `test` holds for a command that this command line is about to run: the command itself,
-/// or for EXEC the queued ones. A command that will only be queued runs nothing.
+/// the one that ONCE wraps, or for EXEC the queued ones. A command that will only be queued runs
+/// nothing.
 pub(crate) fn any_about_to_run(
     registry: &Registry,
     session: &Session,
@@ -47,7 +48,11 @@ pub(crate) fn any_about_to_run(
     mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
 ) -> bool {
     match &session.transaction {
-        None => test(command, arguments),
+        None => {
+            test(command, arguments)
+                || once::wrapped(registry, command, arguments)
+                    .is_some_and(|(command, arguments)| test(command, arguments))
+        }
         Some(_) => command.has(Flags::RUNS_TRANSACTION) && any_queued(registry, session, test),
     }
 }

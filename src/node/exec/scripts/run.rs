@@ -173,7 +173,7 @@ pub(crate) fn start(
         }
         Step::Suspended => {
             blocking::block_for_work(core, session, start.command);
-            let suspended = Suspended::new(vm, running, start.name, start.command);
+            let suspended = Suspended::new(vm, running, session, start.name, start.command);
             suspended::suspend(core, suspended);
             Ok(())
         }

@@ -8,14 +8,16 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_lua::{Kind, Vm};
 use holdfast_net::Stream;
+use holdfast_resp::Protocol;
 
 use super::run::{self, Running, Step, advance};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::transaction::{self, Progress};
-use crate::node::exec::{blocking, completion, dispatch};
+use crate::node::exec::{blocking, completion, dispatch, once};
 
 /// How long a suspended script runs before the sockets are served again.
 const SLICE: Duration = Duration::from_millis(5);
@@ -32,18 +34,32 @@ pub(crate) struct Suspended {
     pub(crate) command: OwnedCommand,
     /// The enclosing transaction, if any.
     transaction: Option<Progress>,
+    /// The enclosing ONCE, if any. Its record is written when the script and its transaction end.
+    pub(crate) once: Option<once::Attempt>,
+    /// What the rest of the transaction needs of the caller, which may disconnect meanwhile.
     stream: Rc<Stream>,
+    database: DatabaseIndex,
+    protocol: Protocol,
 }
 
 impl Suspended {
-    pub(super) fn new(vm: Box<Vm>, running: Running, name: &str, command: &[&[u8]]) -> Self {
+    pub(super) fn new(
+        vm: Box<Vm>,
+        running: Running,
+        caller: &Session,
+        name: &str,
+        command: &[&[u8]],
+    ) -> Self {
         Self {
             vm,
-            stream: Rc::clone(&running.session.stream),
+            stream: Rc::clone(&caller.stream),
+            database: caller.database,
+            protocol: caller.out.reply.protocol(),
             running,
             name: name.to_owned(),
             command: command.iter().map(|&argument| argument.into()).collect(),
             transaction: None,
+            once: None,
         }
     }
 
@@ -93,15 +109,22 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         vm,
         running,
         transaction: progress,
+        once: attempt,
         stream,
+        database,
+        protocol,
         ..
     } = suspended;
     let user = Rc::clone(&running.session.user);
     // The caller may have disconnected. The script and its transaction still finish.
     let present = core.clients.sessions_mut().take(running.caller);
     let is_present = present.is_some();
-    let mut session =
-        present.unwrap_or_else(|| Box::new(Session::new(running.caller, stream, user)));
+    let mut session = present.unwrap_or_else(|| {
+        let mut session = Box::new(Session::new(running.caller, stream, user));
+        session.database = database;
+        session.out.reply.set_protocol(protocol);
+        session
+    });
     blocking::forget_blocked(core, &mut session);
     let reply_start = session.out.reply.len();
     if let Some(progress) = &progress {
@@ -119,6 +142,9 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         progress.required_seq = progress.required_seq.max(required_seq);
         transaction::resume(core, &mut session, progress, reply_start);
         required_seq = std::mem::take(&mut session.need);
+    }
+    if let Some(attempt) = attempt {
+        required_seq = required_seq.max(once::complete(core, &session, attempt, reply_start));
     }
     if is_present {
         let required_seq = dispatch::refuse_if_stale(core, &mut session, reply_start, required_seq);

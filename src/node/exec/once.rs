@@ -1,0 +1,286 @@
+//! Idempotency keys. `ONCE key ttl-ms command ...` runs the command unless `key` holds the record
+//! of an earlier attempt, and `ONCE key ttl-ms` first in a transaction does the same for EXEC.
+//!
+//! The record is an ordinary string with a TTL. It is written into the batch of the command's
+//! effects, so either both commit or neither does. `admission` refuses what ONCE cannot cover,
+//! `record` has the stored format, and `digest` decides whether two requests are the same.
+
+pub(crate) mod admission;
+mod digest;
+mod record;
+
+use std::rc::Rc;
+
+use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::value::ValueRef;
+use holdfast_engine::values::string::IntegerText;
+use holdfast_engine::{Caller, CommandError};
+
+use super::{call, internal};
+use crate::client::acl::log::DenialContext;
+use crate::client::forwarding::report::CallFlags;
+use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::{OwnedCommand, Session};
+use crate::node::clients::{acl, monitor};
+use crate::node::core::Core;
+use crate::node::tasks::eviction::Headroom;
+use crate::shard::Shard;
+use crate::shard::replication::Phase;
+use record::{Record, Request};
+
+/// The number of arguments before the wrapped command: `ONCE key ttl-ms`.
+pub(crate) const PREFIX_LEN: usize = 3;
+
+/// A request without a record. Pass it to [`complete`] once it has run.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    database: DatabaseIndex,
+    key: Box<[u8]>,
+    ttl_ms: Box<[u8]>,
+    request: Request,
+}
+
+/// The result of looking for a request's record.
+#[derive(Debug)]
+pub(crate) enum Lookup {
+    /// The recorded reply has been written to the session.
+    Replayed,
+    /// There is no record.
+    Missing(Attempt),
+}
+
+/// Whether `name` is the original name of ONCE.
+pub(crate) fn is_once(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"once")
+}
+
+/// The command that a ONCE line wraps, with its arguments. `None` for any other line.
+pub(crate) fn wrapped<'r, 'l, 'a>(
+    registry: &'r Registry,
+    command: &Registered,
+    arguments: &'l [&'a [u8]],
+) -> Option<(&'r Registered, &'l [&'a [u8]])> {
+    if !command.has(Flags::WRAPS_COMMAND) {
+        return None;
+    }
+    let arguments = arguments.get(PREFIX_LEN..)?;
+    match registry.find(arguments) {
+        Found::Command(command) => Some((command, arguments)),
+        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
+    }
+}
+
+/// Executes an admitted ONCE line outside a transaction, or retries a blocked one. Returns the
+/// batch that its reply depends on, and the error that it replied with.
+#[inline(never)]
+pub(super) fn execute(
+    core: &mut Core,
+    session: &mut Session,
+    once: &Registered,
+    line: &[&[u8]],
+    caller: Caller,
+) -> (u64, Option<CommandError>) {
+    let registry = Rc::clone(core.execution.registry());
+    let (command, arguments) =
+        wrapped(&registry, once, line).expect("admission has found the wrapped command");
+    // What the command publishes must not be delivered before its record commits.
+    core.execution.open_atomic_block();
+    if !caller.has_waited && !core.clients.monitors().is_empty() {
+        monitor::show(core, session, line);
+    }
+    let request = Request {
+        protocol: session.out.reply.protocol(),
+        digest: digest::of_command(command, arguments),
+    };
+    let attempt = match look_up(core, session, line, request) {
+        Ok(Lookup::Missing(attempt)) => attempt,
+        Ok(Lookup::Replayed) => return (core.shard.keyspace().dirty.need_of_all(), None),
+        Err(error) => {
+            session.out.reply.error(error.to_string());
+            return (core.shard.keyspace().dirty.need_of_all(), Some(error));
+        }
+    };
+
+    let reply_start = session.out.reply.len();
+    let effects_before = core.shard.replication().effects.count();
+    let executed = call::execute(core, session, command, arguments, caller);
+    let waits_for_keys = command.has(Flags::BLOCKING)
+        && session.blocked.is_some()
+        && session.out.reply.len() == reply_start;
+    if waits_for_keys {
+        if !caller.has_waited {
+            wrap_blocked(&mut core.shard, session, &line[..PREFIX_LEN]);
+        }
+        return (executed.required_seq, None);
+    }
+    count_wrapped(core, session, command, &executed);
+    let has_effects = core.shard.replication().effects.count() > effects_before;
+    let error = executed.error;
+    if !has_effects && error.as_ref().is_some_and(|error| is_refusal(core, error)) {
+        return (executed.required_seq, error);
+    }
+    let record_seq = complete(core, session, attempt, reply_start);
+    (executed.required_seq.max(record_seq), error)
+}
+
+/// Looks for the record of a transaction. Returns `None` if the transaction does not begin with
+/// ONCE.
+///
+/// # Errors
+/// ONCE is no longer allowed, or its key holds something else.
+pub(crate) fn look_up_transaction(
+    core: &mut Core,
+    session: &mut Session,
+    commands: &[OwnedCommand],
+) -> Result<Option<Lookup>, CommandError> {
+    let Some(first) = admission::once_of(commands) else {
+        return Ok(None);
+    };
+    let line: Vec<&[u8]> = first.iter().map(AsRef::as_ref).collect();
+    let registry = Rc::clone(core.execution.registry());
+    // The user and the eviction policy may have changed since ONCE was queued.
+    if let Found::Command(once) = registry.find(&line)
+        && let Err(denied) = session.user.check(once, &line)
+    {
+        acl::log_denial_in(core, DenialContext::Multi, session, once, &line, denied);
+        session.count_rejected(once);
+        return Err(CommandError::OnceDenied(denied.text_at_exec()));
+    }
+    admission::check_eviction(&core.config)?;
+    let request = Request {
+        protocol: session.out.reply.protocol(),
+        digest: digest::of_transaction(&registry, &commands[1..]),
+    };
+    session.need = core.shard.keyspace().dirty.need_of_all();
+    look_up(core, session, &line, request).map(Some)
+}
+
+/// Reads the key of a ONCE line, and writes the recorded reply if there is one. That reply, or an
+/// error, must wait for the record's commit.
+fn look_up(
+    core: &Core,
+    session: &mut Session,
+    line: &[&[u8]],
+    request: Request,
+) -> Result<Lookup, CommandError> {
+    let &[_, key, ttl_ms, ..] = line else {
+        return Err(CommandError::Syntax);
+    };
+    let Some(value) = value_at(&core.shard, session.database, key) else {
+        return Ok(Lookup::Missing(Attempt {
+            database: session.database,
+            key: key.into(),
+            ttl_ms: ttl_ms.into(),
+            request,
+        }));
+    };
+    let ValueRef::String(string) = value else {
+        return Err(CommandError::WrongType);
+    };
+    let mut text = IntegerText::default();
+    let record = Record::decode(string.bytes(&mut text)).ok_or(CommandError::WrongType)?;
+    if record.request.digest != request.digest {
+        return Err(CommandError::OnceUsed("for a different request"));
+    }
+    if record.request.protocol != request.protocol {
+        return Err(CommandError::OnceUsed("with a different RESP version"));
+    }
+    let reply = record.reply.ok_or(CommandError::OnceUsed(
+        "for this request, but its reply was too large to keep (holdfast-once-reply-bytes-max)",
+    ))?;
+    session.out.reply.raw(reply);
+    Ok(Lookup::Replayed)
+}
+
+/// The unexpired value of a key. The lookup is neither a hit nor a miss in the statistics.
+fn value_at<'s>(shard: &'s Shard, database: DatabaseIndex, key: &[u8]) -> Option<ValueRef<'s>> {
+    let keyspace = shard.keyspace();
+    let entry = keyspace.stored(database, keyspace.key(key))?;
+    (!entry.is_expired(keyspace.now_ms())).then(|| entry.value())
+}
+
+/// Records the reply that starts at `reply_start`, in the open batch. Returns the batch that the
+/// reply now depends on. If the request's script is suspended, the attempt is left with it.
+pub(crate) fn complete(
+    core: &mut Core,
+    session: &Session,
+    attempt: Attempt,
+    reply_start: usize,
+) -> u64 {
+    if let Some(suspended) = &mut core.execution.scripts_mut().suspended
+        && suspended.running.caller == session.id
+    {
+        suspended.once = Some(attempt);
+        return 0;
+    }
+    // A node that steps down during a script discards the script's effects.
+    if core.shard.phase() != Phase::Leading {
+        return 0;
+    }
+    // A script may have stored data under the key without declaring it. The data is kept, and it
+    // makes a retry fail.
+    if value_at(&core.shard, attempt.database, &attempt.key).is_some() {
+        return core.shard.keyspace().dirty.need_of_all();
+    }
+    let out = &session.out.reply;
+    let is_kept =
+        out.len() - reply_start <= core.config.once_reply_bytes_max && !out.has_overflowed();
+    let reply = is_kept.then(|| out.bytes_from(reply_start));
+    let record = Record {
+        request: attempt.request,
+        reply: reply.as_deref(),
+    };
+    let value = record.encode();
+    let set: [&[u8]; 5] = [b"SET", &attempt.key, &value, b"PX", &attempt.ttl_ms];
+    internal::execute(core, attempt.database, &set).expect("admission has checked the TTL");
+    core.shard.keyspace().dirty.filling()
+}
+
+/// Whether an error means that the command could not start, so that a retry may run it.
+const fn is_refusal(core: &Core, error: &CommandError) -> bool {
+    match error {
+        CommandError::NoScript | CommandError::NoFunction => true,
+        // Compiling the script may have used up the memory that admission saw.
+        CommandError::Script { .. } => {
+            matches!(core.process.eviction().headroom(), Headroom::Lacking)
+        }
+        _ => false,
+    }
+}
+
+/// Turns the command that has just blocked back into a ONCE line. It also waits for the record's
+/// key, since another attempt may complete first.
+fn wrap_blocked(shard: &mut Shard, session: &mut Session, prefix: &[&[u8]]) {
+    let (Some(blocked), Some(&key)) = (&mut session.blocked, prefix.get(1)) else {
+        return;
+    };
+    let original = session.blocked_call.original.as_mut();
+    for line in original.into_iter().chain([&mut blocked.command]) {
+        line.splice(..0, prefix.iter().map(|&argument| argument.into()));
+    }
+    let database = blocked.database;
+    shard.keyspace_mut().interest.register(database, key);
+    shard.blocked_mut().add_key(session.id, database, key);
+    // Last, so that `Caller::woken_by` still indexes the command's own keys.
+    blocked.keys.push(key.into());
+}
+
+/// Counts the wrapped command like one that a script has called. The slow log and the error
+/// statistics get only the ONCE line.
+fn count_wrapped(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    executed: &call::Executed,
+) {
+    let how = CallFlags {
+        in_script: true,
+        failed: executed.error.is_some(),
+        ..CallFlags::default()
+    };
+    call::count(core, session, command, &[], executed.nanos, how);
+    if let Some(forwarded) = &session.passed {
+        forwarded.note_run(command, executed.nanos, how, "");
+    }
+}

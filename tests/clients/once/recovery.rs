@@ -1,0 +1,61 @@
+//! Records survive restarts and failovers, and ONCE works through a follower.
+
+use super::{block, transact};
+use crate::blocked::start_cluster;
+use crate::expect;
+use crate::node::{Node, eventually};
+
+const INCR: &str = "ONCE a 600000 INCR n";
+
+#[test]
+fn a_record_survives_a_restart_from_the_log_and_from_a_snapshot() {
+    let mut node = Node::start();
+    expect(&mut node.client(), &[(INCR, "1")]);
+    for shutdown in ["SHUTDOWN NOSAVE", "SHUTDOWN SAVE"] {
+        node.client().tell(shutdown);
+        node.start_again();
+        expect(&mut node.client(), &[(INCR, "1"), ("GET n", "1")]);
+    }
+}
+
+#[test]
+fn a_retry_at_a_survivor_gets_the_reply_of_the_dead_leader() {
+    let [follower, _other, leader] = start_cluster();
+    let mut client = follower.client();
+    expect(&mut leader.client(), &[(INCR, "1")]);
+    expect(&mut client, &[(INCR, "1")]);
+    assert_eq!(transact(&mut client, "b", &["INCR n"]), "[OK 2]");
+
+    drop(leader);
+    eventually("another node leads", || follower.client().ask(INCR) == "1");
+    let mut client = follower.client();
+    assert_eq!(transact(&mut client, "b", &["INCR n"]), "[OK 2]");
+    expect(&mut client, &[("GET n", "2")]);
+}
+
+#[test]
+fn a_blocked_command_keeps_its_key_through_a_leadership_transfer() {
+    let [follower, _other, leader] = start_cluster();
+    let mut admin = leader.client();
+    let pop = "ONCE a 600000 BLPOP q 600";
+    let read = "ONCE b 600000 XREAD BLOCK 600000 STREAMS s $";
+    let mut waiting = [&follower, &leader].map(|node| [node.client(), node.client()]);
+    for [popper, reader] in &mut waiting {
+        block(popper, &mut admin, pop);
+        block(reader, &mut admin, read);
+    }
+    expect(&mut admin, &[("FAILOVER", "OK")]);
+    eventually("the leader follows", || {
+        admin.ask("ROLE").starts_with("[slave")
+    });
+
+    expect(
+        &mut admin,
+        &[("RPUSH q x y", "2"), ("XADD s 1-1 f v", "1-1")],
+    );
+    let (popped, entry) = ("[q x]", "[[s [[1-1 [f v]]]]]");
+    for [popper, reader] in &mut waiting {
+        assert_eq!([popper.next(), reader.next()], [popped, entry]);
+    }
+    expect(&mut admin, &[(pop, popped), (read, entry), ("LLEN q", "1")]);
+}
