@@ -37,6 +37,7 @@ pub(crate) mod message;
 mod options;
 pub(crate) mod pending_handshakes;
 mod position_check;
+pub(crate) mod probe;
 pub(crate) mod refusal_log;
 pub(crate) mod server;
 mod snapshot;
@@ -49,6 +50,7 @@ pub use frame::PeerStream;
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
 pub use options::{Listed, PeerOptions, SnapshotFiles};
+pub use probe::SentinelPorts;
 pub use snapshot::is_incoming_snapshot;
 pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 

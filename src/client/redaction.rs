@@ -5,11 +5,12 @@
 pub const REDACTED: &[u8] = b"(redacted)";
 
 /// The options whose values are secret in `CONFIG SET`.
-const SECRET_OPTIONS: [&[u8]; 6] = [
+const SECRET_OPTIONS: [&[u8]; 7] = [
     b"cluster-secret",
     b"masterauth",
     b"masteruser",
     b"requirepass",
+    b"sentinel-requirepass",
     b"tls-client-key-file-pass",
     b"tls-key-file-pass",
 ];
@@ -35,6 +36,9 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
             && SECRET_OPTIONS
                 .iter()
                 .any(|option| word(at - 1).eq_ignore_ascii_case(option));
+    }
+    if is(0, b"sentinel") && is(1, b"set") {
+        return follows(arguments, at, b"auth-pass", 3, 1);
     }
     if is(0, b"hello") {
         return follows(arguments, at, b"auth", 2, 2);
@@ -74,6 +78,11 @@ mod tests {
             ("config set cluster-secret s", "config set cluster-secret ?"),
             ("config set masterauth", "config set masterauth"),
             ("acl setuser a >b", "acl setuser ? ?"),
+            (
+                "config set sentinel-requirepass s",
+                "config set sentinel-requirepass ?",
+            ),
+            ("sentinel set m auth-pass p", "sentinel set m auth-pass ?"),
             ("acl list", "acl list"),
             ("migrate h 1 k 0 5 AUTH p", "migrate h 1 k 0 5 AUTH ?"),
             ("migrate h 1 k 0 5 AUTH2 u p", "migrate h 1 k 0 5 AUTH2 ? ?"),

@@ -6,12 +6,12 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
-use holdfast_resp::Protocol;
+use holdfast_resp::{Protocol, Reply};
 
 use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
 use crate::client::forwarding::upstream;
-use crate::client::session::{Closing, Reads, ReplyMode, Session};
+use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::shard::watch;
@@ -253,17 +253,7 @@ fn authenticate(
 }
 
 fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let protocol = match args.peek() {
-        None => None,
-        Some(_) => match args
-            .next_i64()
-            .map_err(|_| CommandError::HelloVersionNotANumber)?
-        {
-            2 => Some(Protocol::Resp2),
-            3 => Some(Protocol::Resp3),
-            _ => return Err(CommandError::HelloVersion),
-        },
-    };
+    let protocol = read_protocol(args)?;
     // Options take effect in order, so those before a wrong password stay applied.
     while let Some(option) = args.peek() {
         if args.remaining() > 2 && args.accept("AUTH") {
@@ -289,7 +279,13 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         upstream.sync_protocol(session);
         session.upstream = Some(upstream);
     }
-    write_hello(core, session);
+    // A Raft follower reports "master", because it accepts writes and forwards them.
+    let role = if core.has_primary() {
+        "replica"
+    } else {
+        "master"
+    };
+    write_greeting(&mut session.out.reply, session.id, "standalone", Some(role));
     Ok(())
 }
 
@@ -302,15 +298,27 @@ pub(crate) fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
     }
 }
 
-fn write_hello(core: &Core, session: &mut Session) {
-    let id = i64::try_from(session.id.0).unwrap_or(i64::MAX);
-    let reply = &mut session.out.reply;
+/// Reads the protocol version of HELLO, if it has one.
+pub(super) fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, CommandError> {
+    if args.is_done() {
+        return Ok(None);
+    }
+    match args.next_i64() {
+        Ok(2) => Ok(Some(Protocol::Resp2)),
+        Ok(3) => Ok(Some(Protocol::Resp3)),
+        Ok(_) => Err(CommandError::HelloVersion),
+        Err(_) => Err(CommandError::HelloVersionNotANumber),
+    }
+}
+
+/// Writes the reply of HELLO. A Sentinel has no role.
+pub(super) fn write_greeting(reply: &mut Reply, id: SessionId, mode: &str, role: Option<&str>) {
     let version = if reply.protocol() == Protocol::Resp3 {
         3
     } else {
         2
     };
-    reply.map(7);
+    reply.map(6 + usize::from(role.is_some()));
     reply.bulk(b"server");
     reply.bulk(b"redis");
     reply.bulk(b"version");
@@ -318,16 +326,13 @@ fn write_hello(core: &Core, session: &mut Session) {
     reply.bulk(b"proto");
     reply.integer(version);
     reply.bulk(b"id");
-    reply.integer(id);
+    reply.integer(i64::try_from(id.0).unwrap_or(i64::MAX));
     reply.bulk(b"mode");
-    reply.bulk(b"standalone");
-    reply.bulk(b"role");
-    // A Raft follower reports "master", because it accepts writes and forwards them.
-    reply.bulk(if core.has_primary() {
-        b"replica"
-    } else {
-        b"master"
-    });
+    reply.bulk(mode.as_bytes());
+    if let Some(role) = role {
+        reply.bulk(b"role");
+        reply.bulk(role.as_bytes());
+    }
     reply.bulk(b"modules");
     reply.array(0);
 }

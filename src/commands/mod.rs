@@ -32,6 +32,7 @@ pub use crate::node::execution::ServerHandler;
 
 use holdfast_engine::command::{Command, Flags};
 use holdfast_engine::{Args, CommandError};
+use holdfast_resp::Reply;
 
 use crate::client::registry::Registry;
 use crate::client::session::Session;
@@ -71,7 +72,11 @@ pub(crate) const ANYTIME: Flags = Flags::NO_SCRIPT
 
 /// Writes the reply of a HELP subcommand: a heading, the lines, and HELP itself.
 pub(crate) fn write_help(session: &mut Session, container: &str, lines: &[&str]) {
-    let reply = &mut session.out.reply;
+    write_help_to(&mut session.out.reply, container, lines);
+}
+
+/// Like [`write_help`], for a client without a session.
+fn write_help_to(reply: &mut Reply, container: &str, lines: &[&str]) {
     reply.array(lines.len() + 3);
     reply.simple(format!(
         "{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"

@@ -1,17 +1,27 @@
 //! The SENTINEL command, with which Sentinel-aware clients find the leader. Every node acts as a
-//! Sentinel and reports the leader that it knows.
+//! Sentinel, on its data ports and on its Sentinel ports. `nodes` describes the cluster, and
+//! `endpoint` has the other commands of the Sentinel ports.
+
+pub(crate) mod endpoint;
+mod info;
+mod nodes;
+mod subscriptions;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
-use holdfast_engine::{Args, CommandError};
-use holdfast_net::{Address, Port};
+use holdfast_engine::{Args, CommandError, pattern};
+use holdfast_net::Port;
+use holdfast_resp::Reply;
+use tracing::warn;
 
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
+use super::{ANYTIME, ServerHandler, no_subcommand, write_help_to};
 use crate::client::session::Session;
-use crate::node::clients::sentinel;
+use crate::node::clients::sentinel::{self, events};
 use crate::node::core::Core;
 use crate::node::topology;
-use crate::shard::cluster::is_responsive;
+use crate::shard::cluster::healthy_voters;
+use crate::shard::leadership::{self, TransferRequest};
+use crate::shard::replication::Phase;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
@@ -20,55 +30,45 @@ const SENTINEL: Command<ServerHandler> =
     Command::<ServerHandler>::new("sentinel", Group::Sentinel, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            command("get-master-addr-by-name", address, Exactly(3)).doc(
+            command("get-master-addr-by-name", Exactly(3)).doc(
                 "2.8.4",
                 "O(1)",
                 "Returns the address of the leader.",
                 NAME,
             ),
-            command("masters", masters, Exactly(2)).doc(
+            command("masters", Exactly(2)).doc(
                 "2.8.4",
                 "O(1)",
                 "Describes the leader, as the only master.",
                 &[],
             ),
-            command("master", master, Exactly(3)).doc(
-                "2.8.4",
-                "O(1)",
-                "Describes the leader.",
-                NAME,
-            ),
-            command("replicas", replicas, Exactly(3)).doc(
+            command("master", Exactly(3)).doc("2.8.4", "O(1)", "Describes the leader.", NAME),
+            command("replicas", Exactly(3)).doc(
                 "5.0.0",
                 "O(N) in the nodes",
                 "Describes the followers.",
                 NAME,
             ),
-            command("slaves", replicas, Exactly(3)).doc(
+            command("slaves", Exactly(3)).doc(
                 "2.8.0",
                 "O(N) in the nodes",
                 "Describes the followers.",
                 NAME,
             ),
-            command("sentinels", sentinels, Exactly(3)).doc(
+            command("sentinels", Exactly(3)).doc(
                 "2.8.4",
                 "O(N) in the nodes",
                 "Describes the other nodes, each of which acts as a Sentinel.",
                 NAME,
             ),
-            command("ckquorum", check_quorum, Exactly(3)).doc(
+            command("ckquorum", Exactly(3)).doc(
                 "2.8.4",
                 "O(N) in the nodes",
                 "Checks whether the cluster has a quorum.",
                 NAME,
             ),
-            command("myid", my_id, Exactly(2)).doc(
-                "6.2.0",
-                "O(1)",
-                "Returns the id of this node.",
-                &[],
-            ),
-            command("is-master-down-by-addr", is_down, AtLeast(4)).doc(
+            command("myid", Exactly(2)).doc("6.2.0", "O(1)", "Returns the id of this node.", &[]),
+            command("is-master-down-by-addr", AtLeast(4)).doc(
                 "2.8.4",
                 "O(1)",
                 "Checks whether the address is that of a former leader.",
@@ -79,7 +79,65 @@ const SENTINEL: Command<ServerHandler> =
                     Argument::string("runid"),
                 ],
             ),
-            command("help", help, Exactly(2)).doc("6.2.0", "O(1)", "Lists the subcommands.", &[]),
+            // The follower has checked the user, and a client of a Sentinel port has none.
+            command("failover", Exactly(3))
+                .flags(Flags::PREFERS_LEADER.with(Flags::SENT_BY_FOLLOWER))
+                .flags(Flags::ACTS_OUTSIDE_LOG)
+                .doc(
+                    "2.8.4",
+                    "O(N) in the nodes",
+                    "Starts a leadership transfer.",
+                    NAME,
+                ),
+            command("reset", Exactly(3)).doc(
+                "2.8.4",
+                "O(1)",
+                "Counts the masters that match a pattern. There is no discovered state to reset.",
+                &[Argument::string("pattern")],
+            ),
+            command("set", AtLeast(5)).doc(
+                "2.8.4",
+                "O(N) in the options",
+                "Accepts and ignores Sentinel's failover settings.",
+                &[
+                    Argument::string("master-name"),
+                    Argument::block(
+                        "data",
+                        &[Argument::string("option"), Argument::string("value")],
+                    )
+                    .multiple(),
+                ],
+            ),
+            command("monitor", Exactly(6)).doc(
+                "2.8.4",
+                "O(1)",
+                "Fails: a node monitors only its own cluster.",
+                &[
+                    Argument::string("name"),
+                    Argument::string("ip"),
+                    Argument::integer("port"),
+                    Argument::integer("quorum"),
+                ],
+            ),
+            command("remove", Exactly(3)).doc(
+                "2.8.4",
+                "O(1)",
+                "Fails: a node always monitors its own cluster.",
+                NAME,
+            ),
+            command("flushconfig", Exactly(2)).doc(
+                "2.8.4",
+                "O(1)",
+                "Does nothing: the membership is always on disk.",
+                &[],
+            ),
+            command("pending-scripts", Exactly(2)).doc(
+                "2.8.4",
+                "O(1)",
+                "Returns an empty list: there are no notification scripts.",
+                &[],
+            ),
+            command("help", Exactly(2)).doc("6.2.0", "O(1)", "Lists the subcommands.", &[]),
         ])
         .doc(
             "2.8.4",
@@ -90,261 +148,157 @@ const SENTINEL: Command<ServerHandler> =
 
 const NAME: &[Argument] = &[Argument::string("master-name")];
 
-const fn command(name: &'static str, run: ServerHandler, arity: Arity) -> Command<ServerHandler> {
-    Command::new(name, Group::Sentinel, run)
+/// The options of SENTINEL SET that tune a real Sentinel's failover. Raft has its own settings.
+const IGNORED_OPTIONS: [&str; 7] = [
+    "down-after-milliseconds",
+    "failover-timeout",
+    "parallel-syncs",
+    "quorum",
+    "master-reboot-down-after-period",
+    "auth-pass",
+    "auth-user",
+];
+
+const HELP: &[&str] = &[
+    "GET-MASTER-ADDR-BY-NAME <name>",
+    "    Returns the address of the leader.",
+    "MASTERS, MASTER <name>",
+    "    Describe the leader.",
+    "REPLICAS <name>, SLAVES <name>",
+    "    Describe the followers.",
+    "SENTINELS <name>",
+    "    Describes the other nodes, each of which acts as a Sentinel.",
+    "CKQUORUM <name>",
+    "    Checks whether the cluster has a quorum.",
+    "FAILOVER <name>",
+    "    Starts a leadership transfer.",
+    "MYID",
+    "    Returns the id of this node.",
+    "IS-MASTER-DOWN-BY-ADDR <ip> <port> <epoch> <runid>",
+    "    Checks whether the address is that of a former leader.",
+    "RESET <pattern>, SET <name> <option> <value> ..., FLUSHCONFIG, PENDING-SCRIPTS",
+    "    Accepted for scripts that manage Sentinels. They change nothing.",
+];
+
+const fn command(name: &'static str, arity: Arity) -> Command<ServerHandler> {
+    Command::<ServerHandler>::new(name, Group::Sentinel, at_data_port)
         .arity(arity)
         .flags(ANYTIME.with(Flags::ADMIN))
 }
 
-/// The name-value pairs that describe a node.
-type Fields = Vec<(&'static str, String)>;
+/// What a reply depends on besides the cluster.
+#[derive(Clone, Copy, Debug)]
+struct Asker {
+    /// Which ports of the nodes the client is told.
+    port_kind: Port,
+    is_at_sentinel_port: bool,
+}
 
-fn write_fields(session: &mut Session, fields: &Fields) {
-    let reply = &mut session.out.reply;
-    reply.map(fields.len());
-    for (name, value) in fields {
-        reply.bulk(name.as_bytes());
-        reply.bulk(value.as_bytes());
+fn at_data_port(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let asker = Asker {
+        port_kind: topology::port_kind(&core.config, session),
+        is_at_sentinel_port: false,
+    };
+    answer(core, asker, args.all(), &mut session.out.reply)
+}
+
+/// Runs a SENTINEL line whose subcommand and arity have been checked.
+fn answer(
+    core: &mut Core,
+    asker: Asker,
+    line: &[&[u8]],
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let args = &mut Args::new(line, 1);
+    match args.next()?.to_ascii_lowercase().as_slice() {
+        b"get-master-addr-by-name" => nodes::master_address(core, asker, args.next()?, reply),
+        b"masters" => {
+            reply.array(1);
+            nodes::master(core, asker, reply);
+        }
+        b"is-master-down-by-addr" => nodes::is_master_down(core, asker, args, reply)?,
+        b"myid" => reply.bulk(sentinel::run_id(core.shard.raft().id()).as_bytes()),
+        b"reset" => reply.integer(i64::from(reset(core, args.next()?))),
+        b"monitor" if check_name(core, args.next()?).is_ok() => {
+            return Err(CommandError::DuplicateMaster);
+        }
+        b"monitor" => return Err(CommandError::FixedMaster),
+        b"flushconfig" => reply.ok(),
+        b"pending-scripts" => reply.array(0),
+        b"help" => write_help_to(reply, "SENTINEL", HELP),
+        subcommand => {
+            check_name(core, args.next()?)?;
+            match subcommand {
+                b"master" => nodes::master(core, asker, reply),
+                b"replicas" | b"slaves" => nodes::replicas(core, asker, reply),
+                b"sentinels" => nodes::sentinels(core, asker, reply),
+                b"ckquorum" => nodes::check_quorum(core, asker, reply)?,
+                b"failover" => failover(core, reply)?,
+                b"set" => set(args, reply)?,
+                b"remove" => return Err(CommandError::FixedMaster),
+                _ => return Err(CommandError::Syntax),
+            }
+        }
     }
+    Ok(())
 }
 
-fn node_fields(core: &Core, name: String, id: String, address: &Address, flags: &str) -> Fields {
-    vec![
-        ("name", name),
-        ("ip", address.host.clone()),
-        ("port", address.port.to_string()),
-        ("runid", id),
-        ("flags", flags.to_owned()),
-        ("link-pending-commands", "0".to_owned()),
-        ("link-refcount", "1".to_owned()),
-        ("last-ping-sent", "0".to_owned()),
-        ("last-ok-ping-reply", "0".to_owned()),
-        ("last-ping-reply", "0".to_owned()),
-        (
-            "down-after-milliseconds",
-            core.shard.raft().leader_timeout().as_millis().to_string(),
-        ),
-    ]
-}
-
-/// Formats a node id like a Redis run id: 40 hexadecimal digits.
-fn id_of(node: u64) -> String {
-    format!("{node:040x}")
-}
-
-fn check_name(core: &Core, args: &mut Args<'_>) -> Result<(), CommandError> {
-    if args.next()? == sentinel::master_name(&core.config).as_bytes() {
+fn check_name(core: &Core, name: &[u8]) -> Result<(), CommandError> {
+    if name == sentinel::master_name(&core.config).as_bytes() {
         Ok(())
     } else {
         Err(CommandError::NoSuchMaster)
     }
 }
 
-fn address(
-    core: &mut Core,
-    session: &mut Session,
-    args: &mut Args<'_>,
-) -> Result<(), CommandError> {
-    let is_known = check_name(core, args).is_ok();
-    let port_kind = topology::port_kind(&core.config, session);
-    let address = topology::leader_address(core, port_kind).filter(|_| is_known);
-    let reply = &mut session.out.reply;
-    match address {
-        Some(address) => {
-            reply.array(2);
-            reply.bulk(address.host.as_bytes());
-            reply.bulk_display(address.port);
-        }
-        None => reply.null_array(),
+/// Starts a leadership transfer. A follower gets here only if it knows no leader.
+fn failover(core: &mut Core, reply: &mut Reply) -> Result<(), CommandError> {
+    if core.shard.leadership().is_transferring() {
+        return Err(CommandError::SentinelFailoverInProgress);
     }
-    Ok(())
-}
-
-/// Describes the leader. Without a leader, describes the last known one, flagged as down.
-fn master_fields(core: &Core, port_kind: Port) -> Fields {
     let raft = core.shard.raft();
-    let status = raft.status();
-    let known = topology::leader_address(core, port_kind);
-    let flags = if known.is_some() {
-        "master"
-    } else {
-        "master,s_down,o_down"
-    };
-    let address = known
-        .or_else(|| {
-            core.process
-                .topology()
-                .announced_leader
-                .get(&port_kind)
-                .cloned()
-        })
-        .unwrap_or_default();
-    let leader = status.leader.unwrap_or(0);
-    let others = topology::other_members(core, port_kind).len();
-    let quorum = (status.voters.len() / 2 + 1).to_string();
-    let mut fields = node_fields(
-        core,
-        sentinel::master_name(&core.config),
-        id_of(leader),
-        &address,
-        flags,
+    let has_successor = healthy_voters(raft, &raft.status()).next().is_some();
+    if core.shard.phase() != Phase::Leading || !has_successor {
+        return Err(CommandError::NoGoodReplica);
+    }
+    leadership::request_transfer(&mut core.shard, TransferRequest::default());
+    reply.ok();
+    Ok(())
+}
+
+/// Returns whether the pattern matches the master's name.
+fn reset(core: &mut Core, pattern: &[u8]) -> bool {
+    let is_match = pattern::matches(pattern, sentinel::master_name(&core.config).as_bytes());
+    if is_match {
+        events::announce_master(core, "+reset-master", "");
+    }
+    is_match
+}
+
+fn set(args: &mut Args<'_>, reply: &mut Reply) -> Result<(), CommandError> {
+    let mut options = Vec::new();
+    for pair in args.take_rest().chunks(2) {
+        let name = pair.first().copied().unwrap_or_default();
+        let mut known = IGNORED_OPTIONS.into_iter();
+        match known.find(|option| name.eq_ignore_ascii_case(option.as_bytes())) {
+            Some(option) if pair.len() == 2 => options.push(option),
+            _ => {
+                return Err(CommandError::SentinelOption(
+                    String::from_utf8_lossy(name).into(),
+                ));
+            }
+        }
+    }
+    options.sort_unstable();
+    options.dedup();
+    warn!(
+        ?options,
+        "SENTINEL SET has no effect: Raft decides when to fail over"
     );
-    fields.extend([
-        ("role-reported", "master".to_owned()),
-        ("config-epoch", status.term.to_string()),
-        ("num-slaves", others.to_string()),
-        ("num-other-sentinels", others.to_string()),
-        ("quorum", quorum),
-        ("failover-timeout", "180000".to_owned()),
-        ("parallel-syncs", "1".to_owned()),
-    ]);
-    fields
-}
-
-fn masters(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let fields = master_fields(core, topology::port_kind(&core.config, session));
-    session.out.reply.array(1);
-    write_fields(session, &fields);
-    Ok(())
-}
-
-fn master(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    check_name(core, args)?;
-    let fields = master_fields(core, topology::port_kind(&core.config, session));
-    write_fields(session, &fields);
-    Ok(())
-}
-
-fn replicas(
-    core: &mut Core,
-    session: &mut Session,
-    args: &mut Args<'_>,
-) -> Result<(), CommandError> {
-    check_name(core, args)?;
-    let status = core.shard.raft().status();
-    let port_kind = topology::port_kind(&core.config, session);
-    let leader = topology::leader_address(core, port_kind).unwrap_or_default();
-    let mut nodes = topology::other_members(core, port_kind);
-    nodes.push((status.id, topology::own_address(core, port_kind)));
-    nodes.retain(|(id, _)| Some(*id) != status.leader);
-    session.out.reply.array(nodes.len());
-    for (id, address) in nodes {
-        let peer = status.peers.iter().find(|peer| peer.id == id);
-        let is_down = peer.is_some_and(|peer| !is_responsive(core.shard.raft(), peer));
-        let flags = if is_down {
-            "slave,s_down,disconnected"
-        } else {
-            "slave"
-        };
-        let name = format!("{}:{}", address.host, address.port);
-        let mut fields = node_fields(core, name, id_of(id), &address, flags);
-        fields.extend([
-            ("role-reported", "slave".to_owned()),
-            ("master-link-down-time", "0".to_owned()),
-            (
-                "master-link-status",
-                if is_down { "err" } else { "ok" }.to_owned(),
-            ),
-            ("master-host", leader.host.clone()),
-            ("master-port", leader.port.to_string()),
-            ("slave-priority", "100".to_owned()),
-            (
-                "slave-repl-offset",
-                topology::replication_offset(core).to_string(),
-            ),
-        ]);
-        write_fields(session, &fields);
-    }
-    Ok(())
-}
-
-fn sentinels(
-    core: &mut Core,
-    session: &mut Session,
-    args: &mut Args<'_>,
-) -> Result<(), CommandError> {
-    check_name(core, args)?;
-    let others = topology::other_members(core, topology::port_kind(&core.config, session));
-    let name = sentinel::master_name(&core.config);
-    session.out.reply.array(others.len());
-    for (id, address) in others {
-        let mut fields = node_fields(core, id_of(id), id_of(id), &address, "sentinel");
-        fields.extend([
-            ("last-hello-message", "0".to_owned()),
-            ("voted-leader", "?".to_owned()),
-            ("voted-leader-epoch", "0".to_owned()),
-            ("master-name", name.clone()),
-        ]);
-        write_fields(session, &fields);
-    }
-    Ok(())
-}
-
-fn check_quorum(
-    core: &mut Core,
-    session: &mut Session,
-    args: &mut Args<'_>,
-) -> Result<(), CommandError> {
-    check_name(core, args)?;
-    let port_kind = topology::port_kind(&core.config, session);
-    if topology::leader_address(core, port_kind).is_none() {
-        return Err(CommandError::NoQuorum);
-    }
-    // Only the leader knows which peers are unreachable.
-    let peers = core.shard.raft().status().peers;
-    let silent_count = peers
-        .iter()
-        .filter(|peer| !is_responsive(core.shard.raft(), peer))
-        .count();
-    let nodes = (topology::other_members(core, port_kind).len() + 1).saturating_sub(silent_count);
-    session.out.reply.simple(format!(
-        "OK {nodes} usable Sentinels. Quorum and failover authorization can be reached"
-    ));
-    Ok(())
-}
-
-fn my_id(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let id = id_of(core.shard.raft().id());
-    session.out.reply.bulk(id.as_bytes());
-    Ok(())
-}
-
-fn is_down(
-    core: &mut Core,
-    session: &mut Session,
-    args: &mut Args<'_>,
-) -> Result<(), CommandError> {
-    let host = String::from_utf8_lossy(args.next()?).into_owned();
-    let port = u16::try_from(args.next_i64()?).unwrap_or(0);
-    let asked = Address { host, port };
-    let port_kind = topology::port_kind(&core.config, session);
-    let is_leader = topology::leader_address(core, port_kind).as_ref() == Some(&asked);
-    let was_leader = core.process.topology().announced_leader.get(&port_kind) == Some(&asked);
-    let reply = &mut session.out.reply;
-    reply.array(3);
-    reply.integer(i64::from(was_leader && !is_leader));
-    reply.bulk(b"*");
-    reply.integer(0);
-    Ok(())
-}
-
-fn help(_core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    let lines = [
-        "GET-MASTER-ADDR-BY-NAME <name>",
-        "    Returns the address of the leader.",
-        "MASTERS, MASTER <name>",
-        "    Describe the leader.",
-        "REPLICAS <name>, SLAVES <name>",
-        "    Describe the followers.",
-        "SENTINELS <name>",
-        "    Describes the other nodes, each of which acts as a Sentinel.",
-        "CKQUORUM <name>",
-        "    Checks whether the cluster has a quorum.",
-        "MYID",
-        "    Returns the id of this node.",
-        "IS-MASTER-DOWN-BY-ADDR <ip> <port> <epoch> <runid>",
-        "    Checks whether the address is that of a former leader.",
-    ];
-    write_help(session, "SENTINEL", &lines);
+    reply.ok();
     Ok(())
 }

@@ -69,6 +69,22 @@ pub enum SetError {
     Refused(String),
 }
 
+/// The options of the Sentinel ports.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SentinelOptions {
+    /// `sentinel-port`; 0 for none.
+    pub port: u16,
+    /// `sentinel-tls-port`; 0 for none.
+    pub tls_port: u16,
+    /// `announce-sentinel-port`; 0 for none.
+    pub announced_port: u16,
+    /// `sentinel-requirepass`; empty for none.
+    pub password: Vec<u8>,
+    /// `sentinel-probe-period-ms`.
+    pub probe_period: std::time::Duration,
+}
+
 /// The current configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -116,6 +132,8 @@ pub struct Config {
     pub once_reply_bytes_max: usize,
     /// `holdfast-function-load-timeout`.
     pub function_load_timeout_ms: u64,
+    /// The Sentinel ports.
+    pub sentinel: SentinelOptions,
     /// `min-replicas-to-write` and `min-replicas-max-lag`.
     pub min_replicas: MinReplicas,
     /// `maxclients`.
@@ -267,6 +285,7 @@ impl Config {
             scripts: ScriptLimits::default(),
             script_growth_bytes_max: 0,
             once_reply_bytes_max: 0,
+            sentinel: SentinelOptions::default(),
             function_load_timeout_ms: 0,
             min_replicas: MinReplicas::default(),
             clients_max: 0,

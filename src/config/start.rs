@@ -98,6 +98,8 @@ pub fn start(
         // An export serves no clients, and the process exits when it is done.
         config.port = 0;
         config.tls.port = 0;
+        config.sentinel.port = 0;
+        config.sentinel.tls_port = 0;
         config.unix_socket = None;
         config.pid_file = None;
     }
@@ -234,7 +236,7 @@ fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(),
                 .add(&words, &program.commands)
                 .map_err(refused),
             b"sentinel" => Err(refused(
-                "Sentinel mode is not supported; every node answers SENTINEL queries itself",
+                "Sentinel mode is not supported; every node answers SENTINEL queries itself, also on `sentinel-port`",
             )),
             _ => config.set(name, &words, origin),
         };

@@ -699,6 +699,18 @@ pub enum CommandError {
     NodeId,
     #[error("ERR No such master with that name")]
     NoSuchMaster,
+    #[error("ERR Duplicate master name.")]
+    DuplicateMaster,
+    #[error("ERR a node always monitors its own cluster, and no other")]
+    FixedMaster,
+    #[error("ERR Unknown option or number of arguments for SENTINEL SET '{0}'")]
+    SentinelOption(Box<str>),
+    #[error("INPROG Failover already in progress")]
+    SentinelFailoverInProgress,
+    #[error("NOGOODSLAVE No suitable replica to promote")]
+    NoGoodReplica,
+    #[error("ERR Only HELLO messages are accepted by Sentinel instances.")]
+    SentinelPublish,
     #[error("NOQUORUM no leader is known: a quorum of the nodes is not reachable")]
     NoQuorum,
     #[error("ERR FAILOVER is not valid when server is a replica.")]

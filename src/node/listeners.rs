@@ -135,6 +135,20 @@ fn log_failure(action: &str, result: rustix::io::Result<()>) {
 /// Listens on one port at all addresses of `bind`. Port number 0 disables the port.
 pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, BindError> {
     let number = config.port_number(port);
+    let sockets = listen_at(config, port, number)?;
+    if port == Port::Plain || number != 0 {
+        let with_tls = port == Port::Tls;
+        info!(port = number, with_tls, dir = %config.dir.display(), "listening");
+    }
+    Ok(Listeners { port, sockets })
+}
+
+/// Opens the sockets for one port number at all addresses of `bind`.
+pub(crate) fn listen_at(
+    config: &Config,
+    port: Port,
+    number: u16,
+) -> Result<Vec<Listener>, BindError> {
     let bound = match number {
         0 => Vec::new(),
         _ => listen_on_all(&config.bind, number, config.tcp_backlog)?,
@@ -149,9 +163,5 @@ pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, BindError
             Port::Tls => Listener::Tls(socket),
         });
     }
-    if port == Port::Plain || number != 0 {
-        let with_tls = port == Port::Tls;
-        info!(port = number, with_tls, dir = %config.dir.display(), "listening");
-    }
-    Ok(Listeners { port, sockets })
+    Ok(sockets)
 }

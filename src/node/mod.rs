@@ -19,6 +19,7 @@ pub mod exec;
 pub(crate) mod execution;
 pub mod forward;
 pub(crate) mod listeners;
+pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod reconfigure;
 pub mod tasks;

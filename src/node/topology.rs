@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
-use holdfast_net::{Address, Port};
+use holdfast_net::{Address, Port, Stream};
 
 use crate::client::refusal::READ_ONLY;
 use crate::client::replicas::options::listening_address;
 use crate::client::session::Session;
+use crate::node::clients::sentinel::events::Events;
 use crate::node::core::Core;
+use crate::node::probes::Probes;
 use crate::node::transfers::primary::LinkState;
 use crate::shard::replication::{Phase, write_refusal};
 
@@ -44,12 +46,21 @@ pub(crate) struct TopologyCache {
     good_replicas: Option<(Instant, Option<usize>)>,
     /// The leader's address as it was last announced to Sentinel clients, for each kind of port.
     pub(crate) announced_leader: BTreeMap<Port, Address>,
+    /// The other events for Sentinel clients.
+    pub(crate) events: Events,
+    /// Which members answer.
+    pub(crate) probes: Probes,
 }
 
 /// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in
 /// Redis Cluster, and always with `tls-replication`, as for Redis's replicas and Sentinels.
 pub(crate) fn port_kind(config: &Config, session: &Session) -> Port {
-    if session.stream.is_tls() || config.tls.secures_replication {
+    port_kind_of(config, &session.stream)
+}
+
+/// Like [`port_kind`], for a client without a session.
+pub(crate) fn port_kind_of(config: &Config, stream: &Stream) -> Port {
+    if stream.is_tls() || config.tls.secures_replication {
         Port::Tls
     } else {
         Port::Plain

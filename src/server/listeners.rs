@@ -65,12 +65,17 @@ pub(super) async fn accept_tcp(shared: Shared, initial: [Listeners; 2]) {
 }
 
 pub(super) async fn accept(shared: Shared, listener: Listener) {
+    accept_with(shared, listener, open_session).await;
+}
+
+/// Accepts connections forever, and passes each to `open`.
+pub(super) async fn accept_with(shared: Shared, listener: Listener, open: fn(&Shared, Stream)) {
     let mut failures = AcceptFailures::new();
     loop {
         match accept_one(&shared, &listener).await {
             Ok(stream) => {
                 failures.clear();
-                open_session(&shared, stream);
+                open(&shared, stream);
             }
             // The socket was shut down: another one replaces it, or it listens again if that fails.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -110,7 +115,7 @@ fn open_session(shared: &Shared, stream: Stream) {
     let refusal = refusal(&core, &stream);
     if let Some(refusal) = refusal {
         core.process.stats_mut().connections_rejected += 1;
-        if !stream.is_tls() || core.clients.sessions().len() >= core.config.clients_max {
+        if !stream.is_tls() || is_full(&core) {
             admission::refuse(&stream, refusal);
             return;
         }
@@ -135,13 +140,10 @@ fn open_session(shared: &Shared, stream: Stream) {
 
 /// The error reply for a client that may not connect.
 fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
-    if core.clients.sessions().len() >= core.config.clients_max {
+    if is_full(core) {
         return Some(TOO_MANY_CLIENTS);
     }
-    let is_remote = stream
-        .peer()
-        .is_some_and(|peer| !peer.ip().to_canonical().is_loopback());
-    if is_remote
+    if is_remote(stream)
         && core.config.protected_mode
         && core.clients.users().default_user().is_passwordless()
     {
@@ -153,7 +155,19 @@ fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
     None
 }
 
-fn set_socket_options(stream: &Stream, keepalive_seconds: u32) -> io::Result<()> {
+/// Whether `maxclients` is reached. The clients of the Sentinel ports count too.
+pub(super) fn is_full(core: &Core) -> bool {
+    let sentinel_count = core.process.topology().events.clients_count();
+    core.clients.sessions().len() + sentinel_count >= core.config.clients_max
+}
+
+pub(super) fn is_remote(stream: &Stream) -> bool {
+    stream
+        .peer()
+        .is_some_and(|peer| !peer.ip().to_canonical().is_loopback())
+}
+
+pub(super) fn set_socket_options(stream: &Stream, keepalive_seconds: u32) -> io::Result<()> {
     match stream {
         Stream::Tcp(socket) => set_tcp_options(socket, keepalive_seconds),
         Stream::Tls(stream) => set_tcp_options(stream.borrow().socket(), keepalive_seconds),

@@ -23,6 +23,7 @@ mod permissions;
 mod recovery;
 mod rejoin;
 mod runtime_files;
+mod sentinel;
 mod shutdown;
 #[cfg(feature = "simulation")]
 pub mod simulation;
@@ -137,6 +138,7 @@ async fn serve(
     let config = shared.borrow().config.clone();
     let plain = listen(&config, Port::Plain)?;
     let tls = listen(&config, Port::Tls)?;
+    let sentinel_listeners = sentinel::listen(&config)?;
     let unix_listener = listen_unix(&config, runtime_files.socket_mode(&config))?;
     let is_reachable = [&plain, &tls].iter().any(|one| !one.sockets.is_empty());
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
@@ -151,6 +153,10 @@ async fn serve(
     let unix_acceptor =
         unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
     tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
+    sentinel::spawn(shared, sentinel_listeners);
+    if !config.cluster.is_empty() {
+        timed::spawn(shared, crate::node::probes::run);
+    }
     let shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().shard.loading_mut().failure.take();
     if let Some(source) = failure {

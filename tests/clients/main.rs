@@ -11,6 +11,7 @@ mod node;
 mod once;
 mod removal;
 mod scripts;
+mod sentinel;
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -116,6 +116,14 @@ impl Client {
         Some(Self(BufReader::new(stream)))
     }
 
+    /// Connects to a TCP port on the loopback address.
+    pub(crate) fn connect_tcp(port: u16) -> Self {
+        let stream = std::net::TcpStream::connect(("127.0.0.1", port)).expect("the node listens");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        // Reading, writing and shutting down are the same calls for both kinds of socket.
+        Self(BufReader::new(std::os::fd::OwnedFd::from(stream).into()))
+    }
+
     /// Sends a line and returns what comes next.
     pub(crate) fn ask(&mut self, line: &str) -> String {
         self.tell(line);

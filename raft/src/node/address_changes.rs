@@ -104,8 +104,8 @@ impl AddressChanges {
     /// On the leader, updates the membership if a peer's handshake shows new addresses.
     pub(crate) fn note_peer(&self, caller: &Caller) {
         let addresses = Addresses::of(caller);
-        // Forwarded client connections come by the thousand and carry no new information.
-        if caller.purpose != Purpose::Client
+        // Forwarded client connections and probes are frequent, and carry no new information.
+        if !matches!(caller.purpose, Purpose::Client | Purpose::Probe)
             && self.raft.is_leader()
             && member(&self.raft, addresses.id).is_ok_and(|known| addresses.differs_from(&known))
         {

@@ -33,18 +33,23 @@ use crate::transport::admission::Admission;
 use crate::transport::client::Network;
 use crate::transport::forwarding::{self, Connected};
 use crate::transport::pending_handshakes::PendingHandshakes;
+use crate::transport::probe::{self, Probed, SentinelPorts};
 use crate::transport::server::Service;
 use crate::types::error::{fatal, log_failed};
 use crate::types::{ElectionTimeout, LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
 
 /// Requests to the raft thread other than proposals. The queue is unbounded because they are few:
-/// one per snapshot, operator command or forwarded client, and one at shutdown.
+/// one per snapshot, probe, operator command or forwarded client, and one at shutdown.
 pub(crate) enum Control {
     /// Change the cluster.
     Change(Change, Done),
     /// Open a forwarding connection to a node.
     Connect(forwarding::Request, Connected),
+    /// Check whether a member is running.
+    Probe(u64, Probed),
+    /// Name these ports in every later handshake.
+    Announce(SentinelPorts),
     /// A snapshot ending at `index` was verified. Entries up to `purge_through` may be purged.
     Snapshot {
         index: u64,
@@ -142,6 +147,14 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                     };
                     done(connecting);
                 });
+            }
+            Control::Probe(to, done) => {
+                tokio::spawn(probe_member(raft.clone(), parts.local.clone(), to, done));
+            }
+            Control::Announce(ports) => {
+                if let Some(local) = &parts.local {
+                    local.sentinel_ports.get_or_init(|| ports);
+                }
             }
             Control::Snapshot {
                 index,
@@ -366,4 +379,11 @@ async fn register_snapshot(
         Some(index) => raft.trigger().purge_log(index).await,
         None => Ok(()),
     }
+}
+
+async fn probe_member(raft: OpenRaft, local: Option<LocalNode>, to: u64, done: Probed) {
+    done(match (local, membership::member(&raft, to)) {
+        (Some(local), Ok(node)) => probe::call(&local, to, &node).await,
+        _ => None,
+    });
 }

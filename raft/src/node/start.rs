@@ -332,6 +332,7 @@ fn local_node_of(
         queue: queue.clone(),
         membership_status: MembershipStatus::default(),
         refusal_log: RefusalLog::default(),
+        sentinel_ports: std::sync::Arc::default(),
         election_timeout,
         vote_gate: VoteGate::new(delay),
         link_pool: LinkPool::default(),

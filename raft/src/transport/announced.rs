@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
 
 /// A node's announcement. The default is that of release 0.1.0, which announces nothing.
@@ -17,6 +18,9 @@ pub(crate) struct Announced {
     pub(crate) required_level: u32,
     /// The node's election timeout. A node that announces none ignores those of its peers.
     pub(crate) election_timeout_ms: Option<u32>,
+    /// Where the node serves Sentinel clients, once the server has said so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sentinel_ports: Option<SentinelPorts>,
 }
 
 impl Announced {
@@ -48,6 +52,7 @@ impl Default for Announced {
         Self {
             level: 1,
             election_timeout_ms: None,
+            sentinel_ports: None,
             required_level: 1,
         }
     }

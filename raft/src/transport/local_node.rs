@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::transport::address_book::AddressBook;
@@ -10,6 +10,7 @@ use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::link_pool::LinkPool;
+use crate::transport::probe::SentinelPorts;
 use crate::transport::refusal_log::{RefusalLog, Side};
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
@@ -31,6 +32,7 @@ pub(crate) struct LocalNode {
     pub(crate) membership_status: MembershipStatus,
     pub(crate) address_book: AddressBook,
     pub(crate) refusal_log: RefusalLog,
+    pub(crate) sentinel_ports: Arc<OnceLock<SentinelPorts>>,
     pub(crate) election_timeout: ElectionTimeout,
     pub(crate) vote_gate: VoteGate,
     pub(crate) link_pool: LinkPool,
@@ -61,6 +63,7 @@ impl LocalNode {
             level: FORMAT_LEVEL_MAX,
             required_level: self.format_levels().directory(),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
+            sentinel_ports: self.sentinel_ports.get().copied(),
         }
     }
 

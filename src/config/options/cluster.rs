@@ -118,6 +118,41 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Name under which Sentinel clients look up the leader.",
         |_, _| Ok(()), // its users read it from `Config::settings`
     ),
+    integer("sentinel-port", 0, 65_535, "0").at_start_unlike_redis().sets(
+        "TCP port on which this node is a Sentinel and nothing else; 0 disables it.",
+        |config, value| {
+            config.sentinel.port = value.unsigned(u16::MAX);
+            Ok(())
+        },
+    ),
+    integer("sentinel-tls-port", 0, 65_535, "0").at_start_unlike_redis().sets(
+        "Like `sentinel-port`, for TLS clients. Requires `tls-port`, whose settings it shares.",
+        |config, value| {
+            config.sentinel.tls_port = value.unsigned(u16::MAX);
+            Ok(())
+        },
+    ),
+    integer("announce-sentinel-port", 0, 65_535, "0").at_start_unlike_redis().sets(
+        "Port that this node advertises in place of `sentinel-port`, or of `sentinel-tls-port` if it has only that; 0 for none.",
+        |config, value| {
+            config.sentinel.announced_port = value.unsigned(u16::MAX);
+            Ok(())
+        },
+    ),
+    text("sentinel-requirepass", "").sets(
+        "Password of the Sentinel ports; empty means none. It gives no access to the data.",
+        |config, value| {
+            config.sentinel.password = value.text.to_vec();
+            Ok(())
+        },
+    ),
+    integer("sentinel-probe-period-ms", 200, 3_600_000, "1000").sets(
+        "Milliseconds between two checks that another node is running, for SENTINEL replies and events.",
+        |config, value| {
+            config.sentinel.probe_period = std::time::Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
     words("replicaof", parsers::replica_of, "")
         .alias("slaveof")
         .at_start()
@@ -162,7 +197,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     yes_no("replica-serve-stale-data", "yes")
         .alias("slave-serve-stale-data")
-        .sets("Whether reads are served while the link to the `replicaof` primary is down.", |config, value| {
+        .sets("Whether PING and local reads are served without a quorum, or while the link to the `replicaof` primary is down.", |config, value| {
             config.redis_replication.serves_stale_data = value.is_yes();
             Ok(())
         }),

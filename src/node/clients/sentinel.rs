@@ -1,18 +1,21 @@
 //! Sentinel's pub/sub channels. Every node answers Sentinel clients as if it were a Sentinel of the
-//! cluster, and publishes a change of leader on `+switch-master` to its own subscribers.
+//! cluster. `events` publishes the changes that it observes to its own subscribers.
+
+pub(crate) mod events;
 
 use holdfast_config::Config;
 use holdfast_net::{Address, Port};
 
-use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::topology;
+pub(crate) use events::announce_leader;
 
 /// The channel that announces a new leader.
-const SWITCH_MASTER: &[u8] = b"+switch-master";
-/// Other channels that Sentinel clients subscribe to. Nothing is published on them.
-const SILENT_CHANNELS: [&[u8]; 13] = [
+const SWITCH_MASTER: &str = "+switch-master";
+/// The other channels that Sentinel clients subscribe to.
+const OTHER_CHANNELS: [&[u8]; 14] = [
+    b"+new-epoch",
     b"+slave",
     b"+sentinel",
     b"+convert-to-slave",
@@ -29,7 +32,7 @@ const SILENT_CHANNELS: [&[u8]; 13] = [
 ];
 
 fn is_channel(name: &[u8]) -> bool {
-    name == SWITCH_MASTER || SILENT_CHANNELS.contains(&name)
+    name == SWITCH_MASTER.as_bytes() || OTHER_CHANNELS.contains(&name)
 }
 
 /// Whether a SUBSCRIBE or UNSUBSCRIBE affects only Sentinel channels, and so is not forwarded.
@@ -56,47 +59,27 @@ pub(crate) fn master_name(config: &Config) -> String {
     String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
 }
 
-/// Publishes on `+switch-master` if the leader has changed since the last call.
-pub(crate) fn announce_leader(core: &mut Core) {
-    for port_kind in [Port::Plain, Port::Tls] {
-        announce_leader_at(core, port_kind);
-    }
+/// Formats a node id like a Redis run id: 40 hexadecimal digits.
+pub(crate) fn run_id(node: u64) -> String {
+    format!("{node:040x}")
 }
 
-fn announce_leader_at(core: &mut Core, port_kind: Port) {
-    let Some(address) = topology::leader_address(core, port_kind) else {
-        return;
-    };
-    let Some(previous) = core
-        .process
-        .topology_mut()
-        .announced_leader
-        .insert(port_kind, address.clone())
-    else {
-        return;
-    };
-    if previous == address {
-        return;
-    }
-    let name = master_name(&core.config);
-    let Address { host, port } = address;
-    let text = format!("{name} {} {} {host} {port}", previous.host, previous.port);
-    // The message depends on no batch, and followers publish it too.
-    for (id, message) in core
-        .clients
-        .pubsub()
-        .deliveries(SWITCH_MASTER, text.as_bytes())
-    {
-        let uses_port = |session: &Session| topology::port_kind(&core.config, session) == port_kind;
-        if !core.clients.sessions().get(id).is_some_and(uses_port) {
-            continue;
-        }
-        if let Some(session) = core.clients.sessions_mut().get_mut(id) {
-            message.write_to(session);
-            session
-                .out
-                .finish_as(FrameKind::Push, 0, core.shard.committed());
-            session.wake();
-        }
-    }
+/// The client address of the leader, or of the last known one while there is none.
+pub(crate) fn last_leader(core: &Core, port_kind: Port) -> Option<Address> {
+    let announced = &core.process.topology().announced_leader;
+    topology::leader_address(core, port_kind).or_else(|| announced.get(&port_kind).cloned())
+}
+
+/// The ids and Sentinel addresses of the other members that have announced one.
+pub(crate) fn other_sentinels(core: &Core, port_kind: Port) -> Vec<(u64, Address)> {
+    let members = topology::other_members(core, port_kind).into_iter();
+    let sentinels = members.filter_map(|(id, Address { host, .. })| {
+        let ports = core.process.topology().probes.sentinel_ports(id);
+        let port = match port_kind {
+            Port::Tls if ports.tls != 0 => ports.tls,
+            _ => ports.plain,
+        };
+        (port != 0).then_some((id, Address { host, port }))
+    });
+    sentinels.collect()
 }

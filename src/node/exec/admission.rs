@@ -7,11 +7,11 @@ use holdfast_engine::command::Flags;
 use super::once;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{NO_COMMAND, Requirements, Session};
+use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
-use crate::node::topology;
+use crate::node::{probes, topology};
 use crate::shard::loading;
 use crate::shard::replication::Phase;
 
@@ -85,7 +85,10 @@ fn check(
     if !was_admitted {
         check_node_state(core, session, command)?;
     }
-    check_phase(core, command)?;
+    if core.shard.phase() != Phase::Leading {
+        check_phase(core, command)?;
+        check_staleness(core, session, command)?;
+    }
     check_session_mode(session, command, arguments)
 }
 
@@ -164,6 +167,19 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
         Phase::Loading if command.has(Flags::LOCAL.with(Flags::FAST)) => Ok(()),
         Phase::Loading => Err(Refusal::NoLeader),
     }
+}
+
+/// With `replica-serve-stale-data no`, a node without a quorum refuses PING, so that readiness
+/// probes fail, and the reads that it would answer from its own data.
+fn check_staleness(core: &Core, session: &Session, command: &Registered) -> Result<(), Refusal> {
+    if core.config.redis_replication.serves_stale_data {
+        return Ok(());
+    }
+    let is_local_read = session.reads == Reads::Stale && command.has(Flags::READONLY);
+    if (is_local_read || command.full_name == "ping") && probes::lacks_quorum(core) {
+        return Err(Refusal::PrimaryDown);
+    }
+    Ok(())
 }
 
 /// Checks the limits on replicas, monitors, subscribers and open transactions.

@@ -235,7 +235,7 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
 }
 
 /// Whether this is a line of an HTTP request, whose body would otherwise be run as commands.
-fn is_http(arguments: &[&[u8]]) -> bool {
+pub(crate) fn is_http(arguments: &[&[u8]]) -> bool {
     let name = arguments.first().copied().unwrap_or_default();
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }

@@ -76,6 +76,7 @@ impl FakePeer {
             membership_status: self.membership_status.clone(),
             address_book: AddressBook::default(),
             refusal_log: RefusalLog::default(),
+            sentinel_ports: std::sync::Arc::default(),
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),

@@ -1,0 +1,147 @@
+//! Finds out which members are down. Raft tells that only to the leader, so every node also probes
+//! the others. Sentinel replies and the readiness check use the results; replication does not.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use holdfast_config::Config;
+use holdfast_raft::{SentinelPorts, Status};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use crate::node::clients::sentinel::events;
+use crate::node::core::{Core, Shared};
+use crate::shard::cluster::is_responsive;
+use crate::shard::loading;
+use crate::shard::replication::Phase;
+
+/// How often results are collected, and how often a member that is down is probed.
+const TICK: Duration = Duration::from_millis(200);
+
+/// The results of probing the other members.
+#[derive(Debug, Default)]
+pub(crate) struct Probes {
+    members: BTreeMap<u64, Member>,
+    /// Since when fewer than a quorum of the voters have answered.
+    minority_since: Option<Instant>,
+}
+
+/// One other member. It counts as up until a probe fails.
+#[derive(Debug, Default)]
+struct Member {
+    has_failed: bool,
+    /// As of its last answer.
+    sentinel_ports: SentinelPorts,
+    probed_at: Option<Instant>,
+    pending: Option<oneshot::Receiver<Option<SentinelPorts>>>,
+}
+
+impl Probes {
+    /// Whether a member is down. The leader's heartbeats take precedence over probes.
+    pub(crate) fn is_down(&self, core: &Core, status: &Status, id: u64) -> bool {
+        match status.peers.iter().find(|peer| peer.id == id) {
+            Some(peer) if peer.silence.is_some() => !is_responsive(core.shard.raft(), peer),
+            _ => self
+                .members
+                .get(&id)
+                .is_some_and(|member| member.has_failed),
+        }
+    }
+
+    /// The Sentinel ports that a member has announced since this node started.
+    pub(crate) fn sentinel_ports(&self, id: u64) -> SentinelPorts {
+        let member = self.members.get(&id);
+        member.map_or_else(SentinelPorts::default, |member| member.sentinel_ports)
+    }
+}
+
+impl Member {
+    fn collect(&mut self) {
+        let answer = match self.pending.as_mut().map(oneshot::Receiver::try_recv) {
+            None | Some(Err(TryRecvError::Empty)) => return,
+            Some(answer) => answer.ok().flatten(),
+        };
+        self.pending = None;
+        self.has_failed = answer.is_none();
+        self.sentinel_ports = answer.unwrap_or(self.sentinel_ports);
+    }
+
+    fn is_due(&self, period: Duration) -> bool {
+        self.pending.is_none()
+            && (self.has_failed || self.probed_at.is_none_or(|at| at.elapsed() >= period))
+    }
+}
+
+/// The task that probes the members, and announces changes to Sentinel clients.
+pub(crate) async fn run(shared: Shared) {
+    let ports = announced_ports(&shared.borrow().config);
+    shared.borrow().shard.raft().announce_sentinel_ports(ports);
+    loop {
+        tokio::time::sleep(TICK).await;
+        let mut core = shared.borrow_mut();
+        probe_members(&mut core);
+        let status = core.shard.raft().status();
+        check_quorum(&mut core, &status);
+        events::announce_changes(&mut core, &status);
+    }
+}
+
+fn announced_ports(config: &Config) -> SentinelPorts {
+    let options = &config.sentinel;
+    let (plain, tls) = match (options.announced_port, options.port) {
+        (0, plain) => (plain, options.tls_port),
+        (announced, 0) if options.tls_port != 0 => (0, announced),
+        (_, 0) => (0, 0),
+        (announced, _) => (announced, options.tls_port),
+    };
+    SentinelPorts { plain, tls }
+}
+
+fn probe_members(core: &mut Core) {
+    let raft = core.shard.raft();
+    let nodes = raft.membership().nodes;
+    let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
+    let options = &core.config.sentinel;
+    let needs_ports = options.port != 0 || options.tls_port != 0;
+    let members = &mut core.process.topology_mut().probes.members;
+    members.retain(|id, _| nodes.contains_key(id));
+    for &id in nodes.keys().filter(|id| **id != raft.id()) {
+        let member = members.entry(id).or_default();
+        member.collect();
+        let is_leader = leader == Some(id);
+        if member.is_due(options.probe_period) && (needs_ports || !is_leader) {
+            let (done, pending) = oneshot::channel();
+            // The member may have been removed meanwhile.
+            raft.probe(id, |answer| done.send(answer).unwrap_or_default());
+            member.pending = Some(pending);
+            member.probed_at = Some(Instant::now());
+        }
+        member.has_failed &= !is_leader;
+    }
+}
+
+fn check_quorum(core: &mut Core, status: &Status) {
+    let probes = &core.process.topology().probes;
+    let voters = status.voters.iter();
+    let up_count = voters
+        .filter(|id| !probes.is_down(core, status, **id))
+        .count();
+    let is_minority = up_count <= status.voters.len() / 2;
+    let since = &mut core.process.topology_mut().probes.minority_since;
+    *since = is_minority.then(|| since.unwrap_or_else(Instant::now));
+}
+
+/// Whether this node has been without a quorum for longer than commands wait for a leader. An
+/// ordinary election is shorter.
+pub(crate) fn lacks_quorum(core: &Core) -> bool {
+    let wait = core.config.forwarding.leader_wait;
+    match core.shard.phase() {
+        Phase::Leading => false,
+        Phase::Loading => loading::awaits_quorum(&core.shard, &core.config),
+        // A leader that has lost its quorum may still send heartbeats to this node.
+        Phase::Following | Phase::Frozen => {
+            let minority_since = core.process.topology().probes.minority_since;
+            core.shard.has_lacked_leader_for(wait)
+                || minority_since.is_some_and(|since| since.elapsed() >= wait)
+        }
+    }
+}
