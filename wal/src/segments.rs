@@ -73,7 +73,8 @@ impl Frame {
         &self.records
     }
 
-    pub(crate) fn decode(&self, raw: &RawRecord) -> Result<Record, WalError> {
+    /// Refuses a record of a kind that only a newer version knows.
+    pub(crate) fn check_kind(&self, raw: &RawRecord) -> Result<(), WalError> {
         if let Some(version) = raw.newer_kind() {
             return Err(WalError::Newer {
                 file: self.file.clone(),
@@ -81,6 +82,11 @@ impl Frame {
                 version,
             });
         }
+        Ok(())
+    }
+
+    pub(crate) fn decode(&self, raw: &RawRecord) -> Result<Record, WalError> {
+        self.check_kind(raw)?;
         raw.decode(&self.body)
             .map_err(|fault| corrupt(self.file.clone(), self.offset, fault))
     }

@@ -110,6 +110,7 @@ impl History {
                 Err(fault) => break fault,
             };
             for raw in frame.raw_records().iter().filter(|raw| raw.group == group) {
+                frame.check_kind(raw)?;
                 if raw.truncation().is_some() {
                     survivors.pass_truncation();
                 }

@@ -22,5 +22,5 @@ pub use check::check;
 pub use commands::list_commands;
 pub use origin::Origin;
 pub(crate) use read_only::ReadOnly;
-pub(crate) use summary::KIND_PROPOSAL;
 pub use summary::{End, LogSummary, summary};
+pub(crate) use summary::{KIND_MEMBERSHIP, KIND_PROPOSAL};

@@ -4,11 +4,14 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use holdfast_engine::level::{self, NewerFormat};
-use holdfast_wal::{Entry, WalError};
+use holdfast_wal::{Entry, Record, WalError};
 
 use super::detect::InputKind;
-use super::log::KIND_PROPOSAL;
+use super::log::{KIND_MEMBERSHIP, KIND_PROPOSAL};
 use crate::base::error::DoctorError;
+
+/// The first byte of the Raft state records that this version reads.
+const STATE_VERSION: u8 = 1;
 
 /// Checks the headers of a snapshot, or of all files of a data directory, log or archive. A file
 /// that cannot be read is left to the code that loads it.
@@ -41,12 +44,31 @@ pub(crate) fn check_segments(directory: &Path) -> Result<(), DoctorError> {
     files.try_for_each(|file| refuse(&file, of_segment(&file)))
 }
 
+/// Checks a record of the log at `path`.
+pub(crate) fn check_record(path: &Path, record: &Record) -> Result<(), DoctorError> {
+    let state = match record {
+        Record::Entry(entry) => return check_entry(path, entry),
+        Record::State(bytes) => Some(&bytes[..]),
+        Record::Checkpoint(checkpoint) => checkpoint.state.as_deref(),
+        _ => None,
+    };
+    match state {
+        Some(&[version, ..]) if version > STATE_VERSION => {
+            let newer = NewerFormat::new("state record version", u32::from(version));
+            refuse(path, Some(newer))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Checks an entry of the log at `path`.
 pub(crate) fn check_entry(path: &Path, entry: &Entry) -> Result<(), DoctorError> {
-    if entry.kind.0 != KIND_PROPOSAL {
-        return Ok(());
-    }
-    level::newer_batch(&entry.payload).map_or(Ok(()), |newer| {
+    let newer = match entry.kind.0 {
+        KIND_PROPOSAL => level::newer_batch(&entry.payload),
+        kind if kind > KIND_MEMBERSHIP => Some(NewerFormat::new("entry kind", u32::from(kind))),
+        _ => None,
+    };
+    newer.map_or(Ok(()), |newer| {
         Err(DoctorError::Unsupported {
             path: path.to_path_buf(),
             what: format!("entry {}: {newer}", entry.index),

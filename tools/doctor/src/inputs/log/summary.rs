@@ -23,7 +23,7 @@ use crate::inputs::newer;
 /// The kinds of entries, as the raft crate numbers them.
 pub(crate) const KIND_PROPOSAL: u8 = 1;
 pub(super) const KIND_BLANK: u8 = 2;
-const KIND_MEMBERSHIP: u8 = 3;
+pub(crate) const KIND_MEMBERSHIP: u8 = 3;
 /// A batch's header: its parts' count is at 8, the leader's time at 12.
 const BATCH_HEADER_BYTES: usize = 60;
 
@@ -128,9 +128,7 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
         for record in frame.records() {
             match record {
                 Ok((_, record)) => {
-                    if let Record::Entry(entry) = &record
-                        && let Err(error) = newer::check_entry(path, entry)
-                    {
+                    if let Err(error) = newer::check_record(path, &record) {
                         stopped = Some(error);
                         return Err(WalError::Closed);
                     }
