@@ -8,6 +8,7 @@ use holdfast_resp::Protocol;
 
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::session::{Closing, Session};
+use crate::platform::clock;
 
 /// Output up to this size is reported as `obl`, and larger output as `omem`.
 const REDIS_BUFFER_BYTES: usize = 16 * 1024;
@@ -33,8 +34,8 @@ pub(crate) fn describe(session: &Session) -> String {
         local_address(session),
         session.stream.as_raw_fd(),
         String::from_utf8_lossy(&session.name),
-        session.since.elapsed().as_secs(),
-        session.active.elapsed().as_secs(),
+        clock::elapsed(session.since).as_secs(),
+        clock::elapsed(session.active).as_secs(),
         flags(session),
         session.database.0,
         subscriptions.channels.len(),

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::describe::local_address;
 use crate::client::session::{Closing, Session};
+use crate::platform::clock;
 
 /// The connection types of the TYPE filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +51,7 @@ impl ClientFilter {
             let wanted = wanted.as_ref();
             wanted.is_none_or(|wanted| address(session).as_bytes() == wanted)
         };
-        let age_seconds = || session.since.elapsed().as_secs();
+        let age_seconds = || clock::elapsed(session.since).as_secs();
         session.closing != Closing::Now
             && self.node.is_none_or(|wanted| wanted == node)
             && (self.ids.as_ref()).is_none_or(|ids| ids.contains(&session.id.0))

@@ -1,10 +1,11 @@
 //! `client-output-buffer-limit`: how much output a client may leave unread before it is closed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tracing::warn;
 
 use crate::client::session::{Closing, Session};
+use crate::platform::clock;
 
 use holdfast_config::{OutputLimit, OutputLimits};
 
@@ -35,10 +36,8 @@ pub(crate) fn exceeds_output_limit(limits: &OutputLimits, session: &mut Session)
     if limit.soft_bytes == 0 || bytes < limit.soft_bytes {
         session.over_soft_limit_since = None;
     } else {
-        let since = *session
-            .over_soft_limit_since
-            .get_or_insert_with(Instant::now);
-        if since.elapsed() > Duration::from_secs(limit.soft_seconds) {
+        let since = *session.over_soft_limit_since.get_or_insert_with(clock::now);
+        if clock::elapsed(since) > Duration::from_secs(limit.soft_seconds) {
             return true;
         }
     }

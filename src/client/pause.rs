@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::client::session::SessionId;
+use crate::platform::clock;
 
 /// Which commands a pause holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,8 +42,7 @@ impl Pause {
 
     /// Whether the time of the pause is over and it has not been ended yet.
     pub(crate) fn is_overdue(&self) -> bool {
-        self.active
-            .is_some_and(|(_, until)| Instant::now() >= until)
+        self.active.is_some_and(|(_, until)| clock::now() >= until)
     }
 
     /// Whether the pause holds a command that only a pause of at least `scope` would hold. If so,

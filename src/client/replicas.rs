@@ -25,6 +25,7 @@ use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::{Session, SessionId};
 use crate::platform::allocator::{self, Exemption};
+use crate::platform::clock;
 use stream::{Stream, Unit};
 
 /// How often a replica that waits for its snapshot is sent a newline, so that it does not time out.
@@ -209,11 +210,11 @@ impl ReplicaLinks {
     /// The next chunk of each stream if a PING is due, which tells replicas that the link is alive.
     pub(crate) fn ping_if_due(&mut self, period: Duration) -> Vec<(ReplicaFormat, Bytes)> {
         if self.sessions.is_empty()
-            || self.pinged.get_or_insert_with(Instant::now).elapsed() < period
+            || clock::elapsed(*self.pinged.get_or_insert_with(clock::now)) < period
         {
             return Vec::new();
         }
-        self.pinged = Some(Instant::now());
+        self.pinged = Some(clock::now());
         let mut ping = BytesMut::new();
         encode_command(&[b"PING"], &mut ping);
         let ping = ping.freeze();
@@ -262,11 +263,11 @@ pub(crate) fn keep_waiting_alive(clients: &mut Clients, committed: u64) {
     if links.sessions.is_empty()
         || links
             .kept_alive
-            .is_some_and(|at| at.elapsed() < KEEPALIVE_INTERVAL)
+            .is_some_and(|at| clock::elapsed(at) < KEEPALIVE_INTERVAL)
     {
         return;
     }
-    links.kept_alive = Some(Instant::now());
+    links.kept_alive = Some(clock::now());
     let newline = Chunk {
         bytes: b"\n",
         required_seq: 0,

@@ -20,6 +20,7 @@ use crate::client::replicas::Replica;
 use crate::client::replicas::options::ReplicaOptions;
 use crate::client::reply_queue::ReplyQueue;
 use crate::client::tracking::options::TrackingOptions;
+use crate::platform::clock;
 use crate::platform::rates::Traffic;
 pub use parts::{
     Blocked, Closing, Reads, ReplyMode, Requirements, Subscriptions, Transaction, Watched,
@@ -135,7 +136,7 @@ pub struct Session {
 impl Session {
     /// A session for a newly accepted connection.
     pub fn new(id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {
-        Self::new_at(Instant::now(), id, stream, user)
+        Self::new_at(clock::now(), id, stream, user)
     }
 
     fn new_at(now: Instant, id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {

@@ -10,6 +10,7 @@ use holdfast_engine::command::Flags;
 use crate::client::redaction;
 use crate::client::registry::Registered;
 use crate::client::session::{OwnedCommand, Session};
+use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
 
 /// How many error codes get a counter of their own. Further codes count only in the total, so that
@@ -84,7 +85,7 @@ impl Stats {
     /// Creates zeroed counters and an empty slow log.
     pub fn new(config: &Config) -> Self {
         Self {
-            since: Instant::now(),
+            since: clock::now(),
             connections: 0,
             connections_rejected: 0,
             evicted_clients: 0,
@@ -160,7 +161,7 @@ impl Stats {
     /// Samples the rates. Called several times a second.
     pub fn sample_rates(&mut self) {
         self.rates
-            .sample(Instant::now(), self.commands, &self.traffic);
+            .sample(clock::now(), self.commands, &self.traffic);
     }
 
     /// Resets the counters for `CONFIG RESETSTAT`.

@@ -11,7 +11,7 @@ mod failover;
 mod unsupported;
 mod wait_aof;
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_config::LastSnapshot;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -25,6 +25,7 @@ use crate::node::exec::blocking;
 use crate::node::tasks::snapshot;
 use crate::node::topology;
 use crate::node::transfers::primary::LinkState;
+use crate::platform::clock;
 use crate::shard::snapshots::AfterSave;
 use crate::shard::sync_waits;
 
@@ -192,7 +193,7 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         session.out.reply.integer(count);
         return Ok(());
     }
-    let deadline = Instant::now().checked_add(Duration::from_millis(timeout_ms));
+    let deadline = clock::now().checked_add(Duration::from_millis(timeout_ms));
     let block = Block {
         command: None,
         keys: Vec::new(),

@@ -10,6 +10,7 @@ use crate::client::registry::{HandlerIndex, Registry};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::scripts::Scripts;
+use crate::platform::clock;
 
 /// Runs a command that needs more than the keyspace. It writes its reply to the session.
 pub type ServerHandler = fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;
@@ -34,7 +35,7 @@ impl Execution {
             registry: Rc::new(registry),
             handlers,
             scripts: Scripts::default(),
-            command_began: Instant::now(),
+            command_began: clock::now(),
             is_inside_command: false,
             is_atomic_block_open: false,
         }

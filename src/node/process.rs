@@ -1,7 +1,5 @@
 //! [`Process`]: the state that belongs to this process and is not replicated.
 
-use std::time::Instant;
-
 use holdfast_config::{Config, LastSnapshot};
 
 use crate::client::stats::Stats;
@@ -11,7 +9,7 @@ use crate::node::tasks::expiry::Expiry;
 use crate::node::topology::TopologyCache;
 use crate::platform::latency::LatencyMonitor;
 use crate::platform::lazy_free::LazyFree;
-use crate::platform::{allocator, random};
+use crate::platform::{allocator, clock, random};
 
 /// Statistics, background work and the life cycle of the process.
 #[derive(Debug)]
@@ -81,7 +79,7 @@ impl Process {
     }
 
     pub(crate) fn uptime_seconds(&self) -> u64 {
-        Instant::now().duration_since(self.stats.since).as_secs()
+        clock::now().duration_since(self.stats.since).as_secs()
     }
 
     /// Asks the process to exit. The first request wins.

@@ -15,6 +15,7 @@ use crate::node::clients::sentinel::events::Events;
 use crate::node::core::Core;
 use crate::node::probes::Probes;
 use crate::node::transfers::primary::LinkState;
+use crate::platform::clock;
 use crate::shard::replication::{Phase, write_refusal};
 
 /// A follower that has answered within this time is online.
@@ -103,7 +104,7 @@ pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Dur
         return (
             address.clone(),
             core.transfers.primary().link,
-            heard_at.elapsed(),
+            clock::elapsed(heard_at),
         );
     }
     let silence = core.shard.raft().leader_silence();

@@ -1,6 +1,22 @@
-//! The system clock. Commands see the leader clock of `shard::clock` instead.
+//! The monotonic clock and the system clock. Commands see the leader clock of `shard::clock`
+//! instead.
+//!
+//! The command thread reads time here or from tokio, never from the standard library, so that the
+//! simulation can control it.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The monotonic clock, as tokio's timers see it. Outside of tests that is [`Instant::now`].
+#[inline]
+pub(crate) fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+/// The time since a reading of [`now`].
+#[inline]
+pub(crate) fn elapsed(since: Instant) -> Duration {
+    now().saturating_duration_since(since)
+}
 
 /// The wall clock, in milliseconds since the Unix epoch.
 pub fn wall_ms() -> i64 {

@@ -8,12 +8,13 @@ use crate::node::exec::completion;
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, snapshot};
+use crate::platform::clock;
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
 
 /// Runs until the process exits or replication fails.
 pub(super) async fn run(shared: Shared) {
-    let mut last_idle_check = Instant::now();
+    let mut last_idle_check = clock::now();
     loop {
         let hz = shared.borrow().config.hz.clamp(1, 500);
         tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;

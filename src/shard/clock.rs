@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use holdfast_raft::PeerClocks;
 use tracing::{error, info, warn};
 
-use crate::platform::clock::wall_us;
+use crate::platform::clock::{self, wall_us};
 use crate::shard::Shard;
 
 /// An offset from the wall clock above this is logged as a step.
@@ -45,7 +45,7 @@ impl LeaderClock {
         // behind, which expires nothing early.
         let anchor_us = wall_us();
         Self {
-            anchor: Instant::now(),
+            anchor: clock::now(),
             anchor_us,
             has_reported_step: false,
             peers: None,
@@ -60,7 +60,7 @@ impl LeaderClock {
 
     /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
     pub fn advance_to(&mut self, floor_ms: i64) {
-        let now = Instant::now();
+        let now = clock::now();
         self.anchor_us = self.us_at(now).max(floor_ms.saturating_mul(US_PER_MS));
         self.anchor = now;
     }
@@ -78,7 +78,7 @@ impl LeaderClock {
 
     /// Distrusts the wall clock, and continues from `log_time_ms`.
     fn continue_from(&mut self, log_time_ms: i64) {
-        self.anchor = Instant::now();
+        self.anchor = clock::now();
         self.anchor_us = log_time_ms.saturating_mul(US_PER_MS);
         self.is_distrusted = true;
     }
@@ -93,7 +93,7 @@ impl LeaderClock {
         let agrees = |peers| agrees(peers, wall_us / US_PER_MS);
         if self.peers.as_ref().is_some_and(agrees) {
             self.anchor_us = self.now_us().max(wall_us);
-            self.anchor = Instant::now();
+            self.anchor = clock::now();
             self.is_distrusted = false;
             info!("another node's clock agrees; the leader's time follows the system clock again");
         }
@@ -105,7 +105,7 @@ impl LeaderClock {
     }
 
     fn now_us(&mut self) -> i64 {
-        self.us_at(Instant::now())
+        self.us_at(clock::now())
     }
 
     /// The time at `now`. This must not read the monotonic clock again: the time between two

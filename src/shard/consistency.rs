@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::comparison::{self, Cursor};
 
+use crate::platform::clock;
 use crate::shard::Shard;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +24,7 @@ pub struct ConsistencyCheck {
 impl Default for ConsistencyCheck {
     fn default() -> Self {
         Self {
-            at: Instant::now(),
+            at: clock::now(),
             batch: 0,
             cursor: Cursor::default(),
         }
@@ -35,10 +36,10 @@ pub(crate) fn log_digest_if_due(shard: &mut Shard) -> bool {
     let check = &mut shard.consistency;
     let is_unchanged = shard.replication.executed_seq(&shard.keyspace) == check.batch;
     let effects = &mut shard.replication.effects;
-    if check.at.elapsed() < INTERVAL || is_unchanged || !effects.is_empty() {
+    if clock::elapsed(check.at) < INTERVAL || is_unchanged || !effects.is_empty() {
         return false;
     }
-    check.at = Instant::now();
+    check.at = clock::now();
     check.batch = shard.keyspace.dirty.filling();
     comparison::log_step(&shard.keyspace, &mut check.cursor, effects);
     effects.skip_unit(); // Redis replicas do not know this command.

@@ -16,6 +16,7 @@ use holdfast_wal::Lookout;
 use tokio::sync::Notify;
 
 use crate::client::session::Session;
+use crate::platform::clock;
 use crate::shard::Shard;
 use double_buffer::DoubleBuffer;
 
@@ -104,7 +105,7 @@ impl GroupCommit {
 
     /// Whether the writers currently alternate in two groups.
     pub(crate) fn is_double_buffering(&self) -> bool {
-        self.double_buffer.is_active(Instant::now())
+        self.double_buffer.is_active(clock::now())
     }
 }
 

@@ -8,6 +8,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::warn;
 
 use crate::client::session::SessionId;
+use crate::platform::clock;
 use crate::platform::mailbox::Mailbox;
 use crate::shard::Shard;
 use crate::shard::cluster::healthy_voters;
@@ -163,13 +164,13 @@ pub(crate) fn request_transfer(shard: &mut Shard, request: TransferRequest) {
 pub(crate) fn transfer_if_disk_is_bad(shard: &mut Shard, sync_max: Duration) {
     let leadership = &shard.leadership;
     let attempt_at = leadership.disk_attempt_at;
-    let tried_recently = attempt_at.is_some_and(|at| at.elapsed() < DISK_RETRY_INTERVAL);
+    let tried_recently = attempt_at.is_some_and(|at| clock::elapsed(at) < DISK_RETRY_INTERVAL);
     if shard.phase() != Phase::Leading || tried_recently || leadership.is_transferring() {
         return;
     }
     if let Some(problem) = disk_problem(&shard.replication, sync_max) {
         warn!("{problem}: transferring leadership");
-        shard.leadership.disk_attempt_at = Some(Instant::now());
+        shard.leadership.disk_attempt_at = Some(clock::now());
         request_transfer(shard, TransferRequest::default());
     }
 }

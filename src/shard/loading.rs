@@ -9,7 +9,7 @@ use holdfast_config::Config;
 use holdfast_engine::keyspace::Replacement;
 use tracing::info;
 
-use crate::platform::clock::wall_ms;
+use crate::platform::clock::{self, wall_ms};
 use crate::shard::Shard;
 use crate::shard::replication::Phase;
 use crate::storage::snapshot::InstallError;
@@ -68,8 +68,8 @@ impl Default for Loading {
         Self {
             progress: Arc::default(),
             start_seconds: wall_ms() / 1000,
-            started: Instant::now(),
-            reported: Instant::now(),
+            started: clock::now(),
+            reported: clock::now(),
             first_index: 0,
             failure: None,
         }
@@ -108,7 +108,7 @@ pub(crate) fn eta_seconds(shard: &Shard) -> u64 {
     } else {
         snapshot
     };
-    stage.remaining_seconds(shard.loading.started.elapsed())
+    stage.remaining_seconds(clock::elapsed(shard.loading.started))
 }
 
 /// Whether a cluster member has loaded its snapshot and cannot replay, because no leader has told
@@ -121,11 +121,11 @@ pub(crate) fn awaits_quorum(shard: &Shard, config: &Config) -> bool {
 
 /// Logs the progress at intervals. Called by the cron task.
 pub(crate) fn report(shard: &mut Shard, config: &Config) {
-    if shard.phase() != Phase::Loading || shard.loading.reported.elapsed() < REPORT_INTERVAL {
+    if shard.phase() != Phase::Loading || clock::elapsed(shard.loading.reported) < REPORT_INTERVAL {
         return;
     }
-    shard.loading.reported = Instant::now();
-    let elapsed = shard.loading.started.elapsed();
+    shard.loading.reported = clock::now();
+    let elapsed = clock::elapsed(shard.loading.started);
     let per_second = |count: u64| (count as f64 / elapsed.as_secs_f64()) as u64;
     let snapshot = shard.loading.snapshot_read();
     if awaits_quorum(shard, config) {
@@ -171,7 +171,7 @@ pub(crate) fn install(
     shard.keyspace.set_now_ms(position.log_time_ms);
     shard.snapshots.loaded(generation, position.log_id);
     let loading = &mut shard.loading;
-    info!(keys = loading.keys_count(), took = ?loading.started.elapsed(), "snapshot loaded");
-    loading.started = Instant::now();
+    info!(keys = loading.keys_count(), took = ?clock::elapsed(loading.started), "snapshot loaded");
+    loading.started = clock::now();
     loading.first_index = position.position.index + 1;
 }

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use crate::client::session::SessionId;
+use crate::platform::clock;
 use crate::shard::Shard;
 
 /// A follower that applies nothing for this long while reads wait is stalled.
@@ -31,7 +32,7 @@ pub(crate) fn wait_for(shard: &mut Shard, end: u64, id: SessionId) {
     waits.behind_since.take_if(|(at, _)| *at != applied_end);
     waits
         .behind_since
-        .get_or_insert((applied_end, Instant::now()));
+        .get_or_insert((applied_end, clock::now()));
     waits.waits.push((end, id));
 }
 
@@ -53,6 +54,6 @@ pub(crate) fn is_stalled(shard: &Shard) -> bool {
     let behind_since = shard.read_index_waits.behind_since;
     behind_since.is_some_and(|(at, since)| {
         at == shard.replication.applied_end()
-            && since.elapsed() >= shard.raft().scale_timeout(STALLED_AFTER)
+            && clock::elapsed(since) >= shard.raft().scale_timeout(STALLED_AFTER)
     })
 }

@@ -24,7 +24,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{error, info, warn};
 
 use crate::client::session::SessionId;
-use crate::platform::clock::wall_ms;
+use crate::platform::clock::{self, wall_ms};
 use crate::platform::mailbox::Mailbox;
 use crate::shard::Shard;
 use crate::storage::snapshot::files::{self, Generation};
@@ -115,7 +115,7 @@ impl Default for Snapshots {
                 last_succeeded: true,
                 last_error: None,
                 last_duration: None,
-                last_begun: Instant::now(),
+                last_begun: clock::now(),
                 since: None,
                 purpose: Purpose::Save,
                 scheduled: None,
@@ -239,8 +239,8 @@ pub(crate) fn request(shard: &mut Shard, purpose: Purpose) -> u64 {
     }
     snapshots.is_requested = true;
     snapshots.facts.purpose = purpose;
-    snapshots.facts.since = Some(Instant::now());
-    snapshots.facts.last_begun = Instant::now();
+    snapshots.facts.since = Some(clock::now());
+    snapshots.facts.last_begun = clock::now();
     shard.group_commit.schedule();
     ended_count + 1
 }
@@ -268,7 +268,7 @@ pub(crate) fn finish(
     capture::abort(shard);
     let capture = shard.snapshots.capture.take();
     let stats = &mut shard.snapshots.facts;
-    stats.last_duration = stats.since.take().map(|since| since.elapsed());
+    stats.last_duration = stats.since.take().map(clock::elapsed);
     stats.last_succeeded = result.is_ok();
     stats.ended_count += 1;
     let ended_count = stats.ended_count;

@@ -7,6 +7,7 @@ use std::time::Instant;
 use tokio::sync::Notify;
 
 use crate::client::session::SessionId;
+use crate::platform::clock;
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
 
@@ -58,7 +59,7 @@ pub(crate) fn take_finished(
     is_waiting: impl Fn(SessionId) -> bool,
 ) -> Vec<(SessionId, usize)> {
     let replication = &shard.replication;
-    let now = Instant::now();
+    let now = clock::now();
     let mut finished = Vec::new();
     shard.sync_waits.waits.retain_mut(|wait| {
         if wait.index.is_none() && replication.is_applied_through(wait.required_seq) {

@@ -1,7 +1,7 @@
 //! CLIENT PAUSE and CLIENT UNPAUSE. The handlers only start and end a pause. Dispatch holds back
 //! the affected commands, and the periodic timer ends a pause that has run out.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags};
@@ -13,6 +13,7 @@ use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::clients::pause;
 use crate::node::core::Core;
+use crate::platform::clock;
 
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
     .arity(AtLeast(3))
@@ -65,7 +66,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         .now_ms()
         .checked_add_unsigned(ms)
         .is_some();
-    let until = Instant::now().checked_add(Duration::from_millis(ms));
+    let until = clock::now().checked_add(Duration::from_millis(ms));
     let until = until.filter(|_| is_possible);
     core.clients
         .pause_mut()

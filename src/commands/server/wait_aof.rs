@@ -2,7 +2,7 @@
 //! sync, so the local count is always 1. As with WAIT, a single node that is asked for replicas
 //! waits for the whole timeout.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_engine::command::Arity::Exactly;
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
@@ -12,6 +12,7 @@ use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::platform::clock;
 use crate::shard::sync_waits;
 
 pub(super) const WAITAOF: Command<ServerHandler> =
@@ -58,7 +59,7 @@ fn wait_aof(
             .integer(i64::try_from(count).unwrap_or(i64::MAX));
         return Ok(());
     }
-    let deadline = Instant::now().checked_add(Duration::from_millis(timeout_ms));
+    let deadline = clock::now().checked_add(Duration::from_millis(timeout_ms));
     let block = Block {
         command: None,
         keys: Vec::new(),

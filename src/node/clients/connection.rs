@@ -10,7 +10,6 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Instant;
 
 use bytes::{Buf, BytesMut};
 use holdfast_net::Stream;
@@ -25,6 +24,7 @@ use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::node::tasks::expiry;
+use crate::platform::clock;
 use crate::shard::watch;
 use commands::check_query_buffer;
 
@@ -240,7 +240,7 @@ impl Connection {
                 Ok(count) => {
                     core.process.stats_mut().traffic.received_bytes += count as u64;
                     core.process.stats_mut().traffic.reads_count += 1;
-                    session.active = Instant::now();
+                    session.active = clock::now();
                     // A full buffer suggests more input, which the next poll reads.
                     return if self.input.len() == self.input.capacity() {
                         Next::Again

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::platform::clock;
 
 /// How often sessions are checked.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,7 +18,7 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Checks all sessions, at most once per [`IDLE_CHECK_INTERVAL`].
 pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
-    let now = Instant::now();
+    let now = clock::now();
     if now.duration_since(*last_check) < IDLE_CHECK_INTERVAL {
         return;
     }

@@ -8,7 +8,7 @@
 mod failover;
 
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_engine::command::Group;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
@@ -24,6 +24,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
 use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::platform::clock;
 use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
 use crate::shard::{Shard, watch};
 pub(crate) use failover::{take_for_retry, waiting_for_data};
@@ -76,7 +77,7 @@ pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, argu
         keys: block.keys,
         deadline: block
             .timeout_ms
-            .map(|ms| Instant::now() + Duration::from_millis(ms)),
+            .map(|ms| clock::now() + Duration::from_millis(ms)),
         on_timeout: block.on_timeout,
         is_work: false,
     });
@@ -175,7 +176,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     });
     let reply_start = session.out.reply.len();
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
-    core.execution.start_timing(Instant::now());
+    core.execution.start_timing(clock::now());
     let executed = call::execute(core, session, command, &arguments, caller);
     session.blocked_call.nanos += executed.nanos;
     session.database = selected;
@@ -275,7 +276,7 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     if core.shard.replication().awaits_lease() {
         // Another node may be the leader and have an element. Wait until the lease is renewed or
         // lost.
-        blocked.deadline = Some(Instant::now() + LEASE_CHECK_INTERVAL);
+        blocked.deadline = Some(clock::now() + LEASE_CHECK_INTERVAL);
         session.blocked = Some(blocked);
         return;
     }

@@ -1,8 +1,6 @@
 //! Runs a command's handler, and records the call for MONITOR and the statistics. Dispatch, EXEC,
 //! scripts and unblocked commands all execute through here.
 
-use std::time::Instant;
-
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
@@ -13,6 +11,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::clients::{monitor, push, tracking};
 use crate::node::core::Core;
+use crate::platform::clock;
 use crate::platform::latency::Event;
 
 /// The result of one attempt to execute a command.
@@ -121,7 +120,7 @@ pub(crate) fn execute(
     if let Some(options) = &session.tracking {
         tracking::remember_read(core, session, options, command, arguments);
     }
-    let ended = Instant::now();
+    let ended = clock::now();
     core.execution.start_timing(ended);
     let nanos = ended.saturating_duration_since(began).as_nanos();
     Executed {

@@ -18,6 +18,7 @@ use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::node::forward::step_down;
+use crate::platform::clock;
 use crate::shard::leadership::{self, TransferRequest, TransferStage};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, format_level};
@@ -74,8 +75,9 @@ pub(crate) async fn transfer_before_exit(shared: &Shared) {
 }
 
 async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), ChangeError> {
-    let began = Instant::now();
+    let began = clock::now();
     let to = tokio::select! {
+        biased;
         prepared = prepare(shared, request, began) => prepared?,
         () = poll_until(shared, |shard| shard.leadership().is_aborted()) => {
             return Err(refused(ABORTED));
@@ -84,13 +86,13 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
     advance(shared, TransferStage::Told)?;
     change(shared, Change::Transfer { to }).await?;
     // The step-down arrives as an event in log order. Nothing may run here before it.
-    let told = Instant::now();
+    let told = clock::now();
     poll_until(shared, |shard| {
         shard.phase() != Phase::Leading
-            || told.elapsed() >= shard.raft().scale_timeout(STEP_DOWN_MAX)
+            || clock::elapsed(told) >= shard.raft().scale_timeout(STEP_DOWN_MAX)
     })
     .await;
-    info!(to, took = ?began.elapsed(), "another node is the leader");
+    info!(to, took = ?clock::elapsed(began), "another node is the leader");
     Ok(())
 }
 
@@ -103,9 +105,9 @@ async fn prepare(
     let to = find_successor(shared, request, began).await?;
     advance(shared, TransferStage::Draining)?;
     let drain_max = shared.borrow().shard.raft().scale_timeout(DRAIN_MAX);
-    let drain_max = request.timeout.unwrap_or(began.elapsed() + drain_max);
+    let drain_max = request.timeout.unwrap_or(clock::elapsed(began) + drain_max);
     while !drain(&mut shared.borrow_mut()) {
-        if began.elapsed() >= drain_max {
+        if clock::elapsed(began) >= drain_max {
             if request.is_forced {
                 break;
             }
@@ -135,7 +137,7 @@ async fn find_successor(
             }
         }
         let is_leading = shared.borrow().shard.phase() == Phase::Leading;
-        if !is_leading || began.elapsed() >= request.timeout.unwrap_or_default() {
+        if !is_leading || clock::elapsed(began) >= request.timeout.unwrap_or_default() {
             return Err(failure);
         }
         tokio::time::sleep(RETRY_INTERVAL).await;

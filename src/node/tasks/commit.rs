@@ -3,7 +3,7 @@
 
 use std::future::poll_fn;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_raft::Events;
 
@@ -11,6 +11,7 @@ use super::snapshot;
 use crate::client::session::Session;
 use crate::node::clients::{replicas, tracking};
 use crate::node::core::{Core, Shared};
+use crate::platform::clock;
 use crate::shard::group_commit::{self, IdleStrategy, PollOutcome};
 
 /// How long the first write of a batch waits for others: about the time of one fsync.
@@ -72,14 +73,14 @@ pub(crate) fn end_time_slice(core: &mut Core, session: &mut Session, commands_co
 
 /// Keeps the batch open while each poll of the sockets adds to it.
 async fn linger(shared: &Shared) {
-    let began = Instant::now();
+    let began = clock::now();
     let (mut seen_bytes, mut grew) = (0, began);
-    while began.elapsed() < LINGER_MAX {
+    while clock::elapsed(began) < LINGER_MAX {
         let open_bytes = growable_batch_bytes(&shared.borrow());
         match open_bytes {
-            Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, Instant::now()),
+            Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, clock::now()),
             Some(_)
-                if grew.elapsed() < WRITER_GAP_MAX
+                if clock::elapsed(grew) < WRITER_GAP_MAX
                     && group_commit::awaits_writers(&shared.borrow().shard) =>
             {
                 std::thread::yield_now();
@@ -134,12 +135,12 @@ pub(crate) async fn await_events(shared: &Shared, events: &Events) {
 
 /// Serves the sockets without sleeping until Raft has events, for [`BUSY_POLL_MAX`] at most.
 async fn busy_poll(shared: &Shared, events: &Events) {
-    let began = Instant::now();
+    let began = clock::now();
     let outcome = loop {
         if events.is_ready() {
             break PollOutcome::Committed;
         }
-        if began.elapsed() >= BUSY_POLL_MAX {
+        if clock::elapsed(began) >= BUSY_POLL_MAX {
             break PollOutcome::TimedOut;
         }
         if !is_worth_polling(&shared.borrow()) {

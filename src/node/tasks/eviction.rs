@@ -8,7 +8,7 @@
 //! enough memory.
 
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_engine::Engine;
 use holdfast_engine::keyspace::EvictionPolicy;
@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 use crate::node::clients::tracking;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
+use crate::platform::clock;
 use crate::platform::latency::Event;
 use crate::shard::Shard;
 use crate::shard::replication::Phase;
@@ -181,16 +182,16 @@ fn headroom_during_backlog(core: &Core) -> Headroom {
 }
 
 fn evict_slice(core: &mut Core) -> Headroom {
-    let began = Instant::now();
+    let began = clock::now();
     let headroom = loop {
         if let Some(headroom) = (0..STEP_COUNT).find_map(|_| evict_one(core)) {
             break headroom;
         }
-        if began.elapsed() >= SLICE {
+        if clock::elapsed(began) >= SLICE {
             break Headroom::Coming;
         }
     };
-    core.note_latency(Event::EvictionCycle, began.elapsed());
+    core.note_latency(Event::EvictionCycle, clock::elapsed(began));
     headroom
 }
 

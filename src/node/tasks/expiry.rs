@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_engine::{Engine, Keyspace};
 use tokio::sync::Notify;
@@ -19,6 +19,7 @@ use crate::client::session::Session;
 use crate::node::clients::push;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, inspect};
+use crate::platform::clock;
 use crate::platform::latency::Event;
 
 /// How long expiry runs before clients are served again.
@@ -141,7 +142,7 @@ fn has_many_due(keyspace: &Keyspace, session: &Session, name: &[u8]) -> bool {
 /// Removes one slice of a hash's expired fields, and parks the session.
 #[cold]
 fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
-    let began = Instant::now();
+    let began = clock::now();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     let Engine { keyspace, effects } = core.shard.engine();
     let key = keyspace.key(name);
@@ -150,7 +151,9 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     blocking::serve_touched_keys(core);
     push::deliver_pending(core, session);
     core.clients.park(session.id);
-    core.process.stats_mut().record_task_time(began.elapsed());
+    core.process
+        .stats_mut()
+        .record_task_time(clock::elapsed(began));
 }
 
 /// Removes expired keys and fields, `step_count` at a time, until none remain or `time` has passed.
@@ -163,21 +166,21 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
         core.process.expiry_mut().has_backlog = false;
         return;
     }
-    let began = Instant::now();
+    let began = clock::now();
     core.tick();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     let is_done = loop {
         let Engine { keyspace, effects } = core.shard.engine();
         let is_done = keyspace.expire_due(effects, step_count) < step_count;
         completion::propagate(core);
-        if is_done || began.elapsed() >= time {
+        if is_done || clock::elapsed(began) >= time {
             break is_done;
         }
     };
     // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
     core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().is_log_full();
     blocking::serve_touched_keys(core);
-    let took = began.elapsed();
+    let took = clock::elapsed(began);
     core.process.stats_mut().expiry_took += took;
     core.process.stats_mut().record_task_time(took);
     core.note_latency(Event::ExpireCycle, took);

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use holdfast_config::Config;
 use holdfast_engine::captured::CapturedKeys;
@@ -21,6 +21,7 @@ use tracing::info;
 
 use super::disk_space::DataSize;
 use super::log_written_bytes;
+use crate::platform::clock;
 use crate::shard::Shard;
 use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress};
@@ -215,8 +216,8 @@ pub(crate) fn step(shard: &mut Shard, rate_bytes_max: u64) -> Step {
     let backlog_bytes = progress.backlog_bytes.load(Ordering::Acquire);
     let mut walk = Walk::Underway;
     if backlog_bytes + keyspace.captured_bytes() < BACKLOG_BYTES_MAX {
-        let (started, cpu_time) = (Instant::now(), thread_cpu_time());
-        while walk == Walk::Underway && started.elapsed() < STEP_TIME_MAX {
+        let (started, cpu_time) = (clock::now(), thread_cpu_time());
+        while walk == Walk::Underway && clock::elapsed(started) < STEP_TIME_MAX {
             walk = keyspace.walk_capture(KEYS_PER_CHUNK);
         }
         let longest = &mut shard.snapshots.facts.longest_step;

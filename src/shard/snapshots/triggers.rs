@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_config::{Config, SavePoint};
 
 use super::{Purpose, log_written_bytes, request};
-use crate::platform::clock::wall_ms;
+use crate::platform::clock::{self, wall_ms};
 use crate::shard::Shard;
 use crate::shard::replication::Phase;
 
@@ -17,7 +17,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) fn request_if_due(shard: &mut Shard, config: &Config) {
     let is_stable = shard.replication.may_serve() || shard.phase() == Phase::Following;
     let stats = &shard.snapshots.facts;
-    let has_just_failed = !stats.last_succeeded && stats.last_begun.elapsed() < RETRY_INTERVAL;
+    let has_just_failed =
+        !stats.last_succeeded && clock::elapsed(stats.last_begun) < RETRY_INTERVAL;
     if shard.snapshots.is_busy() || !is_stable || has_just_failed {
         return;
     }

@@ -16,6 +16,7 @@ use crate::node::exec::completion;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::forward::retry;
 use crate::node::tasks::commit;
+use crate::platform::clock;
 
 /// The most commands in one time slice.
 const SLICE_COMMANDS_MAX: usize = 64;
@@ -181,7 +182,7 @@ struct TimeSlice {
 
 impl TimeSlice {
     fn begin(core: &mut Core) -> Self {
-        let began = Instant::now();
+        let began = clock::now();
         core.execution.start_timing(began);
         Self {
             began,

@@ -1,7 +1,5 @@
 //! Which blocked commands leave this node when it steps down, and in what form.
 
-use std::time::Instant;
-
 use holdfast_engine::command::Flags;
 
 use super::forget_blocked;
@@ -9,6 +7,7 @@ use crate::client::blocked_timeout;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;
+use crate::platform::clock;
 
 /// The blocked sessions whose commands belong on the next leader. Local commands, scripts and
 /// migrations keep waiting here.
@@ -38,7 +37,7 @@ pub(crate) fn take_for_retry(core: &mut Core, session: &mut Session) -> Option<O
     let blocked = session.blocked.as_mut()?;
     let mut command = std::mem::take(&mut blocked.command);
     if let Some(deadline) = blocked.deadline {
-        let remaining = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(clock::now());
         blocked_timeout::set(&mut command, remaining);
     }
     forget_blocked(core, session);
