@@ -18,4 +18,4 @@ mod virtual_stream;
 pub use address::{Address, Port};
 pub use stream::Stream;
 pub use tls::stream::TlsStream;
-pub use virtual_stream::VirtualStream;
+pub use virtual_stream::{VirtualPeer, VirtualStream};

@@ -11,7 +11,7 @@ use holdfast_raft::PeerStream;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::{TlsStream, VirtualStream};
+use crate::{TlsStream, VirtualPeer, VirtualStream};
 
 /// A client's socket.
 #[derive(Debug)]
@@ -30,16 +30,19 @@ impl Stream {
     /// Takes over a peer connection that the Raft thread opened, and registers it with this thread's runtime.
     ///
     /// # Errors
-    /// The connection is neither TCP nor TLS, or the socket cannot be registered.
+    /// The connection is not TCP, TLS or a [`VirtualPeer`], or the socket cannot be registered.
     pub fn of_peer(stream: Box<dyn PeerStream>) -> io::Result<Self> {
-        match stream.into_any().downcast::<TcpStream>() {
-            Ok(stream) => Ok(Self::Tcp(TcpStream::from_std(stream.into_std()?)?)),
-            Err(stream) => {
-                let stream = stream.downcast::<TlsStream>();
-                let stream = stream.map_err(|_| io::Error::from(io::ErrorKind::Unsupported))?;
-                Ok(Self::Tls(Box::new(RefCell::new(stream.adopt()?))))
-            }
-        }
+        let stream = match stream.into_any().downcast::<TcpStream>() {
+            Ok(stream) => return Ok(Self::Tcp(TcpStream::from_std(stream.into_std()?)?)),
+            Err(other) => other,
+        };
+        let stream = match stream.downcast::<TlsStream>() {
+            Ok(stream) => return Ok(Self::Tls(Box::new(RefCell::new(stream.adopt()?)))),
+            Err(other) => other,
+        };
+        let stream = stream.downcast::<Box<dyn VirtualPeer>>();
+        let stream: Box<dyn VirtualStream> = *stream.map_err(|_| io::ErrorKind::Unsupported)?;
+        Ok(Self::Virtual(stream.into()))
     }
 
     /// Writes as much as the socket accepts now. After `WouldBlock`, the next call must start with the same bytes, because TLS

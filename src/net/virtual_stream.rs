@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
+use holdfast_raft::PeerStream;
 
 /// A non-blocking byte stream that is not a socket, such as a channel of a multiplexed connection.
 /// The methods behave like those of [`Stream`](crate::Stream).
@@ -37,3 +38,7 @@ pub trait VirtualStream: Debug + Send + Sync {
     /// The local and the remote address.
     fn addresses(&self) -> Option<(SocketAddr, SocketAddr)>;
 }
+
+/// A peer connection without a socket. [`Stream::of_peer`](crate::Stream::of_peer) accepts one that
+/// was given to Raft as a `Box<dyn VirtualPeer>`.
+pub trait VirtualPeer: VirtualStream + PeerStream {}
