@@ -13,7 +13,7 @@ use holdfast_raft::{FormatLevels, PeerOptions};
 use tracing::warn;
 
 use super::{ServerError, rejoin};
-use crate::shard::cluster;
+use crate::shard::cluster::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
 use crate::storage::marker::Marker;
@@ -35,7 +35,10 @@ impl Claim {
     ///
     /// # Errors
     /// The directory is in use, belongs to another node or server, or contradicts the options.
-    pub(super) fn acquire(config: &mut Config) -> Result<Self, ServerError> {
+    pub(super) fn acquire(
+        config: &mut Config,
+        open_peer_port: impl FnOnce(&Config, u16) -> Result<Transport, String>,
+    ) -> Result<Self, ServerError> {
         if config.once.export.is_some() && !Identity::exists(&config.dir) {
             return Err(ServerError::NothingToExport(config.dir.clone()));
         }
@@ -68,8 +71,8 @@ impl Claim {
         if config.once.force_new_cluster {
             identity.leave_cluster();
         }
-        let peers =
-            cluster::peers(config, &identity, &format_levels).map_err(ServerError::Cluster)?;
+        let peers = cluster::peers(config, &identity, &format_levels, open_peer_port)
+            .map_err(ServerError::Cluster)?;
         if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
             let reason = "--export is for a single node: in a cluster, only a quorum knows which entries \
                 are committed; run HOLDFAST EXPORT on the leader";

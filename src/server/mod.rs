@@ -10,7 +10,7 @@
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
 //! | `errors` | why a node cannot start |
-//! | `simulation` | a node without sockets, for the deterministic simulation |
+//! | `simulation` | starts a node in the deterministic simulation |
 
 mod admission;
 pub mod banner;
@@ -43,6 +43,7 @@ use tracing::info;
 use crate::node::core::Shared;
 use crate::node::listeners::listen;
 use crate::node::process::Shutdown;
+use crate::shard::cluster;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::transfer::import::primary;
 use directory::Claim;
@@ -66,7 +67,7 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
         config.tls.credentials.replace(loaded);
     }
     let umasks = Umasks::install(config.file_mode);
-    let claim = Claim::acquire(&mut config)?;
+    let claim = Claim::acquire(&mut config, cluster::open_peer_port)?;
     let (identity, peers) = (&claim.identity, &claim.peers);
     let failed = |source| ServerError::Snapshots {
         path: config.dir.clone(),

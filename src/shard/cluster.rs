@@ -23,6 +23,9 @@ use crate::platform::clock::wall_ms;
 use crate::storage::identity::Identity;
 use crate::storage::snapshot;
 
+/// How a node accepts connections from peers, and opens its own.
+pub(crate) type Transport = (Arc<dyn Accept>, Arc<dyn Dial>);
+
 /// The error for a client password in a cluster that [`is_open_to_peers`].
 pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but the peer port is unauthenticated: set the same `cluster-secret` on all nodes";
 
@@ -87,6 +90,7 @@ pub(crate) fn peers(
     config: &Config,
     identity: &Identity,
     format_levels: &FormatLevels,
+    open_port: impl FnOnce(&Config, u16) -> Result<Transport, String>,
 ) -> Result<Option<PeerOptions>, String> {
     if config.cluster.is_empty() {
         return Ok(None);
@@ -105,6 +109,32 @@ pub(crate) fn peers(
     if is_open_to_peers(config) && has_password(config) {
         return Err(OPEN_TO_PEERS.to_owned());
     }
+    let (accept, dial) = open_port(config, port)?;
+    if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
+        own.client_address = announced(config, &own.client_address);
+        check_announced(config, &own.client_address);
+    }
+    Ok(Some(PeerOptions {
+        list,
+        may_form: !config.once.rejoin,
+        secret: config.cluster_secret.clone().into_bytes(),
+        belonging: cluster_identity(&config.dir, identity, format_levels),
+        accept: Some(accept),
+        dial,
+        seed: identity.hash_seed,
+        dir: config.dir.clone(),
+        check_payload,
+        snapshots: snapshot::TRANSFER_FILES,
+        transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
+        clocks: PeerClocks::new(wall_ms),
+    }))
+}
+
+/// Listens for peers, over TCP or TLS.
+///
+/// # Errors
+/// The port is in use.
+pub(crate) fn open_peer_port(config: &Config, port: u16) -> Result<Transport, String> {
     let listeners = listen(config, port)?;
     if config.cluster_secret.is_empty() && !listeners.iter().all(listener_is_local) {
         warn!(
@@ -112,12 +142,8 @@ pub(crate) fn peers(
              set the same secret on all nodes"
         );
     }
-    if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
-        own.client_address = announced(config, &own.client_address);
-        check_announced(config, &own.client_address);
-    }
     let sockets = TcpAccept(listeners);
-    let (accept, dial): (Arc<dyn Accept>, Arc<dyn Dial>) = if config.tls.is_between_nodes() {
+    if config.tls.is_between_nodes() {
         // Separate threads, so that a new leader can dial its followers while they all connect to
         // it to forward their clients.
         let start = || {
@@ -133,24 +159,10 @@ pub(crate) fn peers(
             credentials: config.tls.credentials.clone(),
             handshakes: start()?,
         };
-        (Arc::new(accept), Arc::new(dial))
+        Ok((Arc::new(accept), Arc::new(dial)))
     } else {
-        (Arc::new(sockets), Arc::new(TcpDial))
-    };
-    Ok(Some(PeerOptions {
-        list,
-        may_form: !config.once.rejoin,
-        secret: config.cluster_secret.clone().into_bytes(),
-        belonging: cluster_identity(&config.dir, identity, format_levels),
-        accept: Some(accept),
-        dial,
-        seed: identity.hash_seed,
-        dir: config.dir.clone(),
-        check_payload,
-        snapshots: snapshot::TRANSFER_FILES,
-        transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
-        clocks: PeerClocks::new(wall_ms),
-    }))
+        Ok((Arc::new(sockets), Arc::new(TcpDial)))
+    }
 }
 
 /// Validates a leader's entry before it is appended to this node's log; see [`check_entry`]. Runs
