@@ -11,6 +11,7 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_net::Stream;
 use holdfast_resp::Protocol;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::User;
 use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
@@ -253,6 +254,9 @@ impl Session {
 
     /// Whether the session is on a trunk of another term than the one in which this node leads.
     pub(crate) fn is_stale_forwarded(&self, leading_term: Option<u64>) -> bool {
+        if has(Mutant::TrunkOutlivesTerm) && leading_term.is_some() {
+            return false;
+        }
         self.on_trunk()
             .is_some_and(|on_trunk| Some(on_trunk.term) != leading_term)
     }

@@ -1,4 +1,4 @@
-//! Deliberate bugs for mutation testing. They prove that `tests/faults` detects a server that has them.
+//! Deliberate bugs for mutation testing. They prove that `tests/faults` and the simulation detect them.
 //!
 //! Only a build with the `mutants` feature can enable one, through the environment variable `HOLDFAST_MUTANT`. In other
 //! builds [`has`] is constant and the code is optimized away. The module is in this crate because the others all depend
@@ -30,6 +30,12 @@ pub enum Mutant {
     LeaseGivenAway,
     /// `gaps-accepted`: a batch is applied although its predecessor was not.
     GapsAccepted,
+    /// `no-end-mark`: a follower retries the commands of a broken trunk without waiting for its end mark.
+    NoEndMark,
+    /// `receipt-in-next-batch`: a receipt is logged one batch after the effects that it confirms.
+    ReceiptInNextBatch,
+    /// `trunk-outlives-term`: a leader executes commands from a trunk that it accepted in an earlier term.
+    TrunkOutlivesTerm,
 }
 
 /// Whether this bug is enabled.
@@ -87,6 +93,9 @@ pub fn named(name: &str) -> Option<Mutant> {
         "votes-at-once" => Mutant::VotesAtOnce,
         "lease-given-away" => Mutant::LeaseGivenAway,
         "gaps-accepted" => Mutant::GapsAccepted,
+        "no-end-mark" => Mutant::NoEndMark,
+        "receipt-in-next-batch" => Mutant::ReceiptInNextBatch,
+        "trunk-outlives-term" => Mutant::TrunkOutlivesTerm,
         _ => return None,
     })
 }

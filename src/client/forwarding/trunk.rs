@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use holdfast_net::Stream;
 use holdfast_net::mux::{Channel, Multiplexer};
+use holdfast_wal::mutants::{Mutant, has};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -217,6 +218,9 @@ impl TrunkChannel {
         let trunk = &self.trunk;
         if !self.has_receipts || self.skips_count != trunk.skips_count.get() {
             return Recovery::Impossible;
+        }
+        if has(Mutant::NoEndMark) {
+            trunk.resolution.set(Resolution::Resolved);
         }
         match trunk.resolution() {
             Resolution::NotNeeded => {

@@ -10,6 +10,7 @@ use holdfast_engine::effects::{Effects, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Engine, Keyspace};
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::receipt::Journal;
 use crate::client::forwarding::trunk::TrunkId;
@@ -32,6 +33,8 @@ pub(crate) struct Receipts {
     due: Vec<Rc<Journal>>,
     is_listening: bool,
     logged: Vec<Logged>,
+    /// Always empty, except under [`Mutant::ReceiptInNextBatch`].
+    postponed: Vec<u8>,
 }
 
 impl Receipts {
@@ -48,6 +51,9 @@ impl Receipts {
         for journal in self.due.drain(..) {
             journal.is_due.set(false);
             journal.write_receipt(&mut receipts);
+        }
+        if has(Mutant::ReceiptInNextBatch) {
+            std::mem::swap(&mut receipts, &mut self.postponed);
         }
         if !receipts.is_empty() {
             effects.push(DATABASE, &[RECEIPT, &receipts]);
