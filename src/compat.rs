@@ -153,9 +153,7 @@ pub mod sessions {
 
 #[cfg(feature = "simulation")]
 pub mod simulation {
-    pub use crate::server::simulation::{
-        Batch, Node, Received, SNAPSHOT_FILES, Taken, batch_of, newest_snapshot,
-    };
+    pub use crate::server::simulation::{Batch, Node, batch_of};
     pub use crate::shard::cluster::check_payload;
 }
 

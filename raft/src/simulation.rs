@@ -7,12 +7,38 @@
 
 use holdfast_wal::storage::SimulatedDisk;
 use holdfast_wal::{Stepper, Wal};
+use rand::Rng as _;
 
 use crate::node::start;
 use crate::storage::log_store::GROUP;
 use crate::types::codec;
+use crate::types::queue::{self, EventQueue};
 pub use crate::types::runtime::seeded::{Chance, is_running, seed};
-use crate::{Events, Options, Raft, RaftError};
+use crate::{Event, Events, Options, Raft, RaftError};
+
+/// The next number of this thread's seeded generator.
+#[must_use]
+pub fn random_u64() -> u64 {
+    Chance.next_u64()
+}
+
+/// Passes Raft's events on to the server, so that a simulation can inspect and delay them.
+#[derive(Debug)]
+pub struct Relay(EventQueue);
+
+impl Relay {
+    /// A relay, and the server's end of it.
+    #[must_use]
+    pub fn open() -> (Self, Events) {
+        let (queue, events) = queue::events(usize::MAX);
+        (Self(queue), events)
+    }
+
+    /// Queues events for the server.
+    pub fn pass(&self, events: impl IntoIterator<Item = Event>) {
+        self.0.push_all(events);
+    }
+}
 
 /// The Raft state that a node has stored in its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -25,6 +25,10 @@ pub fn wall_ms() -> i64 {
 
 /// The wall clock, in microseconds since the Unix epoch.
 pub(crate) fn wall_us() -> i64 {
+    #[cfg(feature = "simulation")]
+    if let Some(now_us) = super::simulation::WallClock::now_us() {
+        return now_us;
+    }
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();

@@ -12,6 +12,8 @@ use holdfast_engine::keyspace::Discarded;
 use tokio::sync::Notify;
 use tracing::warn;
 
+use super::{simulation, thread};
+
 /// A handle to the lazy-free thread.
 #[derive(Debug)]
 pub struct LazyFree {
@@ -31,18 +33,18 @@ impl LazyFree {
         let counter = Arc::clone(&freed_count);
         let freed_signal = Arc::new(Notify::new());
         let signal = Arc::clone(&freed_signal);
-        let spawned = std::thread::Builder::new()
-            .name("reaper".to_owned())
-            .spawn(move || {
-                for values in receiver {
-                    let count = objects_count(&values);
-                    drop(values);
-                    // `Release`: a thread that sees this count also sees the memory as freed.
-                    counter.fetch_add(count, Ordering::Release);
-                    signal.notify_one();
-                }
-            });
-        if let Err(error) = spawned {
+        let free_all = move || {
+            for values in receiver {
+                let count = objects_count(&values);
+                drop(values);
+                // `Release`: a thread that sees this count also sees the memory as freed.
+                counter.fetch_add(count, Ordering::Release);
+                signal.notify_one();
+            }
+        };
+        if !simulation::is_running()
+            && let Err(error) = thread::spawn("reaper", free_all)
+        {
             warn!(%error, "cannot start the lazy-free thread; large values will be freed on the command thread");
         }
         Self {

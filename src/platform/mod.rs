@@ -3,7 +3,8 @@
 //! | module | job |
 //! |---|---|
 //! | `allocator`, `lazy_free` | count allocated bytes; free large values in the background |
-//! | `clock`, `random` | the system clock; random identifiers |
+//! | `clock`, `random` | the clocks; random identifiers |
+//! | `thread`, `simulation` | helper threads; what the deterministic simulation replaces |
 //! | `logging` | the server log |
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
 //! | `mailbox` | a queue to one task |
@@ -18,4 +19,6 @@ pub(crate) mod mailbox;
 pub(crate) mod process_info;
 pub(crate) mod random;
 pub mod rates;
+pub(crate) mod simulation;
+pub(crate) mod thread;
 pub mod version;

@@ -3,6 +3,10 @@
 /// A random number from the operating system.
 pub fn random_u64() -> u64 {
     use std::hash::{BuildHasher, Hasher};
+    #[cfg(feature = "simulation")]
+    if super::simulation::is_running() {
+        return super::simulation::random_u64();
+    }
     // The standard library seeds each of these from the operating system's source.
     std::hash::RandomState::new().build_hasher().finish()
 }

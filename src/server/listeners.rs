@@ -109,7 +109,7 @@ fn with_tls(shared: &Shared, socket: TcpStream) -> io::Result<Stream> {
     Ok(Stream::Tls(Box::new(RefCell::new(stream))))
 }
 
-fn open_session(shared: &Shared, stream: Stream) {
+pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let mut core = shared.borrow_mut();
     core.process.stats_mut().connections += 1;
     let refusal = refusal(&core, &stream);

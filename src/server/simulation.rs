@@ -1,41 +1,42 @@
-//! A node for the deterministic simulation in `tests/simulation`: the keyspace, the write path and
-//! snapshots, without sockets.
+//! A node for the deterministic simulation in `tests/simulation`.
 //!
-//! Everything that decides what is committed, released or rolled back is the server's own code:
-//! [`Replication`], `ReplyQueue`, the engine and the snapshot files. Only the glue of `node::exec`
-//! and `node::tasks` is repeated here, for sessions that send plain commands. Nothing here reads a
-//! clock or waits.
+//! It is the server's own [`Core`], with the server's own tasks and connections. They share one
+//! thread with Raft, on a runtime whose clock advances only inside [`Node::run`]. The simulation
+//! supplies the disk of the log and all streams; `platform::simulation` has the rest.
 
-mod snapshots;
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::error::Error;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_config::ReplicationLimits;
-use holdfast_engine::commands::CommandTable;
-use holdfast_engine::comparison::{self, Cursor};
+use holdfast_config::Config;
+use holdfast_config::kind::Origin;
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::hashing::{HashSeed, hash_slot};
+use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::values::encodings::Encodings;
-use holdfast_engine::{Caller, Engine, Keyspace};
-use holdfast_raft::{Event, Raft, SnapshotFiles};
-use holdfast_resp::{Protocol, Reply};
+use holdfast_engine::level::FormatLevel;
+use holdfast_net::Stream;
+use holdfast_raft::simulation::{Relay, Started};
+use holdfast_raft::{Accept, Dial, Event, Loss, Options};
+use holdfast_wal::storage::SimulatedDisk;
+use tokio::runtime::{EnterGuard, Runtime};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::task::LocalSet;
 
-use crate::client::refusal::Refusal;
-use crate::client::reply_queue::ReplyQueue;
-use crate::shard::replication::{Change, Phase, Replication};
-use crate::shard::snapshots::Snapshots;
-use crate::shard::snapshots::simulated::Saving;
-use crate::storage::identity::Owner;
+use super::directory::Claim;
+use super::startup::{self, StartPoint};
+use super::{listeners, tasks};
+use crate::node::core::{Core, Shared};
+use crate::platform::simulation::WallClock;
+use crate::shard::leadership::{self, TransferRequest};
+use crate::shard::replication::Phase;
+use crate::shard::snapshots::{self, Purpose};
+use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::snapshot::files;
-
-pub use crate::shard::cluster::check_payload;
-pub use snapshots::newest_snapshot;
-
-/// How Raft finds and checks the snapshots that it sends to followers.
-pub const SNAPSHOT_FILES: SnapshotFiles = crate::storage::snapshot::TRANSFER_FILES;
 
 /// One log entry of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,382 +64,199 @@ pub fn batch_of(payload: &Bytes) -> Option<Batch> {
     })
 }
 
-/// The outcome of submitting a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
-    /// The command was executed or refused, and its reply is in the session's queue.
-    Answered,
-    /// Too much is uncommitted. The command must be submitted again.
-    Parked,
+/// The identity of node `id`'s data directory. An empty directory gets a new one.
+///
+/// # Errors
+/// The identity file cannot be read or written.
+pub fn identity_of(dir: &Path, id: u64) -> Result<Identity, IdentityError> {
+    Identity::load_or_create_at(dir, Some(id), FormatLevel::ONE)
 }
 
-/// What a session has received.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Received {
-    /// The replies, encoded as RESP.
-    pub bytes: Vec<u8>,
-    /// The connection was closed after these replies.
-    pub ended: bool,
+/// What a node is started with.
+pub struct Setup {
+    /// The node's id.
+    pub id: u64,
+    /// A real directory, for the identity file and the snapshots.
+    pub dir: PathBuf,
+    /// The disk of the log.
+    pub disk: SimulatedDisk,
+    /// The words of the `cluster` option.
+    pub members: Vec<String>,
+    /// The peer port.
+    pub accept: Arc<dyn Accept>,
+    /// Opens connections to peers.
+    pub dial: Arc<dyn Dial>,
+    /// The wall clock at the start, in milliseconds since the Unix epoch.
+    pub wall_ms: i64,
 }
 
-#[derive(Debug)]
-struct Session {
-    out: ReplyQueue,
-    ended: bool,
-}
-
-impl Session {
-    fn new() -> Self {
-        Self {
-            out: ReplyQueue::new(Protocol::Resp2),
-            ended: false,
-        }
+impl Setup {
+    fn config(&self) -> Result<Config, Box<dyn Error>> {
+        let mut config = Config::default();
+        config.node_id = Some(self.id);
+        config.dir.clone_from(&self.dir);
+        let members: Vec<&[u8]> = self.members.iter().map(String::as_bytes).collect();
+        config.set(b"cluster", &members, Origin::First)?;
+        config.cluster_secret = "simulated".to_owned();
+        config.databases_count = 1;
+        // The snapshot writer and the log measure real time.
+        config.snapshot_rate_bytes_max = 0;
+        config.laggards.leader_sync_max = Duration::ZERO;
+        Ok(config)
     }
 }
 
-/// A simulated node.
-#[derive(Debug)]
+/// A simulated server process. Dropping it is a `kill -9`.
 pub struct Node {
-    replication: Replication,
-    keyspace: Keyspace,
-    table: CommandTable,
-    dir: PathBuf,
-    sessions: BTreeMap<u64, Session>,
-    snapshots: Snapshots,
-    saving: Option<Saving>,
-    is_save_requested: bool,
-    published: Vec<u64>,
-    consistency_check: (u64, Cursor),
+    tasks: LocalSet,
+    shared: Shared,
+    relay: Relay,
+    wall_clock: WallClock,
+    runtime: Runtime,
 }
 
 impl Node {
-    /// Starts a node from the newest snapshot in its directory, if there is one.
+    /// Starts a node as `server::run` does. `adjust` has the last word on Raft's options. The
+    /// caller must step the returned log, and [`pass`](Self::pass) the returned events on.
     ///
     /// # Errors
-    /// The snapshot cannot be read.
+    /// The log or the data directory cannot be opened.
     pub fn start(
-        raft: Raft,
-        dir: &Path,
-        log_id: [u8; 16],
-        cluster: Option<holdfast_raft::ClusterId>,
-        seed: u64,
-    ) -> Result<Self, String> {
-        let owner = Owner {
-            log_id,
-            cluster_id: cluster.map(|cluster| cluster.id),
-            former_cluster_id: None,
+        setup: Setup,
+        adjust: impl FnOnce(&mut Options),
+    ) -> Result<(Self, Started), Box<dyn Error>> {
+        let runtime = paused_runtime()?;
+        let entered = runtime.enter();
+        let wall_clock = WallClock::starting_at(setup.wall_ms);
+        wall_clock.select();
+        let mut config = setup.config()?;
+        let claim = Claim::acquire(&mut config, |_, _| Ok((setup.accept, setup.dial)))?;
+        let (identity, peers) = (&claim.identity, claim.peers.as_ref());
+        files::remove_temporaries(&config.dir)?;
+        let start_point = StartPoint::with(files::list(&config.dir)?.first(), Loss::Nothing);
+        let mut options = startup::raft_options(&config, identity, peers, &start_point)?;
+        let (clients, forwarded) = unbounded_channel();
+        options.clients = Some(clients);
+        adjust(&mut options);
+        let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk))?;
+        let core = startup::build_core(&config, &claim, &started.raft)?;
+        let shared = Rc::new(RefCell::new(core));
+        let (relay, events) = Relay::open();
+        let tasks = LocalSet::new();
+        tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
+        let spawning = tasks.enter();
+        tasks::spawn_node_tasks(&shared, &config, events, start_point.generation);
+        drop((spawning, entered));
+        let node = Self {
+            tasks,
+            shared,
+            relay,
+            wall_clock,
+            runtime,
         };
-        let encodings = Encodings {
-            seed: HashSeed(cluster.map_or(seed, |cluster| cluster.seed)),
-            ..Encodings::default()
+        Ok((node, started))
+    }
+
+    /// Runs the node's tasks until `future` is done. Its clock advances whenever they all wait.
+    pub fn run<T>(&self, future: impl Future<Output = T>) -> T {
+        self.wall_clock.select();
+        self.tasks.block_on(&self.runtime, future)
+    }
+
+    /// Makes this node's clocks the thread's, until the guard is dropped.
+    #[must_use]
+    pub fn enter(&self) -> EnterGuard<'_> {
+        self.wall_clock.select();
+        self.runtime.enter()
+    }
+
+    fn with_core<T>(&self, act: impl FnOnce(&mut Core) -> T) -> T {
+        let _entered = self.enter();
+        act(&mut self.shared.borrow_mut())
+    }
+
+    /// Queues Raft's events for the task that applies them.
+    pub fn pass(&self, events: impl IntoIterator<Item = Event>) {
+        self.relay.pass(events);
+    }
+
+    /// Accepts a client's connection.
+    pub fn accept(&self, stream: Stream) {
+        let _entered = (self.enter(), self.tasks.enter());
+        listeners::open_session(&self.shared, stream);
+    }
+
+    /// Requests a snapshot, as BGSAVE does.
+    pub fn request_save(&self) {
+        self.with_core(|core| snapshots::request(&mut core.shard, Purpose::Save));
+    }
+
+    /// Starts a leadership transfer, as FAILOVER does.
+    pub fn request_transfer(&self, to: u64) {
+        let request = TransferRequest {
+            to: Some(to),
+            ..TransferRequest::default()
         };
-        let mut node = Self {
-            replication: Replication::new(
-                raft,
-                ReplicationLimits::default(),
-                dir.to_owned(),
-                owner,
-            ),
-            keyspace: Keyspace::new(1, encodings, seed),
-            table: CommandTable::default(),
-            dir: dir.to_owned(),
-            sessions: BTreeMap::new(),
-            snapshots: Snapshots::default(),
-            saving: None,
-            is_save_requested: false,
-            published: Vec::new(),
-            consistency_check: (0, Cursor::default()),
-        };
-        files::remove_temporaries(dir).map_err(|error| error.to_string())?;
-        let generations = files::list(dir).map_err(|error| error.to_string())?;
-        if let Some(generation) = generations.into_iter().next() {
-            node.load(&generation.path.clone(), generation)?;
-        }
-        Ok(node)
+        self.with_core(|core| leadership::request_transfer(&mut core.shard, request));
     }
 
     /// This node's role in the group.
     #[must_use]
-    pub const fn phase(&self) -> Phase {
-        self.replication.phase()
+    pub fn phase(&self) -> Phase {
+        self.shared.borrow().shard.phase()
     }
 
     /// Whether this node is the leader and holds a valid lease.
     #[must_use]
     pub fn may_serve(&self) -> bool {
-        self.replication.may_serve()
+        self.with_core(|core| core.shard.replication().may_serve())
     }
 
     /// The index of the last applied entry.
     #[must_use]
-    pub const fn applied_index(&self) -> Option<u64> {
-        self.replication.applied_index()
+    pub fn applied_index(&self) -> Option<u64> {
+        self.shared.borrow().shard.replication().applied_index()
+    }
+
+    /// The index of the last snapshot that this process has published.
+    #[must_use]
+    pub fn saved_index(&self) -> Option<u64> {
+        let core = self.shared.borrow();
+        let published = core.shard.snapshots().facts.last_published.as_ref();
+        published.map(|published| published.generation.index)
+    }
+
+    /// Why the process wants to exit, if it does.
+    #[must_use]
+    pub fn exit_reason(&self) -> Option<String> {
+        let core = self.shared.borrow();
+        core.process.shutdown().map(|it| it.reason.clone())
     }
 
     /// The digest of these keys' slots and the total key count, if the keyspace holds only
     /// committed data.
     #[must_use]
     pub fn committed_digest(&self, keys: &[&[u8]]) -> Option<String> {
-        let is_committed = self.replication.uncommitted_bytes() == 0
-            && self.phase() != Phase::Loading
-            && self.saving.is_none();
-        if !is_committed {
+        let shard = &self.shared.borrow().shard;
+        if shard.replication().uncommitted_bytes() > 0 || shard.phase() == Phase::Loading {
             return None;
         }
         let database = DatabaseIndex(0);
         let slots: BTreeSet<u16> = keys.iter().map(|key| hash_slot(key)).collect();
         let digest = slots
             .into_iter()
-            .map(|slot| digest::of_slot(&self.keyspace, database, slot))
+            .map(|slot| digest::of_slot(shard.keyspace(), database, slot))
             .fold(Digest::default(), Digest::plus);
-        let count = self.keyspace.len(database);
+        let count = shard.keyspace().len(database);
         Some(format!("{digest} of {count} keys"))
-    }
-
-    /// Sets the time that commands see, given the node's own clock.
-    pub fn tick(&mut self, clock_ms: i64) {
-        let log_time_ms = self.replication.log_time_ms();
-        let now_ms = match self.phase() {
-            Phase::Following => log_time_ms,
-            _ => clock_ms.max(log_time_ms),
-        };
-        self.keyspace.set_now_ms(now_ms);
-    }
-
-    /// Applies one Raft event.
-    ///
-    /// # Errors
-    /// The process must exit.
-    pub fn learn(&mut self, event: Event) -> Result<(), String> {
-        if let Event::Install {
-            position,
-            path,
-            ticket,
-        } = event
-        {
-            let installed = self.install(&position, &path);
-            ticket.done(installed.clone());
-            return installed;
-        }
-        let learned = self
-            .replication
-            .apply_event(event, &mut self.keyspace, &self.table);
-        let change = learned.map_err(|error| error.to_string())?;
-        self.on_change(change);
-        Ok(())
-    }
-
-    /// Releases replies and seals the open batch, after all ready events have been applied.
-    pub fn learned(&mut self) {
-        self.release();
-        self.replication.seal(&mut self.keyspace);
-        self.begin_save_if_due();
-    }
-
-    fn on_change(&mut self, change: Option<Change>) {
-        match change {
-            None | Some(Change::Committed) => self.fix_snapshot_position(),
-            Some(Change::Leading) => {}
-            Some(Change::Frozen) => self.fail_held(),
-            Some(Change::RolledBack) => {
-                if self
-                    .saving
-                    .as_ref()
-                    .is_some_and(|saving| saving.position.is_none())
-                {
-                    self.abort_save();
-                }
-                self.fail_held();
-            }
-        }
-    }
-
-    fn release(&mut self) {
-        if !self.replication.may_serve() {
-            return;
-        }
-        let committed = self.replication.committed();
-        for session in self.sessions.values_mut() {
-            session.out.release(committed);
-        }
-    }
-
-    fn fail_held(&mut self) {
-        for session in self.sessions.values_mut() {
-            if session.out.is_holding() {
-                session.out.fail_held();
-                session.ended = true;
-            }
-        }
-    }
-
-    /// The periodic work of the cron task.
-    pub fn look_after(&mut self) {
-        let change = self.replication.check_lease(&self.keyspace);
-        self.on_change(change);
-        self.replication.propose_again();
-        self.release();
-    }
-
-    /// Logs one step of the consistency check.
-    pub fn compare(&mut self) {
-        let executed = self.replication.executed_seq(&self.keyspace);
-        if !self.may_serve()
-            || executed == self.consistency_check.0
-            || !self.replication.effects.is_empty()
-            || self.replication.is_full()
-        {
-            return;
-        }
-        self.consistency_check.0 = self.keyspace.dirty.filling();
-        comparison::log_step(
-            &self.keyspace,
-            &mut self.consistency_check.1,
-            &mut self.replication.effects,
-        );
-    }
-
-    /// Executes one command. A session is created by its first command.
-    pub fn command(&mut self, session: u64, arguments: &[&[u8]]) -> Taken {
-        let refusal = match self.phase() {
-            Phase::Loading => Some(Refusal::Loading),
-            Phase::Following | Phase::Frozen => Some(Refusal::NoLeader),
-            Phase::Leading if self.replication.is_full() => return Taken::Parked,
-            Phase::Leading => None,
-        };
-        let found = self.sessions.entry(session).or_insert_with(Session::new);
-        let out = &mut found.out;
-        let reply_start = out.reply.len();
-        let mut required_seq = 0;
-        if let Some(refusal) = refusal {
-            out.reply.error(refusal.to_string());
-        } else {
-            required_seq = execute(
-                &mut self.keyspace,
-                &mut self.replication,
-                &self.table,
-                arguments,
-                &mut out.reply,
-            );
-            let is_committed = required_seq <= self.replication.committed();
-            if is_committed && !self.replication.may_serve() {
-                out.reply.truncate(reply_start);
-                out.reply.error(Refusal::NoLeader.to_string());
-                required_seq = 0;
-            }
-        }
-        out.finish(required_seq, self.replication.committed());
-        Taken::Answered
-    }
-
-    /// The leader's id, if the leader is another node that was heard from recently.
-    #[must_use]
-    pub fn leader(&self) -> Option<u64> {
-        self.replication.live_leader().map(|(id, _)| *id)
-    }
-
-    /// The leader's reply to `RAFT INDEX`, or `None` without a valid lease.
-    #[must_use]
-    pub fn acknowledged_end(&self) -> Option<u64> {
-        let end = self.replication.acknowledged_end();
-        self.may_serve().then_some(end)
-    }
-
-    /// Executes a linearizable read on a follower, given the leader's read index. Returns `false`
-    /// if this node has not applied that far yet.
-    pub fn read_at(&mut self, end: u64, session: u64, arguments: &[&[u8]]) -> bool {
-        let is_caught_up = self.applied_index().map_or(0, |index| index + 1) >= end;
-        if !is_caught_up || self.phase() == Phase::Loading {
-            return false;
-        }
-        let found = self.sessions.entry(session).or_insert_with(Session::new);
-        let required_seq = execute(
-            &mut self.keyspace,
-            &mut self.replication,
-            &self.table,
-            arguments,
-            &mut found.out.reply,
-        );
-        found.out.finish(required_seq, self.replication.committed());
-        true
-    }
-
-    /// Refuses a command without executing it.
-    pub fn refuse(&mut self, session: u64) {
-        let found = self.sessions.entry(session).or_insert_with(Session::new);
-        found.out.reply.error(Refusal::NoLeader.to_string());
-        found.out.finish(0, self.replication.committed());
-    }
-
-    /// Executes a read against the local keyspace, including uncommitted writes.
-    #[must_use]
-    pub fn peek(&mut self, arguments: &[&[u8]]) -> Vec<u8> {
-        let mut reply = Reply::new(Protocol::Resp2);
-        execute(
-            &mut self.keyspace,
-            &mut self.replication,
-            &self.table,
-            arguments,
-            &mut reply,
-        );
-        reply.joined().to_vec()
-    }
-
-    /// Ends an event-loop iteration by sealing the open batch.
-    pub fn close_turn(&mut self) {
-        self.replication.seal(&mut self.keyspace);
-        self.begin_save_if_due();
-    }
-
-    /// Ends the last event-loop iteration before simulated time advances.
-    ///
-    /// # Errors
-    /// A snapshot cannot be written, because of a bug or because the real disk is full.
-    pub fn end_turn(&mut self) -> Result<(), String> {
-        self.close_turn();
-        self.step_save()
-    }
-
-    /// What a session has received since the last call.
-    pub fn receive(&mut self, session: u64) -> Received {
-        let Some(found) = self.sessions.get_mut(&session) else {
-            return Received::default();
-        };
-        let mut bytes = Vec::new();
-        while let part @ [_, ..] = found.out.sendable() {
-            bytes.extend_from_slice(part);
-            found.out.advance(part.len());
-        }
-        let ended = found.ended;
-        if ended {
-            self.sessions.remove(&session);
-        }
-        Received { bytes, ended }
-    }
-
-    /// Closes a session from the client's side.
-    pub fn hang_up(&mut self, session: u64) {
-        self.sessions.remove(&session);
     }
 }
 
-/// Executes one engine command. Returns the sequence number that its reply requires.
-fn execute(
-    keyspace: &mut Keyspace,
-    replication: &mut Replication,
-    table: &CommandTable,
-    arguments: &[&[u8]],
-    reply: &mut Reply,
-) -> u64 {
-    let Some((handler, skip)) = table.find(arguments) else {
-        unreachable!("{arguments:?} is not an engine command");
-    };
-    let mut engine = Engine {
-        keyspace,
-        effects: &mut replication.effects,
-    };
-    let database = DatabaseIndex(0);
-    engine
-        .execute(handler, arguments, skip, database, Caller::default(), reply)
-        .need
+fn paused_runtime() -> std::io::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .event_interval(super::TASKS_PER_POLL)
+        .global_queue_interval(super::TASKS_PER_POLL)
+        .build()
 }

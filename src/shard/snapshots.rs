@@ -10,7 +10,7 @@
 pub(crate) mod capture;
 pub(crate) mod disk_space;
 #[cfg(feature = "simulation")]
-pub(crate) mod simulated;
+mod simulated;
 pub(crate) mod triggers;
 
 use std::collections::VecDeque;
@@ -26,6 +26,7 @@ use tracing::{error, info, warn};
 use crate::client::session::SessionId;
 use crate::platform::clock::{self, wall_ms};
 use crate::platform::mailbox::Mailbox;
+use crate::platform::thread;
 use crate::shard::Shard;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::writer::{Published, SaveError};
@@ -361,8 +362,7 @@ fn purge(shard: &Shard, dir: &Path, index: u64, purge_through: Option<u64>) {
     };
     let dir = dir.to_owned();
     // Deleting a large file is slow, and commands must not wait for the disk.
-    let thread = std::thread::Builder::new().name("old-snapshots".to_owned());
-    let spawned = thread.spawn(move || {
+    let spawned = thread::spawn("old-snapshots", move || {
         if let Err(error) = files::remove_before(&dir, oldest) {
             error!(%error, "cannot delete old snapshots");
         }

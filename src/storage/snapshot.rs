@@ -54,6 +54,9 @@ const NICE: i32 = 10;
 
 /// Lowers the calling thread's priority below that of the threads that serve clients.
 fn lower_priority() {
+    if crate::platform::simulation::is_running() {
+        return; // One thread does everything.
+    }
     let thread = rustix::thread::gettid();
     if let Err(error) = rustix::process::setpriority_process(Some(thread), NICE) {
         tracing::warn!(%error, "cannot lower the priority of the snapshot thread");

@@ -136,6 +136,10 @@ impl Events {
 
     /// Blocks the calling thread until an event is queued or `limit` has passed.
     pub fn nap(&self, limit: Duration) {
+        #[cfg(feature = "simulation")]
+        if crate::types::runtime::seeded::is_running() {
+            return; // The events come from this very thread.
+        }
         let queued = self.shared.lock();
         // The caller checks the queue afterwards, so the result is not needed.
         drop(

@@ -14,6 +14,7 @@ use tracing::{error, info};
 use crate::node::clients::acl;
 use crate::node::core::Shared;
 use crate::node::exec::completion;
+use crate::platform::thread;
 use crate::shard::loading;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::{self, Generation};
@@ -82,13 +83,11 @@ async fn read(
         let owner = shard.replication().owner();
         let progress = Arc::clone(&shard.loading().progress);
         info!(path = %path.display(), "loading the snapshot");
-        let spawned = std::thread::Builder::new()
-            .name("loader".to_owned())
-            .spawn(move || {
-                let loaded = reader::load(&path, occasion, &encodings, owner, &progress, empty);
-                // Startup may have been abandoned meanwhile.
-                drop(sender.send(loaded));
-            });
+        let spawned = thread::spawn("loader", move || {
+            let loaded = reader::load(&path, occasion, &encodings, owner, &progress, empty);
+            // Startup may have been abandoned meanwhile.
+            drop(sender.send(loaded));
+        });
         // If the thread cannot start, the sender is dropped, which is reported below.
         drop(spawned);
     }

@@ -21,7 +21,7 @@ use tracing::info;
 
 use super::disk_space::DataSize;
 use super::log_written_bytes;
-use crate::platform::clock;
+use crate::platform::{clock, simulation, thread};
 use crate::shard::Shard;
 use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::writer::{self, Job, Message, Progress};
@@ -121,12 +121,7 @@ pub(crate) fn start(
         written,
     };
     let (sender, messages) = mpsc::channel();
-    let results = shard.snapshots.results.sender();
-    let spawned = std::thread::Builder::new()
-        .name("snapshot".to_owned())
-        // Nobody receives the result once the process is exiting.
-        .spawn(move || drop(results.send(writer::run(&job, &messages))));
-    if let Err(error) = spawned {
+    if let Err(error) = start_writer(shard, job, messages) {
         shard.keyspace.end_capture();
         return Err(error);
     }
@@ -146,6 +141,19 @@ pub(crate) fn start(
     fix_position(shard);
     shard.snapshots.started.notify_one();
     Ok(())
+}
+
+fn start_writer(shard: &Shard, job: Job, messages: Receiver<Message>) -> io::Result<()> {
+    let results = shard.snapshots.results.sender();
+    #[cfg(feature = "simulation")]
+    if simulation::is_running() {
+        tokio::task::spawn_local(super::simulated::write(job, messages, results));
+        return Ok(());
+    }
+    // Nobody receives the result once the process is exiting.
+    thread::spawn("snapshot", move || {
+        drop(results.send(writer::run(&job, &messages)));
+    })
 }
 
 /// Tells the writer the snapshot's log position once its last batch has committed. Call it after
@@ -215,7 +223,10 @@ pub(crate) fn step(shard: &mut Shard, rate_bytes_max: u64) -> Step {
         .store(rate_bytes_max, Ordering::Relaxed);
     let backlog_bytes = progress.backlog_bytes.load(Ordering::Acquire);
     let mut walk = Walk::Underway;
-    if backlog_bytes + keyspace.captured_bytes() < BACKLOG_BYTES_MAX {
+    if simulation::is_running() {
+        // Simulated time stands still during a step, and commands must run between two keys.
+        walk = keyspace.walk_capture(1);
+    } else if backlog_bytes + keyspace.captured_bytes() < BACKLOG_BYTES_MAX {
         let (started, cpu_time) = (clock::now(), thread_cpu_time());
         while walk == Walk::Underway && clock::elapsed(started) < STEP_TIME_MAX {
             walk = keyspace.walk_capture(KEYS_PER_CHUNK);
@@ -243,7 +254,7 @@ pub(crate) fn step(shard: &mut Shard, rate_bytes_max: u64) -> Step {
         drop(writer.send(Message::End { keys_count }));
         capture.writer = None;
         Step::Complete
-    } else if backlog_bytes < BACKLOG_BYTES_MAX {
+    } else if backlog_bytes < BACKLOG_BYTES_MAX && !simulation::is_running() {
         Step::Continue
     } else {
         Step::Pause

@@ -1,71 +1,77 @@
-//! The clients: what they ask for, and how they take what they are told.
+//! The simulated clients. Each has one connection to one node, and speaks RESP over it.
 //!
-//! A client sends its next commands once those before are answered. It goes to another node when it is refused, and believes
-//! that it does not know what became of a command when its connection ends, or nothing comes for long.
+//! A client sends its next commands once the earlier ones are answered. The outcome of a command is
+//! unknown if its connection ends or the client gives up waiting.
+
+mod replies;
+mod workload;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
-use holdfast::server::simulation::Received;
+use bytes::BytesMut;
+use holdfast_net::VirtualStream as _;
+use holdfast_resp::encode_command;
 
 use crate::chance::Chance;
-use crate::history::{Act, Answer, Operation};
-use crate::machine::Command;
+use crate::history::{Answer, Operation};
+use crate::machine::Machine;
+use crate::network::Stream;
+use replies::Reply;
+use workload::Workload;
+pub use workload::{KEYS, Request};
 
-/// All keys that clients have.
-pub const KEYS: &[&[u8]] = &[
-    b"register0",
-    b"register1",
-    b"register2",
-    b"register3",
-    b"list0",
-    b"list1",
-    b"pair0",
-    b"pair1",
-    b"count0",
-    b"count1",
-    b"last",
-];
-
-/// After this a client gives up waiting.
-const PATIENCE_MS: u64 = 3000;
+/// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
+const PATIENCE_MS: u64 = 5000;
+/// How often a client that may move does so without a reason, per hundred requests.
+const MOVES_PERCENT: u64 = 3;
 
 /// How a client behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Habit {
-    /// It goes where it is served.
+    /// It reads and writes, and moves to another node when it is refused.
     Roams,
-    /// It stays at one node, and reads most of the time: where a stale reply would be seen.
+    /// It stays at one node and mostly reads, which is where a stale reply would show.
     Watches,
-    /// It stays at one node and reads only, from that very node, whoever leads.
+    /// It stays at one node and only reads, after READONLY LINEARIZABLE.
     ReadsHere,
+    /// It stays at one node and takes jobs with BLPOP.
+    Consumes,
+    /// It writes with ONCE, and repeats each write at other nodes until it has the result.
+    Retries,
 }
 
-/// See the module.
+/// A request that has been sent and not answered.
+#[derive(Debug)]
+struct Pending {
+    request: Request,
+    /// Its place in the history.
+    operations: Range<usize>,
+    /// The replies that precede the one with the outcome: those of MULTI and the queued commands.
+    preceding_count: usize,
+}
+
+/// One client.
 #[derive(Debug)]
 pub struct Client {
     number: usize,
     habit: Habit,
     node: u64,
-    session: u64,
-    /// Operations that are not answered, oldest first.
-    owed: VecDeque<usize>,
+    stream: Option<Stream>,
+    /// Whether the reply to READONLY is still to come.
+    awaits_greeting: bool,
+    /// Oldest first.
+    pending: VecDeque<Pending>,
+    /// An idempotent request that must be sent again.
+    retry: Option<Pending>,
     waits_since_ms: u64,
-    input: Vec<u8>,
+    input: BytesMut,
     next_ms: u64,
     pause_ms: (u64, u64),
+    /// Whether it sends its next request to another node.
+    should_move: bool,
+    workload: Workload,
     chance: Chance,
-    made_count: u64,
-    /// Its last command was.
-    is_refused: bool,
-}
-
-/// What a client sends.
-#[derive(Debug)]
-pub struct Sent {
-    /// To which node.
-    pub node: u64,
-    /// The commands, in order.
-    pub commands: Vec<Command>,
 }
 
 impl Client {
@@ -76,277 +82,226 @@ impl Client {
         habit: Habit,
         node: u64,
         pause_ms: (u64, u64),
-        chance: Chance,
+        mut chance: Chance,
     ) -> Self {
         Self {
             number,
             habit,
             node,
-            session: number as u64 + 1,
-            owed: VecDeque::new(),
+            stream: None,
+            awaits_greeting: false,
+            pending: VecDeque::new(),
+            retry: None,
             waits_since_ms: 0,
-            input: Vec::new(),
+            input: BytesMut::new(),
             next_ms: 0,
             pause_ms,
+            should_move: false,
+            workload: Workload::new(number, habit, chance.fork()),
             chance,
-            made_count: 0,
-            is_refused: false,
         }
     }
 
-    /// Its node and its session.
+    /// The node that it uses.
     #[must_use]
-    pub const fn place(&self) -> (u64, u64) {
-        (self.node, self.session)
+    pub const fn node(&self) -> u64 {
+        self.node
+    }
+
+    /// How it behaves.
+    #[must_use]
+    pub const fn habit(&self) -> Habit {
+        self.habit
     }
 
     /// Whether it waits for nothing.
     #[must_use]
     pub fn rests(&self) -> bool {
-        self.owed.is_empty()
+        self.pending.is_empty() && self.retry.is_none()
     }
 
-    /// What it sends now, if anything. What it asks for is added to `operations`.
-    pub fn send(
-        &mut self,
-        now_ms: u64,
-        nodes: &[u64],
-        operations: &mut Vec<Operation>,
-    ) -> Option<Sent> {
-        if !self.owed.is_empty() || now_ms < self.next_ms {
-            return None;
-        }
-        if !nodes.contains(&self.node) {
-            self.hang_up();
-            if self.habit != Habit::Roams {
-                return None;
-            }
-            self.node = self.chance.one_of(nodes)?;
-        }
-        self.next_ms = now_ms + self.chance.between(self.pause_ms.0, self.pause_ms.1);
-        let count = if self.habit != Habit::ReadsHere && self.chance.percent(20) {
-            self.chance.between(2, 4)
-        } else {
-            1
-        };
-        let acts: Vec<Act> = (0..count).map(|_| self.choose()).collect();
-        let commands = acts
-            .into_iter()
-            .map(|act| self.ask(now_ms, act, operations))
-            .collect();
-        Some(Sent {
-            node: self.node,
-            commands,
-        })
+    /// Whether it has something to send now.
+    #[must_use]
+    pub fn is_due(&self, now_ms: u64) -> bool {
+        self.pending.is_empty() && now_ms >= self.next_ms
     }
 
-    /// Notes an operation; returns the command for it.
-    pub fn ask(&mut self, now_ms: u64, act: Act, operations: &mut Vec<Operation>) -> Command {
-        self.owed.push_back(operations.len());
-        self.waits_since_ms = now_ms;
-        let command = Command {
-            session: self.session,
-            words: words_of(&act),
-            reads_here: self.habit == Habit::ReadsHere,
-        };
-        operations.push(Operation {
-            client: self.number,
-            node: self.node,
-            act,
-            began_ms: now_ms,
-            ended_ms: u64::MAX,
-            answer: Answer::Unknown,
-        });
-        command
-    }
-
-    /// It sends nothing before this.
+    /// It sends nothing before this time.
     pub fn rest_until(&mut self, until_ms: u64) {
         self.next_ms = self.next_ms.max(until_ms);
     }
 
-    /// Where it is said to be served: it goes there, if it was refused where it is.
-    pub fn prefer(&mut self, nodes: &[u64]) {
-        if self.is_refused
-            && self.owed.is_empty()
-            && self.habit == Habit::Roams
+    /// From now on it sends its requests with these pauses.
+    pub fn set_pace(&mut self, pause_ms: (u64, u64)) {
+        (self.next_ms, self.pause_ms) = (0, pause_ms);
+    }
+
+    /// Moves to one of these nodes, if it has a reason to and its habit allows it.
+    pub fn consider(&mut self, nodes: &[u64]) {
+        let may_move = matches!(self.habit, Habit::Roams | Habit::Retries);
+        if may_move
+            && (self.should_move || self.chance.percent(MOVES_PERCENT))
             && let Some(node) = self.chance.one_of(nodes)
         {
-            self.is_refused = false;
-            self.node = node;
+            self.go_to(node);
         }
     }
 
-    /// Goes to this node.
+    /// Moves to this node.
     pub fn go_to(&mut self, node: u64) {
         self.hang_up();
-        self.node = node;
+        (self.node, self.should_move) = (node, false);
     }
 
-    fn choose(&mut self) -> Act {
-        let reads = match self.habit {
-            Habit::Roams => 35,
-            Habit::Watches => 75,
-            Habit::ReadsHere => 100,
-        };
-        let key = |name: &str, number: u64| format!("{name}{number}").into_bytes();
-        let register = self.chance.below(4);
-        if self.chance.percent(reads) {
-            let keys = match self.chance.below(6) {
-                0 => vec![key("list", self.chance.below(2))],
-                1 => vec![key("pair", 0), key("pair", 1)],
-                2 => vec![key("count", self.chance.below(2))],
-                _ => vec![key("register", register)],
-            };
-            return Act::Read { keys };
-        }
-        self.made_count += 1;
-        let name = format!("{}.{}", self.number, self.made_count);
-        match self.chance.below(10) {
-            0 | 1 => Act::Count {
-                key: key("count", self.chance.below(2)),
-            },
-            2 | 3 => Act::Append {
-                key: key("list", self.chance.below(2)),
-                token: format!("{name},").into_bytes(),
-            },
-            4 => Act::Write {
-                keys: vec![key("pair", 0), key("pair", 1)],
-                value: name.into_bytes(),
-            },
-            5 => Act::Remove {
-                key: key("register", register),
-            },
-            _ => {
-                let mut value = name.into_bytes();
-                if self.chance.percent(10) {
-                    let length =
-                        value.len() + 1 + usize::try_from(self.chance.below(6000)).unwrap_or(0);
-                    value.resize(length, b'-');
-                }
-                Act::Write {
-                    keys: vec![key("register", register)],
-                    value,
-                }
+    /// Sends its next requests to its node's machine, and adds them to the history.
+    pub fn send(&mut self, now_ms: u64, machine: &mut Machine, history: &mut Vec<Operation>) {
+        self.next_ms = now_ms + self.chance.between(self.pause_ms.0, self.pause_ms.1);
+        if !self.connect(machine) {
+            self.should_move = true;
+        } else if let Some(retry) = self.retry.take() {
+            for operation in &mut history[retry.operations.clone()] {
+                operation.is_repeated = true;
             }
+            self.transmit(now_ms, vec![retry]);
+        } else {
+            let requests = self.workload.next_pipeline();
+            self.ask(now_ms, requests, machine, history);
         }
     }
 
-    /// Takes what came; returns the operations that are answered now. An error is an answer that no server may give.
-    ///
-    /// # Errors
-    /// See there.
-    pub fn take(
+    /// Sends these requests as one pipeline, and adds them to the history.
+    pub fn ask(
         &mut self,
         now_ms: u64,
-        received: &Received,
-        operations: &mut [Operation],
+        requests: Vec<Request>,
+        machine: &mut Machine,
+        history: &mut Vec<Operation>,
+    ) {
+        if !self.connect(machine) {
+            return;
+        }
+        let record = |request: Request| {
+            let first = history.len();
+            let is_transaction = matches!(request, Request::Transaction(_));
+            history.extend(request.acts().iter().map(|act| Operation {
+                client: self.number,
+                node: self.node,
+                act: act.clone(),
+                transaction: is_transaction.then_some(first),
+                is_repeated: false,
+                began_ms: now_ms,
+                ended_ms: u64::MAX,
+                answer: Answer::Unknown,
+            }));
+            Pending {
+                operations: first..history.len(),
+                preceding_count: request.commands_count() - 1,
+                request,
+            }
+        };
+        let pipeline = requests.into_iter().map(record).collect();
+        self.transmit(now_ms, pipeline);
+    }
+
+    /// Opens a connection unless it has one that is open. Returns whether the node is up.
+    fn connect(&mut self, machine: &mut Machine) -> bool {
+        if self.stream.as_ref().is_some_and(Stream::is_open) {
+            return true;
+        }
+        self.hang_up();
+        self.stream = machine.connect();
+        if let Some(stream) = &self.stream
+            && self.habit == Habit::ReadsHere
+        {
+            let mut greeting = BytesMut::new();
+            encode_command(&["READONLY", "LINEARIZABLE"], &mut greeting);
+            stream.send(&greeting);
+            self.awaits_greeting = true;
+        }
+        self.stream.is_some()
+    }
+
+    fn transmit(&mut self, now_ms: u64, pipeline: Vec<Pending>) {
+        let mut output = BytesMut::new();
+        for pending in pipeline {
+            pending.request.encode(&mut output);
+            self.pending.push_back(pending);
+        }
+        self.waits_since_ms = now_ms;
+        if let Some(stream) = &self.stream {
+            stream.send(&output);
+        }
+    }
+
+    /// Reads its replies into the history. Returns the operations that have been answered.
+    ///
+    /// # Errors
+    /// A reply that no server may give.
+    pub fn receive(
+        &mut self,
+        now_ms: u64,
+        history: &mut [Operation],
     ) -> Result<Vec<usize>, String> {
         let mut answered = Vec::new();
-        self.input.extend_from_slice(&received.bytes);
-        while let Some((answer, rest)) = answer_at(&self.input)? {
-            let consumed = self.input.len() - rest;
-            self.input.drain(..consumed);
-            let Some(number) = self.owed.pop_front() else {
-                return Err(format!("{answer:?} answers nothing"));
-            };
-            self.is_refused |= matches!(answer, Answer::Refused(_));
-            if let Some(operation) = operations.get_mut(number) {
-                operation.answer = answer;
-                operation.ended_ms = now_ms;
-            }
-            answered.push(number);
+        let Some(stream) = self.stream.as_ref().filter(|_| !self.pending.is_empty()) else {
+            return Ok(answered);
+        };
+        let has_ended = match stream.try_read(&mut self.input) {
+            Ok(count) => count == 0,
+            Err(error) => error.kind() != std::io::ErrorKind::WouldBlock,
+        };
+        while let Some(reply) = Reply::take(&mut self.input)? {
+            self.waits_since_ms = now_ms;
+            answered.extend(self.on_reply(now_ms, reply, history)?);
         }
-        if received.ended {
+        if has_ended || now_ms > self.waits_since_ms + PATIENCE_MS {
             self.hang_up();
         }
         Ok(answered)
     }
 
-    /// Whether it has waited for too long.
-    #[must_use]
-    pub fn is_impatient(&self, now_ms: u64) -> bool {
-        !self.owed.is_empty() && now_ms > self.waits_since_ms + PATIENCE_MS
+    fn on_reply(
+        &mut self,
+        now_ms: u64,
+        reply: Reply,
+        history: &mut [Operation],
+    ) -> Result<Range<usize>, String> {
+        if std::mem::take(&mut self.awaits_greeting) {
+            if reply.failure().is_some() {
+                self.hang_up();
+            }
+            return Ok(0..0);
+        }
+        let Some(mut pending) = self.pending.pop_front() else {
+            return Err(format!("{reply:?} answers nothing"));
+        };
+        if pending.preceding_count > 0 {
+            pending.preceding_count -= 1;
+            self.pending.push_front(pending);
+            return Ok(0..0);
+        }
+        let has_failed = reply.failure().is_some();
+        self.should_move |= has_failed;
+        if has_failed && pending.request.is_idempotent() {
+            self.retry = Some(pending);
+            return Ok(0..0);
+        }
+        let answers = reply.answers(&pending.request)?;
+        for (operation, answer) in history[pending.operations.clone()].iter_mut().zip(answers) {
+            (operation.answer, operation.ended_ms) = (answer, now_ms);
+        }
+        Ok(pending.operations)
     }
 
-    /// Gives the connection up: what is not answered stays unknown.
+    /// Closes the connection. What is not answered stays unknown, unless it can be retried.
     pub fn hang_up(&mut self) {
-        self.owed.clear();
+        self.stream = None;
+        self.awaits_greeting = false;
         self.input.clear();
-        self.session += 1000;
-    }
-}
-
-fn words_of(act: &Act) -> Vec<Vec<u8>> {
-    let word = |text: &str| text.as_bytes().to_vec();
-    match act {
-        Act::Write { keys, value } => match keys.as_slice() {
-            [key] => vec![word("SET"), key.clone(), value.clone()],
-            keys => {
-                let pairs = keys.iter().flat_map(|key| [key.clone(), value.clone()]);
-                std::iter::once(word("MSET")).chain(pairs).collect()
+        for pending in self.pending.drain(..) {
+            if pending.request.is_idempotent() {
+                (self.retry, self.should_move) = (Some(pending), true);
             }
-        },
-        Act::Append { key, token } => vec![word("APPEND"), key.clone(), token.clone()],
-        Act::Count { key } => vec![word("INCR"), key.clone()],
-        Act::Remove { key } => vec![word("DEL"), key.clone()],
-        Act::Read { keys } => match keys.as_slice() {
-            [key] => vec![word("GET"), key.clone()],
-            keys => std::iter::once(word("MGET"))
-                .chain(keys.iter().cloned())
-                .collect(),
-        },
-    }
-}
-
-/// The answer at the front of what was received, and how many bytes follow it; `None` if it is not all there.
-fn answer_at(bytes: &[u8]) -> Result<Option<(Answer, usize)>, String> {
-    let Some((line, rest)) = line_at(bytes) else {
-        return Ok(None);
-    };
-    let Some((mark, text)) = line.split_at_checked(1) else {
-        return Err("an empty line".to_owned());
-    };
-    let text = String::from_utf8_lossy(text).into_owned();
-    match mark {
-        b"+" => Ok(Some((Answer::Ok, rest.len()))),
-        b":" => {
-            let number = text.parse().map_err(|_| format!("the number {text}"))?;
-            Ok(Some((Answer::Number(number), rest.len())))
         }
-        b"-" if text.starts_with("UNKNOWN") => Ok(Some((Answer::Unknown, rest.len()))),
-        b"-" if text.starts_with("CLUSTERDOWN") || text.starts_with("LOADING") => {
-            Ok(Some((Answer::Refused(text), rest.len())))
-        }
-        b"$" => Ok(value_at(bytes).map(|(value, rest)| (Answer::Values(vec![value]), rest.len()))),
-        b"*" => {
-            let mut values = Vec::new();
-            let mut rest = rest;
-            for _ in 0..text.parse().unwrap_or(0) {
-                let Some((value, after)) = value_at(rest) else {
-                    return Ok(None);
-                };
-                values.push(value);
-                rest = after;
-            }
-            Ok(Some((Answer::Values(values), rest.len())))
-        }
-        _ => Err(format!("the reply {:?}", String::from_utf8_lossy(line))),
     }
-}
-
-fn line_at(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let end = bytes.windows(2).position(|pair| pair == b"\r\n")?;
-    Some((bytes.get(..end)?, bytes.get(end + 2..)?))
-}
-
-fn value_at(bytes: &[u8]) -> Option<(Option<Vec<u8>>, &[u8])> {
-    let (line, rest) = line_at(bytes)?;
-    let length = std::str::from_utf8(line.get(1..)?).ok()?;
-    if length == "-1" {
-        return Some((None, rest));
-    }
-    let length: usize = length.parse().ok()?;
-    let value = rest.get(..length)?.to_vec();
-    Some((Some(value), rest.get(length + 2..)?))
 }

@@ -3,9 +3,12 @@
 //! The order of the writes is known: it is the log's. So each command has a span of positions in the log at which it can have
 //! taken effect: a write its own, a read those between which the key held what it saw. All commands of all keys are
 //! linearizable together if positions can be chosen within the spans such that whoever ended before another began has no
-//! later one. Choosing the least that is possible, in the order of the ends, finds such a choice if there is one.
+//! later one. Choosing the least that is possible, in the order of the ends, finds such a choice if there is one. The commands
+//! of one client must also keep their order, even if they were sent together.
 
-use std::collections::BTreeMap;
+mod jobs;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::oracle::{Oracle, Position};
@@ -42,6 +45,20 @@ pub enum Act {
         /// The keys.
         keys: Vec<Vec<u8>>,
     },
+    /// Adds a job that nothing else has to the end of a queue.
+    Push {
+        /// The queue.
+        key: Vec<u8>,
+        /// The job.
+        job: Vec<u8>,
+    },
+    /// Takes the first job of a queue, and waits for one if it is empty.
+    Pop {
+        /// The queue.
+        key: Vec<u8>,
+        /// How long it waits.
+        timeout_ms: u64,
+    },
 }
 
 /// A reply.
@@ -68,7 +85,11 @@ pub struct Operation {
     pub node: u64,
     /// What for.
     pub act: Act,
-    /// When it was sent.
+    /// The number of the first operation of its transaction, if it is in one.
+    pub transaction: Option<usize>,
+    /// Whether it was sent more than once, under ONCE.
+    pub is_repeated: bool,
+    /// When it was first sent.
     pub began_ms: u64,
     /// When it was answered.
     pub ended_ms: u64,
@@ -76,26 +97,32 @@ pub struct Operation {
     pub answer: Answer,
 }
 
+/// A key or a value, without its padding.
+fn text(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    text.trim_end_matches('-').to_owned()
+}
+
+impl fmt::Display for Act {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let all = |keys: &[Vec<u8>]| text(&keys.join(&b' '));
+        match self {
+            Self::Write { keys, value } => write!(formatter, "{} = {}", all(keys), text(value)),
+            Self::Append { key, token } => write!(formatter, "{} + {}", text(key), text(token)),
+            Self::Count { key } => write!(formatter, "{} + 1", text(key)),
+            Self::Remove { key } => write!(formatter, "{} removed", text(key)),
+            Self::Read { keys } => write!(formatter, "{}?", all(keys)),
+            Self::Push { key, job } => write!(formatter, "{} gets {}", text(key), text(job)),
+            Self::Pop { key, timeout_ms } => {
+                write!(formatter, "{} popped within {timeout_ms} ms", text(key))
+            }
+        }
+    }
+}
+
 impl fmt::Debug for Operation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |bytes: &[u8]| {
-            String::from_utf8_lossy(bytes)
-                .trim_end_matches('-')
-                .to_owned()
-        };
-        let all = |keys: &[Vec<u8>]| {
-            keys.iter()
-                .map(|key| text(key))
-                .collect::<Vec<_>>()
-                .join(" ")
-        };
-        let act = match &self.act {
-            Act::Write { keys, value } => format!("{} = {}", all(keys), text(value)),
-            Act::Append { key, token } => format!("{} + {}", text(key), text(token)),
-            Act::Count { key } => format!("{} + 1", text(key)),
-            Act::Remove { key } => format!("{} removed", text(key)),
-            Act::Read { keys } => format!("{}?", all(keys)),
-        };
+        let act = &self.act;
         let answer = match &self.answer {
             Answer::Ok => "ok".to_owned(),
             Answer::Number(number) => number.to_string(),
@@ -142,6 +169,8 @@ pub fn check(operations: &[Operation], oracle: &Oracle) -> Vec<String> {
     ended.sort_by_key(|operation| operation.ended_ms);
     check_order(&ended, oracle, &mut wrong);
     check_counts(operations, oracle, &mut wrong);
+    check_transactions(operations, oracle, &mut wrong);
+    jobs::check(operations, oracle, &mut wrong);
     wrong
 }
 
@@ -149,7 +178,8 @@ fn name_of(act: &Act) -> Option<&Vec<u8>> {
     match act {
         Act::Write { value, .. } => Some(value),
         Act::Append { token, .. } => Some(token),
-        Act::Count { .. } | Act::Remove { .. } | Act::Read { .. } => None,
+        Act::Push { job, .. } => Some(job),
+        Act::Count { .. } | Act::Remove { .. } | Act::Read { .. } | Act::Pop { .. } => None,
     }
 }
 
@@ -172,12 +202,30 @@ fn doubled(operations: &[Operation], oracle: &Oracle) -> BTreeMap<Vec<u8>, Vec<P
     made.filter(|(_, positions)| positions.len() > 1).collect()
 }
 
+/// Whether an answered command has an effect in the log.
+fn has_effect(operation: &Operation) -> bool {
+    match (&operation.act, &operation.answer) {
+        (Act::Read { .. }, _) | (Act::Remove { .. }, Answer::Number(0)) => false,
+        (Act::Pop { .. }, Answer::Values(values)) => values != &[None],
+        _ => true,
+    }
+}
+
 /// Spans of an answered command, of which one must do.
 fn spans(operation: &Operation, oracle: &Oracle) -> Vec<Span> {
     let exactly = |at: Position| (at, Some((at.0, at.1 + 1)));
+    if let Some(name) = name_of(&operation.act) {
+        return oracle.made(name).iter().copied().map(exactly).collect();
+    }
     match (&operation.act, &operation.answer) {
-        (Act::Write { value, .. }, _) => oracle.made(value).iter().copied().map(exactly).collect(),
-        (Act::Append { token, .. }, _) => oracle.made(token).iter().copied().map(exactly).collect(),
+        (Act::Pop { key, .. }, Answer::Values(values)) => match values.as_slice() {
+            [Some(job)] => {
+                let same = oracle.taken_jobs().iter().filter(|it| it.job == *job);
+                same.map(|taken| exactly(taken.position)).collect()
+            }
+            // A timeout is a read of an empty queue.
+            _ => spans_of(key, &None, oracle),
+        },
         (Act::Count { key }, Answer::Number(number)) => {
             let value = Some(number.to_string().into_bytes());
             let versions = oracle.versions(key).iter();
@@ -221,22 +269,32 @@ fn spans_of(key: &[u8], value: &Option<Vec<u8>>, oracle: &Oracle) -> Vec<Span> {
 fn check_order(ended: &[&Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
     // The time of an end, and the latest position that anything which had ended by then has.
     let mut latest: Vec<(u64, Position)> = Vec::new();
+    // The position of each client's last command.
+    let mut own: BTreeMap<usize, Position> = BTreeMap::new();
     for operation in ended {
         let before = latest.partition_point(|(ended_ms, _)| *ended_ms < operation.began_ms);
         let floor = before
             .checked_sub(1)
             .and_then(|last| latest.get(last))
             .map_or((0, 0), |(_, at)| *at);
+        let own = own.entry(operation.client).or_default();
+        let floor = floor.max(*own);
         let spans = spans(operation, oracle);
+        // What stands at a position has seen the effect there, so it cannot precede that write.
+        let fits = |(from, end): &&Span| match has_effect(operation) {
+            true => *from > floor,
+            false => end.is_none_or(|end| end > floor),
+        };
         let fitting = spans
             .iter()
-            .filter(|(_, end)| end.is_none_or(|end| end > floor))
+            .filter(fits)
             .map(|(from, _)| (*from).max(floor))
             .min();
         let Some(at) = fitting else {
             wrong.push(describe(operation, floor, &spans));
             continue;
         };
+        *own = at;
         let known = latest.last().map_or((0, 0), |(_, at)| *at);
         latest.push((operation.ended_ms, known.max(at)));
     }
@@ -251,11 +309,32 @@ fn describe(operation: &Operation, floor: Position, spans: &[Span]) -> String {
     )
 }
 
+/// The writes of a transaction are all in one entry, or none is in the log.
+fn check_transactions(operations: &[Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
+    let transactions = operations.chunk_by(|one, next| one.transaction == next.transaction);
+    for transaction in transactions.filter(|it| it[0].transaction.is_some()) {
+        let names = transaction.iter().filter_map(|it| name_of(&it.act));
+        let entries = names.map(|name| oracle.made(name).first().map(|(index, _)| *index));
+        let entries: BTreeSet<Option<u64>> = entries.collect();
+        if entries.len() > 1 {
+            wrong.push(format!(
+                "the transaction {transaction:?} is not atomic: its writes are in {entries:?}"
+            ));
+        }
+    }
+}
+
 /// Counters end between what was acknowledged and what may have been done.
 fn check_counts(operations: &[Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
     let mut bounds: BTreeMap<&Vec<u8>, (u64, u64)> = BTreeMap::new();
+    let mut results = BTreeSet::new();
     for operation in operations {
         if let Act::Count { key } = &operation.act {
+            if let Answer::Number(number) = operation.answer
+                && !results.insert((key, number))
+            {
+                wrong.push(format!("{operation:?} got the result of another INCR"));
+            }
             let (least, most) = bounds.entry(key).or_default();
             match operation.answer {
                 Answer::Refused(_) => {}

@@ -9,9 +9,8 @@
 //! | `world` | one run, from the first tick to the final checks |
 //! | `faults` | the fault schedule |
 //! | `machine` | a node with its process, disk and clock |
-//! | `network` | the links between nodes |
+//! | `network` | the connections of nodes and clients |
 //! | `clients` | the client workload |
-//! | `reads` | linearizable reads on followers |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
@@ -24,7 +23,6 @@ pub mod machine;
 mod members;
 pub mod network;
 pub mod oracle;
-mod reads;
 pub mod trace;
 pub mod world;
 

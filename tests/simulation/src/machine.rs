@@ -4,35 +4,29 @@
 //! The process is a runtime of its own, whose clock stands still but for [`Machine::run`], and in it the node's own tasks.
 //! What always holds: whatever the node does happens inside of a call of the world's, on its thread.
 
-use std::collections::VecDeque;
+use std::error::Error;
 use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast::server::simulation::{self as server, Node, Received, Taken};
+use holdfast::server::simulation::{self as server, Node, Setup};
 use holdfast::shard::replication::Phase;
+use holdfast::storage::identity::Identity;
 use holdfast_raft::simulation::{self as raft_node, Promise};
-use holdfast_raft::{
-    Belonging, ClusterId, Event, Events, Failure, Listed, Options, PeerClocks, PeerOptions, Raft,
-};
+use holdfast_raft::{Event, Events, Failure, Options, Raft};
 use holdfast_wal::storage::{Crash, SimulatedDisk};
 use holdfast_wal::{Method, Seal, Stepper, Wal};
-use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
 use crate::chance::Chance;
-use crate::network::{Network, Parting, SimulatedAccept};
-use crate::reads::Desk;
+use crate::network::{Network, Parting, SimulatedAccept, Stream, address_of};
 
 /// The time at which all clocks begin, in milliseconds since 1970.
 const EPOCH_MS: i64 = 1_700_000_000_000;
 /// An idle log is sealed after this.
 const SEAL_AFTER_MS: u64 = 30;
-/// How often a server looks after what happens without a command.
-const LOOK_INTERVAL_MS: u64 = 100;
-/// How often a leader has its followers compare keys.
-const COMPARE_INTERVAL_MS: u64 = 1000;
 
 /// What a node is set to.
 #[derive(Clone, Debug)]
@@ -43,17 +37,6 @@ pub struct Settings {
     pub lagging_log_bytes_max: u64,
     /// Committed payloads that wait for the core.
     pub events_bytes_max: usize,
-}
-
-/// A command on its way to a node.
-#[derive(Clone, Debug)]
-pub struct Command {
-    /// The connection that it comes over.
-    pub session: u64,
-    /// Its words.
-    pub words: Vec<Vec<u8>>,
-    /// It is a linearizable read, to be executed by this node even if it follows.
-    pub reads_here: bool,
 }
 
 /// What a machine's log promised before it went down.
@@ -67,23 +50,28 @@ struct Durable {
 /// A process that runs.
 struct Process {
     node: Node,
+    /// Clients that have connected, and that the node has not accepted yet.
+    backlog: Vec<Stream>,
     events: Events,
     raft: Raft,
-    stepper: Stepper,
-    wal: Wal,
+    log: Log,
     /// When it began, on the world's clock.
     began_ms: u64,
     /// How far its own clock is.
     clock_ms: u64,
     began: Instant,
+    saved_index: Option<u64>,
+}
+
+/// The log of a process, and the I/O that its threads would do.
+struct Log {
+    stepper: Stepper,
+    wal: Wal,
     sync_due_ms: Option<u64>,
     /// What the log promises once the frame that was written is synced.
     written: Option<Durable>,
     idle_since_ms: u64,
-    looked_after_ms: u64,
-    compared_ms: u64,
     has_failed: Arc<AtomicBool>,
-    runtime: Runtime,
 }
 
 /// See the module.
@@ -98,12 +86,8 @@ pub struct Machine {
     pub paused_until_ms: u64,
     /// How long its syncs take.
     pub sync_ms: (u64, u64),
-    /// Commands that have not been executed.
-    pub inbox: VecDeque<Command>,
-    /// Reads that wait for word from the leader.
-    pub(crate) desk: Desk,
     /// The nodes that it is started with.
-    pub list: Vec<Listed>,
+    pub list: Vec<u64>,
     network: Network,
     settings: Settings,
     dir: tempfile::TempDir,
@@ -111,7 +95,6 @@ pub struct Machine {
     dir_id: [u8; 16],
     /// It has its first disk: with another one it is started to rejoin.
     may_form: bool,
-    cluster: Arc<Mutex<Option<ClusterId>>>,
     durable: Durable,
     chance: Chance,
     process: Option<Process>,
@@ -137,7 +120,7 @@ impl Machine {
     pub fn new(
         id: u64,
         network: Network,
-        list: Vec<Listed>,
+        list: Vec<u64>,
         settings: Settings,
         chance: Chance,
     ) -> Self {
@@ -147,8 +130,6 @@ impl Machine {
             lag_percent: 0,
             paused_until_ms: 0,
             sync_ms: (0, 4),
-            inbox: VecDeque::new(),
-            desk: Desk::default(),
             network,
             list,
             settings,
@@ -156,7 +137,6 @@ impl Machine {
             disk: SimulatedDisk::new(Method::Fdatasync),
             dir_id: [0; 16],
             may_form: true,
-            cluster: Arc::default(),
             durable: Durable::default(),
             chance,
             process: None,
@@ -172,13 +152,15 @@ impl Machine {
         self.disk = SimulatedDisk::new(Method::Fdatasync);
         self.name_disk();
         self.may_form = false;
-        self.cluster = Arc::default();
         self.durable = Durable::default();
     }
 
     fn name_disk(&mut self) {
-        let (high, low) = (self.chance.number(), self.chance.number());
-        self.dir_id = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
+        self.dir_id = self.identity().log_id;
+    }
+
+    fn identity(&self) -> Identity {
+        server::identity_of(self.dir.path(), self.id).expect("the real disk has room for a file")
     }
 
     /// Whether its process is there, stopped or not.
@@ -196,8 +178,7 @@ impl Machine {
     /// Whether its disk belongs to a cluster.
     #[must_use]
     pub fn has_cluster(&self) -> bool {
-        let cluster = self.cluster.lock();
-        cluster.unwrap_or_else(PoisonError::into_inner).is_some()
+        self.identity().cluster_id.is_some()
     }
 
     /// The last entry that its core has executed.
@@ -208,8 +189,8 @@ impl Machine {
 
     /// The core, if the process is there.
     #[must_use]
-    pub fn core(&mut self) -> Option<&mut Node> {
-        self.process.as_mut().map(|process| &mut process.node)
+    pub fn core(&self) -> Option<&Node> {
+        self.process.as_ref().map(|process| &process.node)
     }
 
     /// Its handle, if the process is there.
@@ -221,10 +202,7 @@ impl Machine {
     /// Whether it believes that it leads, and nobody else can.
     #[must_use]
     pub fn may_serve(&self) -> bool {
-        self.process.as_ref().is_some_and(|process| {
-            let _entered = process.runtime.enter();
-            process.node.may_serve()
-        })
+        self.core().is_some_and(Node::may_serve)
     }
 
     /// Whether it believes that it leads.
@@ -263,50 +241,49 @@ impl Machine {
         };
     }
 
-    fn try_start(&self, now_ms: u64) -> Result<(Process, Promise), String> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .map_err(|error| error.to_string())?;
+    fn try_start(&self, now_ms: u64) -> Result<(Process, Promise), Box<dyn Error>> {
+        // The client port is never used, so it may equal the peer port.
+        let member = |id: &u64| format!("{id}={}:1", address_of(*id));
+        let setup = Setup {
+            id: self.id,
+            dir: self.dir.path().to_owned(),
+            disk: self.disk.clone(),
+            members: self.list.iter().map(member).collect(),
+            accept: Arc::new(SimulatedAccept {
+                network: self.network.clone(),
+                node: self.id,
+            }),
+            dial: Arc::new(self.network.dial_of(self.id)),
+            wall_ms: EPOCH_MS + i64::try_from(now_ms)?,
+        };
         let has_failed = Arc::new(AtomicBool::new(false));
-        let mut options = self.options(&has_failed);
-        options.snapshot = server::newest_snapshot(self.dir.path())?;
-        let started = runtime.block_on(raft_node::start(options, self.disk.clone()));
-        let started = started.map_err(|error| error.to_string())?;
-        let entered = runtime.enter();
-        let cluster = *self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        let node = Node::start(
-            started.raft.clone(),
-            self.dir.path(),
-            self.dir_id,
-            cluster,
-            self.id,
-        )?;
+        let (node, started) = Node::start(setup, |options| self.adjust(options, &has_failed))?;
+        let entered = node.enter();
         let began = Instant::now();
         drop(entered);
         let process = Process {
             node,
+            backlog: Vec::new(),
             events: started.events,
             raft: started.raft,
-            stepper: started.stepper,
-            wal: started.wal,
+            log: Log {
+                stepper: started.stepper,
+                wal: started.wal,
+                sync_due_ms: None,
+                written: None,
+                idle_since_ms: now_ms,
+                has_failed,
+            },
             began_ms: now_ms,
             clock_ms: 0,
             began,
-            sync_due_ms: None,
-            written: None,
-            idle_since_ms: now_ms,
-            looked_after_ms: now_ms,
-            compared_ms: now_ms,
-            has_failed,
-            runtime,
+            saved_index: None,
         };
         Ok((process, started.recovered))
     }
 
-    fn options(&self, has_failed: &Arc<AtomicBool>) -> Options {
-        let mut options = Options::new(self.id, self.dir.path().to_owned(), self.dir_id);
+    /// Raft's options, with limits small enough for a minute of traffic to reach them.
+    fn adjust(&self, options: &mut Options, has_failed: &Arc<AtomicBool>) {
         options.wal.segment_bytes = 64 << 10;
         options.wal.spares_count = 2;
         options.wal.reserve_count = 2;
@@ -315,32 +292,11 @@ impl Machine {
         let failed = Arc::clone(has_failed);
         options.wal.failure =
             Failure::Call(Arc::new(move |_| failed.store(true, Ordering::SeqCst)));
+        if let Some(peers) = &mut options.peers {
+            peers.may_form = self.may_form;
+        }
         options.events_bytes_max = self.settings.events_bytes_max;
         options.lagging_log_bytes_max = self.settings.lagging_log_bytes_max;
-        let stored = Arc::clone(&self.cluster);
-        let cluster = *stored.lock().unwrap_or_else(PoisonError::into_inner);
-        let persist = move |cluster: &ClusterId| {
-            *stored.lock().unwrap_or_else(PoisonError::into_inner) = Some(*cluster);
-            Ok(())
-        };
-        options.peers = Some(PeerOptions {
-            list: self.list.clone(),
-            may_form: self.may_form,
-            secret: b"simulated".to_vec(),
-            belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
-            accept: Some(Arc::new(SimulatedAccept {
-                network: self.network.clone(),
-                node: self.id,
-            })),
-            dial: Arc::new(self.network.dial_of(self.id)),
-            seed: self.id,
-            dir: self.dir.path().to_owned(),
-            check_payload: server::check_payload,
-            snapshots: server::SNAPSHOT_FILES,
-            transfer_bytes_per_second: 0,
-            clocks: PeerClocks::new(|| 0),
-        });
-        options
     }
 
     /// Ends its process at once. With the machine, what was not synced is lost, all of it or by chance.
@@ -349,23 +305,11 @@ impl Machine {
             return;
         };
         self.network.part(self.id, parting);
-        let left = raft_node::promise_of(&process.wal).unwrap_or_default();
-        let written_end = process.written.map(|written| written.promise.end);
+        let left = raft_node::promise_of(&process.log.wal).unwrap_or_default();
+        let written_end = process.log.written.map(|written| written.promise.end);
         let end = self.durable.promise.end;
         self.durable.is_cut |= left.end < end || written_end.is_some_and(|written| written < end);
-        let Process {
-            node,
-            events,
-            raft,
-            stepper,
-            wal,
-            runtime,
-            ..
-        } = process;
-        drop(runtime);
-        drop((node, events, raft, stepper, wal));
-        self.inbox.clear();
-        self.desk.clear();
+        drop(process);
         let crash = match parting {
             Parting::Process => Crash::KeepsAll,
             Parting::Machine if self.chance.percent(40) => Crash::LosesAll,
@@ -408,7 +352,7 @@ impl Machine {
     pub fn disk_has_failed(&self) -> bool {
         self.process
             .as_ref()
-            .is_some_and(|process| process.has_failed.load(Ordering::SeqCst))
+            .is_some_and(|process| process.log.has_failed.load(Ordering::SeqCst))
     }
 
     /// Lets the process run until the world's clock is at `now_ms`.
@@ -426,48 +370,42 @@ impl Machine {
         process.clock_ms = process.clock_ms.max(clock_ms);
         if was_paused {
             // The clock has gone on, and nothing that should have happened has.
-            process.runtime.block_on(tokio::time::advance(passed));
+            process.node.run(tokio::time::advance(passed));
         }
         let until = process.began + Duration::from_millis(process.clock_ms);
         self.step_disk(now_ms);
-        self.execute();
         let Some(process) = &mut self.process else {
             return;
         };
-        process
-            .runtime
-            .block_on(async { tokio::time::sleep_until(until).await });
-        if self.chance.percent(self.lag_percent) {
-            return;
-        }
-        if let Err(why) = process.learn(self.id, now_ms, witness) {
-            witness.ended(self.id, why);
-        }
+        let is_lagging = self.chance.percent(self.lag_percent);
+        process.run(until, is_lagging, |event| witness.sees(self.id, event));
+        process.report(self.id, witness);
     }
 
     fn step_disk(&mut self, now_ms: u64) {
         let Some(process) = &mut self.process else {
             return;
         };
-        let _entered = process.runtime.enter();
-        if process.sync_due_ms.is_some_and(|due| due <= now_ms) {
-            process.sync(&mut self.durable);
+        let _entered = process.node.enter();
+        let log = &mut process.log;
+        if log.sync_due_ms.is_some_and(|due| due <= now_ms) {
+            log.sync(&mut self.durable);
         }
-        process.stepper.keep();
-        if process.sync_due_ms.is_some() {
+        log.stepper.keep();
+        if log.sync_due_ms.is_some() {
             return;
         }
-        let is_idle = now_ms >= process.idle_since_ms + SEAL_AFTER_MS;
+        let is_idle = now_ms >= log.idle_since_ms + SEAL_AFTER_MS;
         let seal = if is_idle { Seal::Due } else { Seal::NotYet };
-        if !process.stepper.has_work(seal) {
+        if !log.stepper.has_work(seal) {
             return;
         }
-        process.idle_since_ms = now_ms;
-        process.stepper.write();
+        log.idle_since_ms = now_ms;
+        log.stepper.write();
         // What the log says in memory is what the frame says, if all that was queued is in it.
-        let is_behind = process.stepper.is_behind();
-        let promise = raft_node::promise_of(&process.wal).unwrap_or_default();
-        process.written = Some(Durable {
+        let is_behind = log.stepper.is_behind();
+        let promise = raft_node::promise_of(&log.wal).unwrap_or_default();
+        log.written = Some(Durable {
             promise: if is_behind {
                 self.durable.promise
             } else {
@@ -477,54 +415,22 @@ impl Machine {
         });
         let took = self.chance.between(self.sync_ms.0, self.sync_ms.1);
         if took == 0 {
-            process.sync(&mut self.durable);
+            log.sync(&mut self.durable);
         } else {
-            process.sync_due_ms = Some(now_ms + took);
+            log.sync_due_ms = Some(now_ms + took);
         }
     }
 
-    fn execute(&mut self) {
-        let Some(process) = &mut self.process else {
-            return;
-        };
-        let _entered = process.runtime.enter();
-        let clock_ms = i64::try_from(process.began_ms + process.clock_ms).unwrap_or_default();
-        process.node.tick(EPOCH_MS + clock_ms);
-        self.desk.work(self.id, &mut process.node);
-        while let Some(command) = self.inbox.pop_front() {
-            if command.reads_here && process.node.phase() == Phase::Following {
-                self.desk.take(command);
-                continue;
-            }
-            let words: Vec<&[u8]> = command.words.iter().map(Vec::as_slice).collect();
-            if process.node.command(command.session, &words) == Taken::Parked {
-                self.inbox.push_front(command);
-                break;
-            }
-        }
-        process.node.close_turn();
-    }
-
-    /// What a session has received.
-    pub fn receive(&mut self, session: u64) -> Option<Received> {
-        if self.paused_until_ms > 0 {
-            return None;
-        }
+    /// Opens a client's connection, if the process is there.
+    pub fn connect(&mut self) -> Option<Stream> {
         let process = self.process.as_mut()?;
-        Some(process.node.receive(session))
-    }
-
-    /// A client has gone.
-    pub fn hang_up(&mut self, session: u64) {
-        if let Some(process) = &mut self.process {
-            process.node.hang_up(session);
-        }
-        self.inbox.retain(|command| command.session != session);
-        self.desk.forget(session);
+        let (client, server) = self.network.connect_client(self.id);
+        process.backlog.push(server);
+        Some(client)
     }
 }
 
-impl Process {
+impl Log {
     fn sync(&mut self, durable: &mut Durable) {
         self.sync_due_ms = None;
         self.stepper.sync();
@@ -535,30 +441,41 @@ impl Process {
             *durable = written;
         }
     }
+}
 
-    fn learn(&mut self, id: u64, now_ms: u64, witness: &mut dyn Witness) -> Result<(), String> {
-        let _entered = self.runtime.enter();
-        let mut events = Vec::new();
-        self.events.drain(&mut events);
-        for event in events {
-            witness.sees(id, &event);
-            self.node.learn(event)?;
+impl Process {
+    /// Runs the node's tasks. While its core lags, Raft's events stay queued.
+    fn run(&mut self, until: Instant, is_lagging: bool, mut sees: impl FnMut(&Event)) {
+        let (node, events) = (&self.node, &mut self.events);
+        for stream in self.backlog.drain(..) {
+            node.accept(stream.into_socket());
         }
-        self.node.learned();
-        if now_ms >= self.looked_after_ms + LOOK_INTERVAL_MS {
-            self.looked_after_ms = now_ms;
-            self.node.look_after();
-            if now_ms >= self.compared_ms + COMPARE_INTERVAL_MS {
-                self.compared_ms = now_ms;
-                self.node.compare();
+        node.run(async {
+            let mut deadline = pin!(tokio::time::sleep_until(until));
+            loop {
+                tokio::select! {
+                    biased;
+                    () = events.ready(), if !is_lagging => {}
+                    () = &mut deadline => return,
+                }
+                let mut ready = Vec::new();
+                events.drain(&mut ready);
+                ready.iter().for_each(&mut sees);
+                node.pass(ready);
             }
+        });
+    }
+
+    fn report(&mut self, id: u64, witness: &mut dyn Witness) {
+        if let Some(why) = self.node.exit_reason() {
+            return witness.ended(id, why);
         }
-        self.node.end_turn()?;
-        for index in self.node.take_published() {
+        let saved_index = self.node.saved_index();
+        if let Some(index) = saved_index.filter(|_| saved_index != self.saved_index) {
+            self.saved_index = saved_index;
             witness.published(id, index);
         }
         witness.rests(id, &self.node);
-        Ok(())
     }
 }
 

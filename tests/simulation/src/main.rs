@@ -59,6 +59,8 @@ struct Total {
     unknown_count: usize,
     compared_count: u64,
     void_count: u64,
+    end_marks_count: u64,
+    jobs_count: usize,
     leaders_count: usize,
     installs_count: u64,
     followers_reads_count: u64,
@@ -75,6 +77,8 @@ impl Total {
         self.unknown_count += report.unknown_count;
         self.compared_count += report.compared_count;
         self.void_count += report.void_count;
+        self.end_marks_count += report.end_marks_count;
+        self.jobs_count += report.jobs_count;
         self.leaders_count += report.leaders_count;
         self.installs_count += report.installs_count;
         self.followers_reads_count += report.followers_reads_count;
@@ -103,6 +107,10 @@ impl Total {
             self.void_count,
             self.compared_count,
             self.followers_reads_count
+        );
+        println!(
+            "{} trunks resolved from the log, {} jobs taken",
+            self.end_marks_count, self.jobs_count
         );
         for kind in faults::ALL {
             let count = self.counts.kinds.get(kind).copied().unwrap_or(0);
@@ -202,12 +210,8 @@ impl Arguments {
     /// What every seed has in common, and the scenario.
     fn wanted(&self) -> (Run, Option<Scenario>) {
         let scenario = named(self.staged.as_deref(), |name| {
-            let all = [
-                Scenario::GapInAnEpoch,
-                Scenario::LeaseAfterRestart,
-                Scenario::ReadsAfterHandOver,
-            ];
-            all.into_iter().find(|one| format!("{one:?}") == name)
+            let mut all = Scenario::ALL.iter().copied();
+            all.find(|one| format!("{one:?}") == name)
         });
         let wanted = Run {
             seed: self.from,

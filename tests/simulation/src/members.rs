@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_raft::{Change, ChangeError, Membership, Raft};
+use holdfast_raft::{Change, ChangeError, Membership};
 
 use crate::chance::Chance;
+use crate::machine::Machine;
 use crate::network::address_of;
 
 /// A change that is not done in this time is given up, for another one to be tried.
@@ -60,15 +61,20 @@ impl Operator {
     pub(crate) fn command(
         &mut self,
         now_ms: u64,
-        leader: &Raft,
+        leader: &Machine,
         dirs: &BTreeMap<u64, [u8; 16]>,
         wish: Wish,
         chance: &mut Chance,
     ) -> Option<Change> {
-        let change = choose(leader.id(), &leader.membership(), dirs, wish, chance)?;
+        let raft = leader.raft()?;
+        let change = choose(leader.id, &raft.membership(), dirs, wish, chance)?;
+        if let Change::Transfer { to } = change {
+            leader.core()?.request_transfer(to);
+            return Some(change);
+        }
         let outcome = Outcome::default();
         let told = Arc::clone(&outcome);
-        leader.change(change.clone(), move |result| {
+        raft.change(change.clone(), move |result| {
             *told.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
         });
         self.underway = Some((now_ms, change.clone(), outcome));

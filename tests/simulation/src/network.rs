@@ -3,19 +3,19 @@
 //!
 //! Bytes of one connection keep their order; those of different connections overtake each other. What is lost is sent again
 //! later, as TCP does it; what a cut holds back arrives when the cut is over, or never, if an end gave up before. What always
-//! holds: nothing arrives before the tick after the one in which it was sent.
+//! holds: between nodes, nothing arrives before the tick after the one in which it was sent.
+
+mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
-
-use holdfast_raft::{Accept, Dial, Dialing, Incoming, PeerStream};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use std::task::Waker;
 
 use crate::chance::Chance;
+pub use stream::{SimulatedAccept, SimulatedDial, Stream};
 
+/// The host of all clients. Its links have no delay and are never cut.
+pub const CLIENTS: u64 = 0;
 /// Bytes that are on their way in one direction of a connection, at most.
 const WINDOW_BYTES: usize = 256 << 10;
 /// When what was lost is sent again.
@@ -62,6 +62,8 @@ enum Piece {
 struct Pipe {
     flying: VecDeque<(u64, Piece)>,
     flying_bytes: usize,
+    /// How much later than over the link itself pieces arrive.
+    extra_ms: u64,
     arrived: VecDeque<u8>,
     has_ended: bool,
     reader: Option<Waker>,
@@ -163,11 +165,16 @@ impl Network {
         }
     }
 
-    /// When something small that is sent now arrives; `None` if never.
+    /// Connects a client to a node at once. Returns the client's end and the node's.
     #[must_use]
-    pub fn arrival(&self, from: u64, to: u64) -> Option<u64> {
-        let due = self.lock().due(from, to);
-        (due != HELD_BACK).then_some(due)
+    pub fn connect_client(&self, node: u64) -> (Stream, Stream) {
+        let id = self.lock().add([CLIENTS, node], [End::Open; 2]);
+        (self.stream(id, 0), self.stream(id, 1))
+    }
+
+    fn stream(&self, id: u64, end: usize) -> Stream {
+        let network = self.clone();
+        Stream { network, id, end }
     }
 
     /// Makes all links well.
@@ -185,6 +192,15 @@ impl Network {
             if connection.nodes == [one, other] || connection.nodes == [other, one] {
                 connection.break_up();
             }
+        }
+    }
+
+    /// Delays what `caller` sends from now on over the connections that it has opened to `callee`.
+    pub fn slow_down(&self, caller: u64, callee: u64, extra_ms: u64) {
+        let mut state = self.lock();
+        let connections = state.connections.values_mut();
+        for connection in connections.filter(|it| it.nodes == [caller, callee]) {
+            connection.pipes[0].extra_ms = extra_ms;
         }
     }
 
@@ -251,8 +267,7 @@ impl Network {
                 let listener = state.listeners.entry(node).or_default();
                 if listener.is_up {
                     connection.ends[end] = End::Open;
-                    let network = self.clone();
-                    listener.waiting.push_back(Stream { network, id, end });
+                    listener.waiting.push_back(self.stream(id, end));
                     wake(&mut listener.waker);
                     state.send(id, end, Piece::Answer);
                 } else {
@@ -334,6 +349,14 @@ fn wake(waker: &mut Option<Waker>) {
 }
 
 impl State {
+    fn add(&mut self, nodes: [u64; 2], ends: [End; 2]) -> u64 {
+        let (id, pipes) = (self.next_id, Default::default());
+        self.next_id += 1;
+        self.connections
+            .insert(id, Connection { nodes, ends, pipes });
+        id
+    }
+
     fn is_up(&self, node: u64) -> bool {
         let listener = self.listeners.get(&node);
         listener.is_some_and(|listener| listener.is_up)
@@ -341,6 +364,9 @@ impl State {
 
     /// When a piece that is sent now arrives.
     fn due(&mut self, from: u64, to: u64) -> u64 {
+        if from == CLIENTS || to == CLIENTS {
+            return self.now_ms;
+        }
         let link = self.links.get(&(from, to)).copied().unwrap_or_default();
         if link.is_cut {
             return HELD_BACK;
@@ -363,6 +389,7 @@ impl State {
             return;
         };
         let pipe = &mut connection.pipes[end];
+        let due = due.saturating_add(pipe.extra_ms);
         let before = pipe.flying.back().map_or(0, |(due, _)| *due);
         if let Piece::Bytes(bytes) = &piece {
             pipe.flying_bytes += bytes.len();
@@ -404,182 +431,5 @@ impl State {
                 }
             }
         }
-    }
-}
-
-/// An end of a connection.
-#[derive(Debug)]
-pub struct Stream {
-    network: Network,
-    id: u64,
-    end: usize,
-}
-
-impl Stream {
-    /// Looks at this end: an error if it is broken.
-    fn state(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = self.network.lock();
-        match state.connections.get(&self.id) {
-            Some(connection) if connection.ends[self.end] == End::Open => Ok(state),
-            _ => Err(io::ErrorKind::ConnectionReset.into()),
-        }
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        let mut state = self.network.lock();
-        let Some(connection) = state.connections.get_mut(&self.id) else {
-            return;
-        };
-        let was = connection.ends[self.end];
-        if was == End::Vanished {
-            return;
-        }
-        connection.ends[self.end] = End::Dropped;
-        if was == End::Open {
-            state.send(self.id, self.end, Piece::End);
-        }
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let mut state = self.network.lock();
-        let Some(connection) = state.connections.get_mut(&self.id) else {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
-        };
-        let is_open = connection.ends[self.end] == End::Open;
-        let pipe = &mut connection.pipes[1 - self.end];
-        if !is_open {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
-        }
-        if pipe.arrived.is_empty() && !pipe.has_ended {
-            pipe.reader = Some(context.waker().clone());
-            return Poll::Pending;
-        }
-        let count = into.remaining().min(pipe.arrived.len());
-        let bytes: Vec<u8> = pipe.arrived.drain(..count).collect();
-        into.put_slice(&bytes);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let mut state = match self.state() {
-            Ok(state) => state,
-            Err(error) => return Poll::Ready(Err(error)),
-        };
-        if let Some(connection) = state.connections.get_mut(&self.id) {
-            let pipe = &mut connection.pipes[self.end];
-            if pipe.flying_bytes >= WINDOW_BYTES {
-                pipe.writer = Some(context.waker().clone());
-                return Poll::Pending;
-            }
-        }
-        state.send(self.id, self.end, Piece::Bytes(bytes.to_vec()));
-        Poll::Ready(Ok(bytes.len()))
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-}
-
-/// Makes connections from one node.
-#[derive(Clone, Debug)]
-pub struct SimulatedDial {
-    network: Network,
-    from: u64,
-}
-
-impl Dial for SimulatedDial {
-    fn dial(&self, address: &str) -> Dialing {
-        let stream = node_of(address).map(|to| self.call(to));
-        Box::pin(async move {
-            let stream = stream.ok_or(io::ErrorKind::AddrNotAvailable)?;
-            std::future::poll_fn(|context| stream.poll_answered(context)).await?;
-            let stream: Box<dyn PeerStream> = Box::new(stream);
-            Ok(stream)
-        })
-    }
-}
-
-impl SimulatedDial {
-    fn call(&self, to: u64) -> Stream {
-        let mut state = self.network.lock();
-        let id = state.next_id;
-        state.next_id += 1;
-        let connection = Connection {
-            nodes: [self.from, to],
-            ends: [End::Calling, End::Uncalled],
-            pipes: Default::default(),
-        };
-        state.connections.insert(id, connection);
-        state.send(id, 0, Piece::Call);
-        Stream {
-            network: self.network.clone(),
-            id,
-            end: 0,
-        }
-    }
-}
-
-impl Stream {
-    fn poll_answered(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut state = self.network.lock();
-        let Some(connection) = state.connections.get_mut(&self.id) else {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionRefused.into()));
-        };
-        match connection.ends[self.end] {
-            End::Open => Poll::Ready(Ok(())),
-            End::Calling => {
-                connection.pipes[self.end].writer = Some(context.waker().clone());
-                Poll::Pending
-            }
-            _ => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
-        }
-    }
-}
-
-/// Takes connections to one node.
-#[derive(Clone, Debug)]
-pub struct SimulatedAccept {
-    /// Over which network.
-    pub network: Network,
-    /// Which node.
-    pub node: u64,
-}
-
-impl Accept for SimulatedAccept {
-    fn incoming(&self) -> io::Result<Incoming> {
-        let (network, node) = (self.network.clone(), self.node);
-        Ok(Box::pin(futures_util::stream::poll_fn(move |context| {
-            let mut state = network.lock();
-            let listener = state.listeners.entry(node).or_default();
-            match listener.waiting.pop_front() {
-                Some(stream) => {
-                    let stream: Box<dyn PeerStream> = Box::new(stream);
-                    Poll::Ready(Some(Ok(stream)))
-                }
-                None => {
-                    listener.waker = Some(context.waker().clone());
-                    Poll::Pending
-                }
-            }
-        })))
     }
 }

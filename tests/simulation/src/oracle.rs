@@ -4,7 +4,7 @@
 //! computes independently which batches take effect and what the keys must contain. It shares only
 //! the batch header parser with the server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use holdfast::server::simulation::{Batch, batch_of};
@@ -22,6 +22,17 @@ pub struct Version {
 /// Where an effect stands: its entry's index, and its number in the entry. 0, 0 is before all of them.
 pub type Position = (u64, u32);
 
+/// A job that has left its queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TakenJob {
+    /// The job.
+    pub job: Vec<u8>,
+    /// The effect that took it.
+    pub position: Position,
+    /// When that effect was first seen committed.
+    pub at_ms: u64,
+}
+
 /// An entry, as all nodes must know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Known {
@@ -32,6 +43,8 @@ struct Known {
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Oracle {
+    /// The time of the events that it sees.
+    pub now_ms: u64,
     log: Vec<Known>,
     last_valid: (u64, u32, u64),
     parts: Option<(Batch, Vec<u8>)>,
@@ -39,6 +52,9 @@ pub struct Oracle {
     versions: BTreeMap<Vec<u8>, Vec<Version>>,
     /// Where each value that a client made up came into being.
     made: BTreeMap<Vec<u8>, Vec<Position>>,
+    /// The jobs in each queue. A version of a queue holds its first job.
+    queues: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
+    taken_jobs: Vec<TakenJob>,
     digests: BTreeMap<u64, (String, u64)>,
     /// Who led in a term.
     leaders: BTreeMap<u64, u64>,
@@ -50,6 +66,8 @@ pub struct Oracle {
     pub compared_count: u64,
     /// How many batches did not count.
     pub void_count: u64,
+    /// How many broken trunks were resolved from the log.
+    pub end_marks_count: u64,
     violations: Vec<String>,
 }
 
@@ -83,9 +101,16 @@ impl Oracle {
         self.versions.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Every key that was ever written.
+    /// Every string that was ever written.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.versions.keys().map(Vec::as_slice)
+        let keys = self.versions.keys().map(Vec::as_slice);
+        keys.filter(|key| !self.queues.contains_key(*key))
+    }
+
+    /// The jobs that have left their queues, in log order.
+    #[must_use]
+    pub fn taken_jobs(&self) -> &[TakenJob] {
+        &self.taken_jobs
     }
 
     /// Where a value that only one command writes is in the log.
@@ -277,9 +302,44 @@ impl Oracle {
                     self.put(at, key, None);
                 }
             }
+            (b"RPUSH", [_, key, job]) => {
+                self.made.entry(job.to_vec()).or_default().push(at);
+                let queue = self.queues.entry(key.to_vec()).or_default();
+                queue.push_back(job.to_vec());
+                let first = queue.front().cloned();
+                self.put(at, key, first);
+            }
+            (b"LPOP", [_, key]) => self.pop(at, key)?,
+            // The record of ONCE. A second one means that a retry did not find the first.
+            (b"SET", [_, key, _, b"PXAT", _]) => {
+                let made = self.made.entry(key.to_vec()).or_default();
+                made.push(at);
+                if made.len() > 1 {
+                    let key = String::from_utf8_lossy(key);
+                    return Err(format!(
+                        "ONCE {key} was executed more than once: at {made:?}"
+                    ));
+                }
+            }
+            (b"HOLDFAST.RESOLVED", _) => self.end_marks_count += 1,
             _ if name.starts_with(b"HOLDFAST") || name.starts_with(b"%") => {}
             _ => return Err(format!("the effect {words:?} is unknown to the oracle")),
         }
+        Ok(())
+    }
+
+    fn pop(&mut self, position: Position, key: &[u8]) -> Result<(), String> {
+        let queue = self.queues.entry(key.to_vec()).or_default();
+        let job = queue
+            .pop_front()
+            .ok_or("LPOP of an empty queue is logged")?;
+        let first = queue.front().cloned();
+        self.put(position, key, first);
+        self.taken_jobs.push(TakenJob {
+            job,
+            position,
+            at_ms: self.now_ms,
+        });
         Ok(())
     }
 

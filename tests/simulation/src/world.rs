@@ -2,24 +2,25 @@
 //! come together, and the verdict.
 
 mod disturbing;
+mod forwarding;
 mod observer;
 mod staged;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast::server::simulation::Node;
-use holdfast_raft::{Change, EntryKind, Event, Listed, Membership};
+use holdfast_raft::{Change, EntryKind, Event, Membership};
 use holdfast_wal::mutants::{self, Mutant};
 
 use crate::chance::Chance;
-use crate::clients::{self, Client, Habit};
+use crate::clients::{self, Client, Habit, Request};
 use crate::faults::{self, Active, Counts, Kind};
 use crate::history::{self, Act, Answer, Operation};
 use crate::machine::{Machine, Settings, Witness};
 use crate::members::{Operator, Wish};
-use crate::network::{Link, Network, Parting, address_of};
+use crate::network::{CLIENTS, Link, Network, Parting, address_of};
 use crate::oracle::Oracle;
-use crate::reads::Courier;
 use crate::trace::Trace;
 use observer::Observer;
 pub use staged::Scenario;
@@ -69,6 +70,10 @@ pub struct Report {
     pub compared_count: u64,
     /// Batches that did not count.
     pub void_count: u64,
+    /// How many broken trunks were resolved from the log.
+    pub end_marks_count: u64,
+    /// How many jobs left the queue.
+    pub jobs_count: usize,
     /// How many terms had a leader.
     pub leaders_count: usize,
     /// How many snapshots were sent to a node and installed.
@@ -110,11 +115,11 @@ struct World {
     now_ms: u64,
     tick_ms: u64,
     network: Network,
-    courier: Courier,
     machines: BTreeMap<u64, Machine>,
     observer: Observer,
     clients: Vec<Client>,
     operations: Vec<Operation>,
+    followers_reads_count: u64,
     operator: Operator,
     kinds: Vec<Kind>,
     active: Vec<Active>,
@@ -139,15 +144,6 @@ enum Sequel {
     Save { node: u64 },
 }
 
-fn list_of(nodes: impl IntoIterator<Item = u64>) -> Vec<Listed> {
-    let listed = |id: u64| Listed {
-        id,
-        peer_address: address_of(id),
-        client_address: format!("client-{id}:1"),
-    };
-    nodes.into_iter().map(listed).collect()
-}
-
 impl World {
     fn new(run: Run) -> Self {
         let mut chance = Chance::new(run.seed);
@@ -167,7 +163,7 @@ impl World {
         let mut machines = BTreeMap::new();
         for id in 1..=FOUNDERS_COUNT + spares_count {
             let spare = (id > FOUNDERS_COUNT).then_some(id);
-            let list = list_of((1..=FOUNDERS_COUNT).chain(spare));
+            let list = (1..=FOUNDERS_COUNT).chain(spare).collect();
             let settings = settings.clone();
             let mut machine = Machine::new(id, network.clone(), list, settings, chance.fork());
             machine.lag_percent = lag_percent;
@@ -176,7 +172,7 @@ impl World {
             }
             machines.insert(id, machine);
         }
-        let clients = clients(run.only.is_some(), &mut chance);
+        let clients = traffic::clients(run.only.is_some(), &mut chance);
         let observer = Observer {
             now_ms: 0,
             oracle: Oracle::default(),
@@ -194,11 +190,11 @@ impl World {
             now_ms: 0,
             tick_ms: chance.between(2, 5),
             network,
-            courier: Courier::default(),
             machines,
             observer,
             clients,
             operations: Vec::new(),
+            followers_reads_count: 0,
             operator: Operator::default(),
             kinds,
             active: Vec::new(),
@@ -244,7 +240,7 @@ impl World {
         while self.now_ms < FAULTS_MS && self.is_well() {
             self.change_faults();
             self.change_members(Wish::Complete);
-            self.send();
+            self.send(|_| true);
             self.tick();
         }
     }
@@ -265,8 +261,8 @@ impl World {
                 machine.run(self.now_ms, &mut self.observer);
             }
         }
-        self.courier
-            .carry(self.now_ms, &self.network, &mut self.machines);
+        // Replies reach their clients within the tick.
+        self.network.advance(self.now_ms);
         self.bury();
         self.receive();
     }
@@ -306,63 +302,6 @@ impl World {
         self.observer.trace.add(self.now_ms, what);
     }
 
-    // ---- clients -------------------------------------------------------------------------------
-
-    fn send(&mut self) {
-        let up = self.up();
-        let leading: Vec<u64> = self
-            .machines
-            .values()
-            .filter(|machine| machine.leads())
-            .map(|machine| machine.id)
-            .collect();
-        for client in &mut self.clients {
-            let is_lost = leading.is_empty() || self.chance.percent(15);
-            client.prefer(if is_lost { &up } else { &leading });
-            let Some(sent) = client.send(self.now_ms, &up, &mut self.operations) else {
-                continue;
-            };
-            if let Some(machine) = self.machines.get_mut(&sent.node) {
-                machine.inbox.extend(sent.commands);
-            }
-        }
-    }
-
-    fn receive(&mut self) {
-        for client in &mut self.clients {
-            let (node, session) = client.place();
-            let Some(machine) = self.machines.get_mut(&node) else {
-                continue;
-            };
-            if !machine.is_up() {
-                client.hang_up();
-                continue;
-            }
-            if client.rests() {
-                continue;
-            }
-            if client.is_impatient(self.now_ms) {
-                machine.hang_up(session);
-                client.hang_up();
-                continue;
-            }
-            let Some(received) = machine.receive(session) else {
-                continue;
-            };
-            match client.take(self.now_ms, &received, &mut self.operations) {
-                Ok(answered) => {
-                    for number in answered {
-                        if let Some(operation) = self.operations.get(number) {
-                            let line = format_args!("n{node} answers {operation:?}");
-                            self.observer.trace.add(self.now_ms, line);
-                        }
-                    }
-                }
-                Err(what) => self.observer.oracle.violated(what),
-            }
-        }
-    }
-
     // ---- faults --------------------------------------------------------------------------------
 
     fn change_members(&mut self, wish: Wish) {
@@ -388,7 +327,7 @@ impl World {
             .map(|machine| (machine.id, machine.dir_id()))
             .collect();
         let leader = self.machines.values().find(|machine| machine.may_serve());
-        let Some(leader) = leader.and_then(Machine::raft) else {
+        let Some(leader) = leader else {
             return false;
         };
         let given = self
@@ -430,7 +369,7 @@ impl World {
             list.push(node);
             if let Some(machine) = self.machines.get_mut(&node) {
                 machine.wipe();
-                machine.list = list_of(list);
+                machine.list = list;
                 self.observer.oracle.restarted(node);
                 self.observer.rested.remove(&node);
                 machine.start(self.now_ms, &mut self.observer);
@@ -447,6 +386,9 @@ impl World {
         for machine in self.machines.values_mut() {
             machine.paused_until_ms = machine.paused_until_ms.min(self.now_ms);
             machine.sync_ms = (0, 4);
+        }
+        for client in &mut self.clients {
+            client.set_pace((10, 100));
         }
         self.note(format_args!("calm"));
         let deadline_ms = self.now_ms + CALM_MS;
@@ -466,6 +408,7 @@ impl World {
             self.active = active;
             self.end_faults(&over);
             self.change_members(Wish::Complete);
+            self.send(|client| !client.rests());
             if !reads_begun {
                 reads_begun = self.begin_last_reads();
             }
@@ -493,22 +436,13 @@ impl World {
             return false;
         }
         let keys: Vec<Vec<u8>> = self.observer.oracle.keys().map(<[u8]>::to_vec).collect();
-        let (Some(client), Some(machine)) =
-            (self.clients.first_mut(), self.machines.get_mut(&leader))
-        else {
-            return false;
-        };
-        client.go_to(leader);
         let write = Act::Write {
             keys: vec![b"last".to_vec()],
             value: format!("last.{}", self.now_ms).into_bytes(),
         };
         let acts =
             std::iter::once(write).chain(keys.into_iter().map(|key| Act::Read { keys: vec![key] }));
-        for act in acts {
-            let command = client.ask(self.now_ms, act, &mut self.operations);
-            machine.inbox.push_back(command);
-        }
+        self.tell(0, leader, acts.map(Request::Plain).collect());
         true
     }
 
@@ -567,29 +501,13 @@ impl World {
             unknown_count: self.operations.iter().filter(is_unknown).count(),
             compared_count: self.observer.oracle.compared_count,
             void_count: self.observer.oracle.void_count,
+            end_marks_count: self.observer.oracle.end_marks_count,
+            jobs_count: self.observer.oracle.taken_jobs().len(),
             leaders_count: self.observer.leaders.len(),
             installs_count: self.observer.installs_count,
             counts: self.counts.clone(),
-            followers_reads_count: self.machines.values().map(|one| one.desk.done_count).sum(),
+            followers_reads_count: self.followers_reads_count,
             simulated_ms: self.now_ms,
         }
     }
-}
-
-fn clients(are_hasty: bool, chance: &mut Chance) -> Vec<Client> {
-    let slow = if are_hasty {
-        40
-    } else {
-        chance.between(100, 900)
-    };
-    let pause_ms = (slow / 10, slow);
-    let roaming = chance.between(4, 8);
-    let watching = FOUNDERS_COUNT;
-    let of = |number: u64| usize::try_from(number).unwrap_or(0);
-    (0..roaming)
-        .map(|number| (number, Habit::Roams, number % FOUNDERS_COUNT + 1))
-        .chain((1..=watching).map(|node| (roaming + node, Habit::Watches, node)))
-        .chain((1..=watching).map(|node| (roaming + watching + node, Habit::ReadsHere, node)))
-        .map(|(number, habit, node)| Client::new(of(number), habit, node, pause_ms, chance.fork()))
-        .collect()
 }

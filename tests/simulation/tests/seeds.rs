@@ -92,7 +92,12 @@ fn replies_before_the_commit_are_convicted() {
 
 /// A scenario at several moments.
 fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
-    let moments = (0..500).step_by(20);
+    let step_ms = match scenario {
+        // With busy clients every moment is decisive, and a run costs more.
+        Scenario::LeaderKilled | Scenario::LeaderLosesPower | Scenario::ConnectionsBreak => 125,
+        _ => 20,
+    };
+    let moments = (0..500).step_by(step_ms);
     let at = |late_ms| Run {
         staged: Some((scenario, late_ms)),
         ..of_seed(late_ms, mutant)
@@ -152,5 +157,40 @@ fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_convicted(
         Scenario::ReadsAfterPause,
         Mutant::ReadsWithoutLease,
         has_stale_read,
+    );
+}
+
+/// Whether a write was applied twice.
+fn has_double(reports: &[Report]) -> bool {
+    let mut all = violations(reports).into_iter();
+    all.any(|what| what.contains("was executed more than once"))
+}
+
+#[test]
+fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_convicted() {
+    assert_convicted(
+        Scenario::LeaderKilled,
+        Mutant::ReceiptInNextBatch,
+        has_double,
+    );
+}
+
+#[test]
+fn clients_of_followers_survive_a_leader_that_loses_power() {
+    let reports = run_all(&staged(Scenario::LeaderLosesPower, None));
+    assert_eq!(violations(&reports), Vec::<&String>::new());
+}
+
+#[test]
+fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_convicted() {
+    assert_convicted(Scenario::ConnectionsBreak, Mutant::NoEndMark, has_double);
+}
+
+#[test]
+fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_convicted() {
+    assert_convicted(
+        Scenario::LeaderReturns,
+        Mutant::TrunkOutlivesTerm,
+        has_double,
     );
 }

@@ -41,6 +41,8 @@ fn operation(act: Act, times: (u64, u64), answer: Answer) -> Operation {
         client: 0,
         node: 1,
         act,
+        transaction: None,
+        is_repeated: false,
         began_ms: times.0,
         ended_ms: times.1,
         answer,
@@ -143,6 +145,61 @@ fn counters_count_what_was_acknowledged_and_at_most_what_was_tried() {
     );
     let refused = count((2, 3), Answer::Refused(String::new()));
     assert_eq!(check(&[acknowledged, refused], &log).len(), 1);
+}
+
+#[test]
+fn a_read_that_sees_a_later_write_of_its_own_pipeline_is_found() {
+    let log = oracle(TWO_WRITES);
+    let pipeline = |seen| [read(Some(seen), (0, 9)), write("2", (0, 9), Answer::Ok)];
+    assert_eq!(check(&pipeline("1"), &log), Vec::<String>::new());
+    assert_eq!(check(&pipeline("2"), &log).len(), 1);
+}
+
+#[test]
+fn two_increments_with_one_result_are_found() {
+    let log = oracle(&[&[&["INCR", "n"]], &[&["INCR", "n"]]]);
+    let first = count((0, 9), Answer::Number(1));
+    let second = Operation {
+        client: 1,
+        ..first.clone()
+    };
+    assert_eq!(check(&[first, second], &log).len(), 1);
+}
+
+#[test]
+fn a_transaction_that_is_split_or_incomplete_is_found() {
+    let transaction = ["1", "2"].map(|value| Operation {
+        transaction: Some(0),
+        ..write(value, (0, 1), Answer::Unknown)
+    });
+    let whole: &[&[&[&str]]] = &[&[&["SET", "a", "1"], &["SET", "a", "2"]]];
+    for (batches, wrong_count) in [(whole, 0), (&[], 0), (TWO_WRITES, 1), (&TWO_WRITES[1..], 1)] {
+        let wrong = check(&transaction, &oracle(batches));
+        assert_eq!(wrong.len(), wrong_count, "{batches:?}: {wrong:?}");
+    }
+}
+
+#[test]
+fn a_job_is_delivered_once_and_is_lost_only_with_an_unknown_outcome() {
+    let log = oracle(&[&[&["RPUSH", "q", "job"]], &[&["LPOP", "q"]]]);
+    let pop = |client, began_ms, answer| {
+        let (key, timeout_ms) = (b"q".to_vec(), 1);
+        let pop = operation(Act::Pop { key, timeout_ms }, (began_ms, 9), answer);
+        Operation { client, ..pop }
+    };
+    let job = || Answer::Values(vec![Some(b"job".to_vec())]);
+    for (history, wrong_count) in [
+        (vec![pop(0, 0, job())], 0),
+        (vec![pop(0, 0, Answer::Unknown)], 0),
+        (vec![pop(0, 0, job()), pop(1, 0, job())], 1),
+        (vec![pop(0, 0, Answer::Values(vec![None]))], 1),
+        (vec![pop(0, 0, Answer::Refused(String::new()))], 1),
+        // This one began after the job had left.
+        (vec![pop(0, 5, Answer::Unknown)], 1),
+    ] {
+        let wrong = check(&history, &log);
+        assert_eq!(wrong.len(), wrong_count, "{history:?}: {wrong:?}");
+    }
 }
 
 #[test]

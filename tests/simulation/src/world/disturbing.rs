@@ -232,7 +232,7 @@ impl World {
         fault.node = Some(node);
         match fault.kind {
             Kind::Reset => {
-                for other in self.nodes() {
+                for other in self.nodes().into_iter().chain([CLIENTS]) {
                     if self.chance.percent(60) {
                         self.network.reset(node, other);
                     }
@@ -292,10 +292,11 @@ impl World {
             machine.paused_until_ms = 0;
             machine.sync_ms = (0, 4);
         }
+        self.disconnect_clients(node);
     }
 
-    fn request_save(&mut self, node: u64) {
-        if let Some(core) = self.machines.get_mut(&node).and_then(Machine::core) {
+    fn request_save(&self, node: u64) {
+        if let Some(core) = self.machines.get(&node).and_then(Machine::core) {
             core.request_save();
         }
     }

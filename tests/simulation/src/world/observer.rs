@@ -20,6 +20,7 @@ pub(super) struct Observer {
 
 impl Witness for Observer {
     fn sees(&mut self, node: u64, event: &Event) {
+        self.oracle.now_ms = self.now_ms;
         self.oracle.sees(node, event);
         let now_ms = self.now_ms;
         match event {

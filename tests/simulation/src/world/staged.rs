@@ -25,6 +25,28 @@ pub enum Scenario {
     ReadsAfterHandOver,
     /// A leader stands still until another one has written, and is asked before it hears anybody.
     ReadsAfterPause,
+    /// The leader is killed while clients of all nodes are busy.
+    LeaderKilled,
+    /// The same, but its machine loses power, so its connections stay open.
+    LeaderLosesPower,
+    /// The connections between the leader and a follower break while forwarded writes are uncommitted.
+    ConnectionsBreak,
+    /// A forwarded write reaches a leader in its next term, after another leader has executed it.
+    LeaderReturns,
+}
+
+impl Scenario {
+    /// All scenarios.
+    pub const ALL: &[Self] = &[
+        Self::GapInAnEpoch,
+        Self::LeaseAfterRestart,
+        Self::ReadsAfterHandOver,
+        Self::ReadsAfterPause,
+        Self::LeaderKilled,
+        Self::LeaderLosesPower,
+        Self::ConnectionsBreak,
+        Self::LeaderReturns,
+    ];
 }
 
 impl World {
@@ -54,6 +76,10 @@ impl World {
             Scenario::LeaseAfterRestart => self.lease_after_restart(leader, late_ms),
             Scenario::ReadsAfterHandOver => self.reads_after_hand_over(leader, late_ms),
             Scenario::ReadsAfterPause => self.reads_after_pause(leader, late_ms),
+            Scenario::LeaderKilled => self.leader_dies(leader, Parting::Process, late_ms),
+            Scenario::LeaderLosesPower => self.leader_dies(leader, Parting::Machine, late_ms),
+            Scenario::ConnectionsBreak => self.connections_break(leader, late_ms),
+            Scenario::LeaderReturns => self.leader_returns(leader, late_ms),
         }
         self.pass(REST_MS);
     }
@@ -148,7 +174,7 @@ impl World {
         // What ends in the tick in which another begins counts as at once.
         self.tick();
         let keys = vec![b"register0".to_vec()];
-        self.tell(2, old, Act::Read { keys });
+        self.tell(2, old, vec![Request::Plain(Act::Read { keys })]);
     }
 
     fn change(&mut self, leader: u64, change: Change) {
@@ -157,14 +183,14 @@ impl World {
         }
     }
 
-    fn pass(&mut self, time_ms: u64) {
+    pub(super) fn pass(&mut self, time_ms: u64) {
         let until_ms = self.now_ms + time_ms;
         while self.now_ms < until_ms && self.is_well() {
             self.tick();
         }
     }
 
-    fn heal(&mut self) {
+    pub(super) fn heal(&mut self) {
         let ended = std::mem::take(&mut self.active);
         self.end_faults(&ended);
     }
@@ -176,28 +202,20 @@ impl World {
         }
     }
 
-    fn may_serve(&self, node: u64) -> bool {
+    pub(super) fn may_serve(&self, node: u64) -> bool {
         self.machines.get(&node).is_some_and(Machine::may_serve)
     }
 
-    fn rests(&self, client: usize) -> bool {
+    pub(super) fn rests(&self, client: usize) -> bool {
         self.clients.get(client).is_some_and(Client::rests)
     }
 
-    fn write(&mut self, client: usize, node: u64, value: &str) {
+    pub(super) fn write(&mut self, client: usize, node: u64, value: &str) {
         let (keys, value) = (vec![b"register0".to_vec()], value.as_bytes().to_vec());
-        self.tell(client, node, Act::Write { keys, value });
-    }
-
-    /// A client goes to a node and does something there.
-    fn tell(&mut self, client: usize, node: u64, act: Act) {
-        let (Some(client), Some(machine)) =
-            (self.clients.get_mut(client), self.machines.get_mut(&node))
-        else {
-            return;
-        };
-        client.go_to(node);
-        let command = client.ask(self.now_ms, act, &mut self.operations);
-        machine.inbox.push_back(command);
+        self.tell(
+            client,
+            node,
+            vec![Request::Plain(Act::Write { keys, value })],
+        );
     }
 }

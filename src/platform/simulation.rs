@@ -1,0 +1,48 @@
+//! What the deterministic simulation replaces on the command thread: the wall clock, randomness and
+//! helper threads. Without the `simulation` feature, [`is_running`] is a constant.
+
+#[cfg(feature = "simulation")]
+pub(crate) use holdfast_raft::simulation::{is_running, random_u64};
+
+/// Whether a simulation runs on this thread.
+#[cfg(not(feature = "simulation"))]
+pub(crate) const fn is_running() -> bool {
+    false
+}
+
+/// The wall clock of one simulated node. It advances with the node's monotonic clock.
+#[cfg(feature = "simulation")]
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WallClock {
+    anchor: std::time::Instant,
+    anchor_us: i64,
+}
+
+#[cfg(feature = "simulation")]
+thread_local! {
+    /// The wall clock of the node that runs now.
+    static WALL_CLOCK: std::cell::Cell<Option<WallClock>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(feature = "simulation")]
+impl WallClock {
+    /// A clock that shows `now_ms` at the current time of the current runtime.
+    pub(crate) fn starting_at(now_ms: i64) -> Self {
+        Self {
+            anchor: super::clock::now(),
+            anchor_us: now_ms * 1000,
+        }
+    }
+
+    /// Makes this the thread's wall clock.
+    pub(crate) fn select(self) {
+        WALL_CLOCK.set(Some(self));
+    }
+
+    /// The time of the selected clock, if a simulation runs on this thread.
+    pub(super) fn now_us() -> Option<i64> {
+        let clock = WALL_CLOCK.get().filter(|_| is_running())?;
+        let passed_us = i64::try_from(super::clock::elapsed(clock.anchor).as_micros()).ok()?;
+        Some(clock.anchor_us + passed_us)
+    }
+}

@@ -1,0 +1,251 @@
+//! The ends of simulated connections, as Raft, the server and the clients use them.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::BytesMut;
+use holdfast_net::{VirtualPeer, VirtualStream};
+use holdfast_raft::{Accept, Dial, Dialing, Incoming, PeerStream};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::{End, Network, Piece, Pipe, WINDOW_BYTES, node_of};
+
+/// An end of a connection.
+#[derive(Debug)]
+pub struct Stream {
+    pub(super) network: Network,
+    pub(super) id: u64,
+    pub(super) end: usize,
+}
+
+impl Stream {
+    /// This end, as the server takes it from a listener.
+    #[must_use]
+    pub fn into_socket(self) -> holdfast_net::Stream {
+        holdfast_net::Stream::Virtual(Arc::new(self))
+    }
+
+    /// This end, in the form that Raft can use and then hand over to the server.
+    fn into_peer(self) -> Box<dyn PeerStream> {
+        let stream: Box<dyn VirtualPeer> = Box::new(self);
+        Box::new(stream)
+    }
+
+    /// Whether both ends are open, as far as this one knows.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        let has_ended = self.with_pipe(1 - self.end, |pipe| pipe.has_ended);
+        matches!(has_ended, Ok(false))
+    }
+
+    /// Sends bytes, whatever the window. A broken connection drops them.
+    pub fn send(&self, bytes: &[u8]) {
+        if !self.is_closed() {
+            let piece = Piece::Bytes(bytes.to_vec());
+            self.network.lock().send(self.id, self.end, piece);
+        }
+    }
+
+    /// Calls `act` with what the end `sender` sends, unless this end is broken.
+    fn with_pipe<T>(&self, sender: usize, act: impl FnOnce(&mut Pipe) -> T) -> io::Result<T> {
+        let mut state = self.network.lock();
+        match state.connections.get_mut(&self.id) {
+            Some(connection) if connection.ends[self.end] == End::Open => {
+                Ok(act(&mut connection.pipes[sender]))
+            }
+            _ => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    /// Takes up to `count_max` of the bytes that have arrived. None means the end of the stream.
+    fn take(&self, count_max: usize) -> io::Result<Vec<u8>> {
+        self.with_pipe(1 - self.end, |pipe| {
+            if !pipe.is_readable() {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            let count = count_max.min(pipe.arrived.len());
+            Ok(pipe.arrived.drain(..count).collect())
+        })?
+    }
+}
+
+impl Pipe {
+    fn is_readable(&self) -> bool {
+        !self.arrived.is_empty() || self.has_ended
+    }
+
+    const fn is_writable(&self) -> bool {
+        self.flying_bytes < WINDOW_BYTES
+    }
+}
+
+/// Ready if `is_ready`; otherwise `waker` is to wake the task.
+fn poll_for(is_ready: bool, waker: &mut Option<Waker>, context: &Context<'_>) -> Poll<()> {
+    if is_ready {
+        return Poll::Ready(());
+    }
+    *waker = Some(context.waker().clone());
+    Poll::Pending
+}
+
+impl VirtualStream for Stream {
+    fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        if !self.with_pipe(self.end, |pipe| pipe.is_writable())? {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        self.send(bytes);
+        Ok(bytes.len())
+    }
+
+    fn try_read(&self, buffer: &mut BytesMut) -> io::Result<usize> {
+        let bytes = self.take(usize::MAX)?;
+        buffer.extend_from_slice(&bytes);
+        Ok(bytes.len())
+    }
+
+    fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        let poll = |pipe: &mut Pipe| poll_for(pipe.is_readable(), &mut pipe.reader, context);
+        self.with_pipe(1 - self.end, poll)
+            .unwrap_or(Poll::Ready(()))
+    }
+
+    fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
+        let poll = |pipe: &mut Pipe| poll_for(pipe.is_writable(), &mut pipe.writer, context);
+        self.with_pipe(self.end, poll).unwrap_or(Poll::Ready(()))
+    }
+
+    fn is_closed(&self) -> bool {
+        self.with_pipe(self.end, |_| ()).is_err()
+    }
+
+    fn close(&self) {
+        let mut state = self.network.lock();
+        let Some(connection) = state.connections.get_mut(&self.id) else {
+            return;
+        };
+        let was = connection.ends[self.end];
+        if was == End::Vanished {
+            return;
+        }
+        connection.ends[self.end] = End::Dropped;
+        if was == End::Open {
+            state.send(self.id, self.end, Piece::End);
+        }
+    }
+
+    fn addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
+        None
+    }
+}
+
+impl VirtualPeer for Stream {}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.poll_readable(context));
+        let taken = self.take(into.remaining());
+        Poll::Ready(taken.map(|bytes| into.put_slice(&bytes)))
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_writable(context));
+        Poll::Ready(self.try_write(bytes))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Makes connections from one node.
+#[derive(Clone, Debug)]
+pub struct SimulatedDial {
+    pub(super) network: Network,
+    pub(super) from: u64,
+}
+
+impl Dial for SimulatedDial {
+    fn dial(&self, address: &str) -> Dialing {
+        let stream = node_of(address).map(|to| self.call(to));
+        Box::pin(async move {
+            let stream = stream.ok_or(io::ErrorKind::AddrNotAvailable)?;
+            std::future::poll_fn(|context| stream.poll_answered(context)).await?;
+            Ok(stream.into_peer())
+        })
+    }
+}
+
+impl SimulatedDial {
+    fn call(&self, to: u64) -> Stream {
+        let mut state = self.network.lock();
+        let id = state.add([self.from, to], [End::Calling, End::Uncalled]);
+        state.send(id, 0, Piece::Call);
+        self.network.stream(id, 0)
+    }
+}
+
+impl Stream {
+    fn poll_answered(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut state = self.network.lock();
+        let Some(connection) = state.connections.get_mut(&self.id) else {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionRefused.into()));
+        };
+        match connection.ends[self.end] {
+            End::Open => Poll::Ready(Ok(())),
+            End::Calling => {
+                connection.pipes[self.end].writer = Some(context.waker().clone());
+                Poll::Pending
+            }
+            _ => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+        }
+    }
+}
+
+/// Takes connections to one node.
+#[derive(Clone, Debug)]
+pub struct SimulatedAccept {
+    /// Over which network.
+    pub network: Network,
+    /// Which node.
+    pub node: u64,
+}
+
+impl Accept for SimulatedAccept {
+    fn incoming(&self) -> io::Result<Incoming> {
+        let (network, node) = (self.network.clone(), self.node);
+        Ok(Box::pin(futures_util::stream::poll_fn(move |context| {
+            let mut state = network.lock();
+            let listener = state.listeners.entry(node).or_default();
+            match listener.waiting.pop_front() {
+                Some(stream) => Poll::Ready(Some(Ok(stream.into_peer()))),
+                None => {
+                    listener.waker = Some(context.waker().clone());
+                    Poll::Pending
+                }
+            }
+        })))
+    }
+}

@@ -1,0 +1,89 @@
+//! Makes the clients, and lets them send and receive.
+
+use super::*;
+
+/// The clients of a run: some that move, and one of each other habit at each founder.
+pub(super) fn clients(are_hasty: bool, chance: &mut Chance) -> Vec<Client> {
+    let slow = if are_hasty {
+        40
+    } else {
+        chance.between(100, 900)
+    };
+    let pause_ms = (slow / 10, slow);
+    let roaming =
+        (0..chance.between(4, 8)).map(|number| (Habit::Roams, number % FOUNDERS_COUNT + 1));
+    let others = [
+        Habit::Watches,
+        Habit::ReadsHere,
+        Habit::Consumes,
+        Habit::Retries,
+    ];
+    let at_each = |habit| (1..=FOUNDERS_COUNT).map(move |node| (habit, node));
+    roaming
+        .chain(others.into_iter().flat_map(at_each))
+        .enumerate()
+        .map(|(number, (habit, node))| Client::new(number, habit, node, pause_ms, chance.fork()))
+        .collect()
+}
+
+impl World {
+    /// Lets the chosen clients send, if it is their time.
+    pub(super) fn send(&mut self, is_chosen: impl Fn(&Client) -> bool) {
+        for client in &mut self.clients {
+            if !client.is_due(self.now_ms) || !is_chosen(client) {
+                continue;
+            }
+            // Now and then a client tries a node that is not a member.
+            let is_lost = self.chance.percent(10) && self.run.staged.is_none();
+            let is_member = |id: &u64| is_lost || self.observer.members.nodes.contains_key(id);
+            let up = self.machines.values().filter(|machine| machine.is_up());
+            let nodes: Vec<u64> = up.map(|machine| machine.id).filter(is_member).collect();
+            client.consider(&nodes);
+            if let Some(machine) = self.machines.get_mut(&client.node()) {
+                client.send(self.now_ms, machine, &mut self.operations);
+            }
+        }
+    }
+
+    /// A client goes to a node and sends these requests there.
+    pub(super) fn tell(&mut self, client: usize, node: u64, requests: Vec<Request>) {
+        self.clients[client].go_to(node);
+        self.ask(client, requests);
+    }
+
+    /// A client sends these requests over the connection that it has.
+    pub(super) fn ask(&mut self, client: usize, requests: Vec<Request>) {
+        let client = &mut self.clients[client];
+        if let Some(machine) = self.machines.get_mut(&client.node()) {
+            client.ask(self.now_ms, requests, machine, &mut self.operations);
+        }
+    }
+
+    pub(super) fn receive(&mut self) {
+        for client in self.clients.iter_mut().filter(|client| !client.rests()) {
+            let node = client.node();
+            let answered = client.receive(self.now_ms, &mut self.operations);
+            let answered = answered.unwrap_or_else(|what| {
+                let what = format!("a client of node {node}: {what}");
+                self.observer.oracle.violated(what);
+                Vec::new()
+            });
+            for operation in answered.into_iter().map(|number| &self.operations[number]) {
+                let line = format_args!("n{node} answers {operation:?}");
+                self.observer.trace.add(self.now_ms, line);
+                let is_followers_read = client.habit() == Habit::ReadsHere
+                    && matches!(operation.answer, Answer::Values(_))
+                    && !self.machines.get(&node).is_some_and(Machine::leads);
+                self.followers_reads_count += u64::from(is_followers_read);
+            }
+        }
+    }
+
+    /// The clients of a node that has gone notice that at once.
+    pub(super) fn disconnect_clients(&mut self, node: u64) {
+        let clients = self.clients.iter_mut();
+        for client in clients.filter(|client| client.node() == node) {
+            client.hang_up();
+        }
+    }
+}
