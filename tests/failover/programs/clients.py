@@ -4,6 +4,7 @@ import functools
 import itertools
 import json
 import os
+import pathlib
 import sys
 import threading
 import time
@@ -128,13 +129,16 @@ class Subscriber(Client):
 
 
 class Producer(Client):
-    """Enqueues numbered jobs."""
+    """Enqueues numbered jobs, no faster than the worker runs them: it is to be waiting when a node is stopped."""
 
     def __init__(self, library, enqueue):
         self.queue, self.enqueue = f"{TRIAL['name']}-{library.lower()}", enqueue
         super().__init__(f"{library} jobs", JOB_PAUSE_SECONDS, queue=self.queue, enqueued=[])
 
     def step(self, number):
+        runs = pathlib.Path(self.queue)
+        if len(self.report["enqueued"]) > (len(runs.read_text().split()) if runs.exists() else 0):
+            return
         self.enqueue(self.queue, number)
         self.report["enqueued"].append(number)
 
