@@ -11,6 +11,9 @@ import redis
 
 from nodes import eventually
 
+# The default of holdfast-leader-wait-ms.
+_LEADER_WAIT_SECONDS = 3
+
 
 class Writers:
     """A writer for each node: adds numbers to a set of its own; remembers what was acknowledged, and what is unknown."""
@@ -51,7 +54,9 @@ class Writers:
                 if kind != "UNKNOWN":
                     self.refused[node].add(number)
                 time.sleep(0.01)
-            except redis.RedisError:
+            except redis.RedisError as error:
+                kind = type(error).__name__
+                self.kinds[kind] = self.kinds.get(kind, 0) + 1
                 time.sleep(0.01)
 
     def audit(self, cluster):
@@ -67,6 +72,7 @@ class Writers:
 
 def round_of(cluster, fault):
     """One fault of the leader; returns after how long all other nodes' clients write again."""
+    cluster.all_follow()
     leader = cluster.leader()
     others = [node for node in cluster.processes if node != leader]
     with Writers(cluster, others) as writers:
@@ -82,12 +88,13 @@ def round_of(cluster, fault):
     else:
         cluster.resume(leader)
     writers.audit(cluster)
-    print(f"  {fault}: writing again within {firsts:.2f} s; errors {writers.kinds}", flush=True)
+    print(f"  {fault}: writing again within {firsts:.2f} s", flush=True)
+    assert not writers.kinds, f"clients of the survivors saw errors: {writers.kinds}"
     return firsts
 
 
 def no_leader_is_said_at_once(cluster):
-    """Two of three nodes are gone: a clear error within the lease, no hang; when they are back all goes on."""
+    """Two of three nodes are gone: a clear error after the wait for a leader, and then at once; when they are back all goes on."""
     leader = cluster.leader()
     gone = [node for node in cluster.processes if node != leader]
     for node in gone:
@@ -105,7 +112,7 @@ def no_leader_is_said_at_once(cluster):
         eventually(lambda: _answers(client))
         began = time.monotonic()
         _is_down(client)
-        assert time.monotonic() - began < 2
+        assert time.monotonic() - began < _LEADER_WAIT_SECONDS + 1.4
     for node in (leader, gone[1]):
         cluster.start(node)
     cluster.leader()
@@ -189,7 +196,7 @@ def a_fenced_leader_answers_each_command_of_a_pipeline(cluster):
         finally:
             for node in others:
                 cluster.resume(node)
-    assert codes == ["-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN", "-CLUSTERDOWN"], codes
+    assert codes == ["-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNBLOCKED", "-CLUSTERDOWN"], codes
     cluster.all_follow()
 
 

@@ -167,8 +167,13 @@ def who_caches_or_listens_is_told_or_closed(cluster):
         for name, link in links.items():
             assert b"cached" in _read_until(link, b"cached"), name
         asking.execute_command("RAFT", "TRANSFER", next(node for node in cluster.processes if node != leader))
-    for link in links.values():
-        _read_until(link, b"the end of the connection")
+        eventually(lambda: asking.pubsub_numsub("cached") == [("cached", len(cluster.processes))])
+        asking.publish("cached", "moved")
+    for (node, beginning), link in links.items():
+        if b"SUBSCRIBE" in beginning:
+            assert b"moved" in _read_until(link, b"moved"), node
+        else:
+            _read_until(link, b"the end of the connection")
         link.close()
 
 

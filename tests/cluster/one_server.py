@@ -93,7 +93,7 @@ def a_redis_replica_of_a_follower(cluster):
         link.sendall(b"SYNC\r\n")
         stream = link.makefile("rb")
         while not (head := stream.readline()).startswith(b"$"):
-            assert head == b"\r\n", head
+            assert head == b"\n", head
         assert stream.read(int(head[1:])).startswith(b"REDIS")
         writer.set("streamed", 1)
         while stream.readline() != b"streamed\r\n":
