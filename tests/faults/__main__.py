@@ -21,6 +21,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
+import counters  # noqa: E402
 import failovers  # noqa: E402
 import mutants  # noqa: E402
 import promises  # noqa: E402
@@ -34,7 +35,7 @@ from servers import target_directory  # noqa: E402
 
 _RUN_SECONDS = 120
 _SLOW_FOLLOWER_SECONDS = 10
-_SCENARIOS = (*scenarios.SCENARIOS, *promises.SCENARIOS, *slow_nodes.SCENARIOS)
+_SCENARIOS = (*scenarios.SCENARIOS, *promises.SCENARIOS, *slow_nodes.SCENARIOS, *counters.SCENARIOS)
 
 
 def main():

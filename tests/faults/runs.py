@@ -10,6 +10,7 @@ import time
 from checker import check
 from clients import Board, Client
 from cluster import Cluster, takes_a_write
+from counters import RetryingCounter
 from failures import Stuck, Wrong
 from history import OK, REFUSED, UNKNOWN, History
 from link import LinkBroken, Refused
@@ -33,6 +34,7 @@ _EXERCISED = {
     "starts from one": "snapshot loaded",
 }
 _FORMED_SECONDS_MAX = 30.0
+_COUNTERS_COUNT = 3
 
 
 def kinds(options):
@@ -106,7 +108,8 @@ class Run:
 
     def _live(self, cluster):
         clients = [Client(number, cluster, self.history, self.board, self.seed) for number in range(self.options.clients)]
-        for client in clients:
+        counters = [RetryingCounter(number, cluster, self.seed) for number in range(_COUNTERS_COUNT)]
+        for client in clients + counters:
             client.start()
         nemesis = Nemesis(cluster, self.random, self.history, kinds(self.options))
         self.tally = nemesis.tally
@@ -116,6 +119,9 @@ class Run:
         for client in clients:
             client.join(10)
         self.findings += nemesis.tally.findings
+        self.findings += [finding for counter in counters for finding in counter.finish()]
+        acknowledged, retries = (sum(counts) for counts in zip(*((it.acknowledged, it.retries_count) for it in counters)))
+        print(f"{acknowledged:,} increments with ONCE were acknowledged, after {retries:,} retries")
         if not self.findings:
             self._read_everything(cluster)
 
