@@ -349,7 +349,10 @@ class ClusterRound(Round):
     def _settle(self):
         """Waits until the leader has as many blocked clients and subscribers as redis-server."""
         expected = _waiters(self.links[0])
-        self._await(f"the leader has the waiters {expected}", lambda: _waiters(self.links[1]) == expected)
+        try:
+            self._await("the same waiters", lambda: _waiters(self.links[1]) == expected)
+        except Difference:
+            raise differ("subscribers and blocked clients", expected, _waiters(self.links[1])) from None
 
     @staticmethod
     def _await(what, condition):
