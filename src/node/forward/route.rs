@@ -194,6 +194,10 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
         // Keys watched at the previous leader are not watched here.
         upstream.reset_link(core, session);
     }
+    if !must_wait {
+        // The command has found a leader. If it blocks and moves again, it gets a new wait.
+        upstream.waiting_since = None;
+    }
     session.upstream = Some(upstream);
     retry::resubscribe(core, session);
     must_wait.then_some(Flow::Park)

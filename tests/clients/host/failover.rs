@@ -148,6 +148,22 @@ fn the_clients_of_a_former_leader_follow_the_next_ones() {
 }
 
 #[test]
+fn each_move_of_a_blocked_command_gets_the_whole_wait_for_a_leader() {
+    let hosts = cluster(&["--holdfast-leader-wait-ms", "5000"]);
+    let mut worker = hosts[1].client();
+    worker.tell("BLPOP jobs 0\r\nINCR taken");
+    await_blocked(&hosts[0], 1);
+    hand_over(&hosts[1]);
+    await_blocked(&hosts[1], 1);
+    // This outlasts the wait that began with the first move.
+    expect(&mut hosts[1].client(), &[("BLPOP nothing 5", "nil")]);
+    hand_over(&hosts[2]);
+    expect(&mut hosts[2].client(), &[("RPUSH jobs job", "1")]);
+    assert_eq!(worker.next(), "[jobs job]");
+    assert_eq!(worker.next(), "1");
+}
+
+#[test]
 fn a_node_without_a_quorum_fails_commands_and_closes_subscribers() {
     let [mut leader, mut other, survivor] = cluster(&[]);
     let [mut client, mut subscriber] = [(); 2].map(|()| survivor.client());
