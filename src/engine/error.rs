@@ -116,6 +116,8 @@ pub enum CommandError {
     DumpTrailer,
     #[error("ERR Bad data format")]
     DumpData,
+    #[error("ERR Bad data format: this version does not support {0}")]
+    DumpUnsupported(&'static str),
     #[error("ERR One or more scores can't be converted into double")]
     SortScores,
     #[error("ERR the result of this command is larger than holdfast-command-output-max allows")]

@@ -9,7 +9,8 @@ mod field_deadlines;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
-    Part, Refused, StreamCounters, StreamId, ValueSink, ValueWriter, module_version,
+    ARRAY_ID, Part, Refused, StreamCounters, StreamId, ValueSink, ValueWriter, module_version,
+    producers_expire_at_ms,
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
@@ -433,6 +434,9 @@ fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
 
 /// What a value of a module is, by the id of its type, if this server has no such values.
 pub fn absent_module(id: u64) -> Option<&'static str> {
+    if id == ARRAY_ID {
+        return Some("an array of Redis 8.8");
+    }
     let is_type = |name: &[u8; 9]| module_version(id, *name).is_some();
     if HERE.into_iter().any(is_type) {
         return None;
@@ -440,6 +444,20 @@ pub fn absent_module(id: u64) -> Option<&'static str> {
     let named = ABSENT.into_iter().find(|(name, _)| is_type(name));
     Some(named.map_or(UNKNOWN, |(_, words)| words))
 }
+
+/// Names the state of a stream that this server cannot hold, if it is still in force at `now_ms`.
+/// [`ValueBuilder`] drops it, as logs of earlier releases require, so callers must ask first.
+#[must_use]
+pub fn absent_stream_state(part: &Part<'_>, now_ms: i64) -> Option<&'static str> {
+    let Part::StreamProducers(producers) = part else {
+        return None;
+    };
+    let until_ms = i64::try_from(producers_expire_at_ms(producers)?).unwrap_or(i64::MAX);
+    (until_ms > now_ms).then_some(IDEMPOTENT_IDS)
+}
+
+/// How messages name the ids by which a stream of Redis 8.6 detects a repeated XADD.
+pub const IDEMPOTENT_IDS: &str = "a stream's idempotent producer state (IDMP)";
 
 impl ValueSink for ValueBuilder<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {

@@ -70,3 +70,15 @@ pub enum FormatError {
         reason: &'static str,
     },
 }
+
+impl FormatError {
+    /// Whether a newer server may have written the input: its version or a type code is unknown.
+    /// Damage can produce an unknown type code too, which only the file's checksum can tell.
+    #[must_use]
+    pub const fn is_unsupported(&self) -> bool {
+        matches!(
+            self,
+            Self::Version { version: 1.. } | Self::Unsupported { .. }
+        )
+    }
+}

@@ -7,7 +7,7 @@
 //! | `reader` | files as rows of records |
 //! | `salvage` | what is certain of a damaged value |
 //! | `skip` | where a value ends, without looking into it |
-//! | `value`, `stream`, `stream_id`, `ziplist`, `packed`, `module` | one value, by its type code |
+//! | `value`, `stream`, `stream_id`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
 //! | `module_values` | what modules save, taken apart and put together |
 //! | `series` | time series as Redis's module saves them |
 //! | `writer`, `value_writer`, `stream_writer` | files of version 10 |
@@ -15,6 +15,7 @@
 //! | `dump` | payloads of DUMP and RESTORE |
 //! | `input`, `output` | lengths and strings, position and checksum |
 
+mod array;
 mod block_mark;
 mod block_scan;
 mod codes;
@@ -39,9 +40,13 @@ mod ziplist;
 
 pub(crate) use input::Input;
 
+pub use array::{ARRAY_ID, array_len};
 pub use block_mark::BlockMark;
 pub use block_scan::{BlockScan, MarkedBlock};
-pub use dump::{DumpWriter, RestoreError, dump_functions, restore, restore_functions};
+pub use codes::{TYPE_CODE_MAX, VERSION_REDIS_MAX};
+pub use dump::{
+    DumpWriter, RestoreError, dump_functions, payload_version, restore, restore_functions,
+};
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::Compression;
@@ -52,7 +57,7 @@ pub use series::{
     SeriesHead, SeriesLine, SeriesMemory, SeriesReader, SeriesRule, SeriesSample, SeriesTotals,
     SeriesWriter,
 };
-pub use stream::StreamLayout;
+pub use stream::{RELEASED_ENTRIES, StreamLayout, producers_expire_at_ms};
 pub use stream_writer::StreamWriter;
 pub use value::{Content, Dialect, ZIPMAP_COUNT_255};
 pub use value_writer::ValueWriter;

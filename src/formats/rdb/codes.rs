@@ -6,8 +6,12 @@
 pub(crate) const VERSION_WRITTEN: u16 = 10;
 /// The version of payloads with what Redis has had since 7.4.
 pub(crate) const VERSION_OF_FIELD_DEADLINES: u16 = 12;
+/// The version of payloads that hold an array.
+pub(crate) const VERSION_OF_ARRAYS: u16 = 14;
 /// The newest version of Redis that the reader knows.
-pub(crate) const VERSION_REDIS_MAX: u32 = 13;
+pub const VERSION_REDIS_MAX: u32 = 14;
+/// The highest type code that the reader knows.
+pub const TYPE_CODE_MAX: u8 = type_code::ARRAY;
 /// The one version of Valkey's own numbering that the reader knows.
 pub(crate) const VERSION_VALKEY: u32 = 80;
 
@@ -56,10 +60,12 @@ pub(crate) mod type_code {
     pub(crate) const HASH_EXPIRING: u8 = 24;
     pub(crate) const HASH_LISTPACK_EXPIRING: u8 = 25;
     pub(crate) const STREAM_4: u8 = 26;
+    pub(crate) const STREAM_5: u8 = 27;
+    pub(crate) const ARRAY: u8 = 28;
 
     /// Whether the reader knows how long values of this type are.
     pub(crate) const fn is_known(code: u8) -> bool {
-        matches!(code, STRING..=ZSET | MODULE | HASH_ZIPMAP..=STREAM_4)
+        matches!(code, STRING..=ZSET | MODULE | HASH_ZIPMAP..=ARRAY)
     }
 }
 

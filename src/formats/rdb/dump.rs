@@ -7,8 +7,9 @@
 use std::io;
 
 use super::codes::{
-    VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX, VERSION_VALKEY, VERSION_WRITTEN,
-    opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT, type_code::HASH_EXPIRING,
+    VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX, VERSION_VALKEY,
+    VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT, type_code::ARRAY,
+    type_code::HASH_EXPIRING,
 };
 use super::input::Input;
 use super::output::{Compression, Output};
@@ -51,6 +52,13 @@ pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreEr
         return Err(bad_data(input.corrupt("bytes after the payload's value")));
     }
     Ok(())
+}
+
+/// The RDB version in a payload's trailer. Nothing is checked.
+#[must_use]
+pub fn payload_version(payload: &[u8]) -> Option<u16> {
+    let (summed, _checksum) = payload.split_last_chunk::<8>()?;
+    summed.last_chunk().copied().map(u16::from_le_bytes)
 }
 
 /// What stands before the trailer, if the trailer is right.
@@ -125,6 +133,7 @@ impl DumpWriter {
         let mut payload = self.output.into_bytes();
         let version = match payload.first() {
             Some(&HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES,
+            Some(&ARRAY) => VERSION_OF_ARRAYS,
             _ => VERSION_WRITTEN,
         };
         payload.extend(version.to_le_bytes());

@@ -136,7 +136,7 @@ pub enum Part<'a> {
     /// After all groups of a stream, if it has any: by what it recognises repeated additions of its
     /// producers, as in the file. Only Redis 8.6 and newer have a use for it.
     StreamProducers(&'a [u8]),
-    /// A whole value of a module.
+    /// A whole value of a module, or an array (`ARRAY_ID`).
     Module {
         /// The module type's id: nine characters of six bits and ten bits of version.
         id: u64,

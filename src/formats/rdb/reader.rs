@@ -244,6 +244,14 @@ impl<R: Read> RdbReader<R> {
                 opcode::KEY_META_OR_SLOT_IMPORT if self.dialect == Dialect::Redis => {
                     key.metadata = read_key_metadata(&mut self.input)?;
                 }
+                // KeyDB writes fields of its own between a key's TTL and the key.
+                opcode::AUX if *key != KeyRecord::default() => {
+                    let name = self.input.owned_string()?;
+                    if !is_of_keydb(&name) {
+                        return Err(self.input.corrupt("a deadline or age without its key"));
+                    }
+                    self.input.skip_string()?;
+                }
                 opcode::KEY_META_OR_SLOT_IMPORT..=opcode::END => {
                     if *key != KeyRecord::default() {
                         return Err(self.input.corrupt("a deadline or age without its key"));
@@ -416,6 +424,10 @@ impl<R: Read + Seek> RdbReader<R> {
         self.state = State::Records;
         self.input.seek(at)
     }
+}
+
+fn is_of_keydb(aux_name: &[u8]) -> bool {
+    aux_name == b"mvcc-tstamp" || aux_name.starts_with(b"keydb-")
 }
 
 fn unknown_type(code: u8, at: u64) -> FormatError {

@@ -7,8 +7,8 @@ use std::io::Read;
 
 use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
 use super::input::Input;
-use super::module;
 use super::value::Dialect;
+use super::{array, module};
 use crate::error::FormatError;
 
 /// Passes over the value of type `code`.
@@ -56,6 +56,8 @@ pub(super) fn value<R: Read>(
         code::STREAM_2 => stream(input, 2),
         code::STREAM_3 => stream(input, 3),
         code::STREAM_4 => stream(input, 4),
+        code::STREAM_5 => stream(input, 5),
+        code::ARRAY => array::skip(input),
         code::MODULE => {
             input.length()?;
             module::read_values(input).map(drop)
@@ -129,7 +131,11 @@ fn stream<R: Read>(input: &mut Input<R>, layout: u32) -> Result<(), FormatError>
             input.skip_string()?;
             input.skip(if layout >= 3 { 16 } else { 8 })?;
             counted(input, |input| input.skip(16))
-        })
+        })?;
+        match layout {
+            5 => counted(input, |input| input.skip(16)),
+            _ => Ok(()),
+        }
     })?;
     if layout < 4 {
         return Ok(());

@@ -1,9 +1,10 @@
 //! Reading streams: nodes of entries, counters, consumer groups.
 //!
-//! Called by `value` for type codes 15, 19, 21 and 26. Always holds of what is handed over: ids
+//! Called by `value` for type codes 15, 19, 21, 26 and 27. Always holds of what is handed over: ids
 //! rise strictly, counts in nodes are those of their entries, the length handed over is their sum,
 //! and each pending entry belongs to exactly one consumer of its group.
 
+use std::collections::HashMap;
 use std::io::Read;
 
 use super::codes::ENTRIES_READ_UNKNOWN;
@@ -27,6 +28,18 @@ pub enum StreamLayout {
     Four,
 }
 
+/// The `Part::NotKept` of a group with pending entries that have no consumer. They are handed over
+/// as those of a consumer with the empty name, which is how XPENDING of Redis shows them.
+pub const RELEASED_ENTRIES: &str =
+    "that pending entries were released by XNACK: a consumer with an empty name owns them";
+
+/// Whether each group ends with the ids of its released entries (type 27).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Released {
+    Listed,
+    Absent,
+}
+
 /// For how many seconds and entries streams remember additions unless they are told otherwise.
 const REMEMBERED_SECONDS: u64 = 100;
 const REMEMBERED_ENTRIES: u64 = 100;
@@ -45,6 +58,23 @@ struct Pending {
 pub(super) fn read<R: Read>(
     input: &mut Input<R>,
     layout: StreamLayout,
+    receiver: &mut Receiver<'_>,
+) -> Result<(), FormatError> {
+    read_stream(input, layout, Released::Absent, receiver)
+}
+
+/// Reads type 27: the fourth layout, and the entries that XNACK has released.
+pub(super) fn read_with_released<R: Read>(
+    input: &mut Input<R>,
+    receiver: &mut Receiver<'_>,
+) -> Result<(), FormatError> {
+    read_stream(input, StreamLayout::Four, Released::Listed, receiver)
+}
+
+fn read_stream<R: Read>(
+    input: &mut Input<R>,
+    layout: StreamLayout,
+    released: Released,
     receiver: &mut Receiver<'_>,
 ) -> Result<(), FormatError> {
     let length = read_nodes(input, receiver)?;
@@ -70,7 +100,7 @@ pub(super) fn read<R: Read>(
     receiver.part(input.position(), Part::StreamMeta(meta))?;
     let groups = input.length()?;
     for _ in 0..groups {
-        read_group(input, layout, receiver)?;
+        read_group(input, layout, released, receiver)?;
     }
     if layout == StreamLayout::Four {
         read_producers(input, receiver)?;
@@ -192,6 +222,7 @@ fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Option<()> {
 fn read_group<R: Read>(
     input: &mut Input<R>,
     layout: StreamLayout,
+    released: Released,
     receiver: &mut Receiver<'_>,
 ) -> Result<(), FormatError> {
     let mut name = Vec::new();
@@ -210,7 +241,7 @@ fn read_group<R: Read>(
 
     let mut pending = read_pending(input)?;
     let consumers = input.length()?;
-    let mut names = std::collections::HashSet::new();
+    let mut names = HashMap::new();
     for _ in 0..consumers {
         let consumer = names.len();
         input.string(&mut name)?;
@@ -225,19 +256,23 @@ fn read_group<R: Read>(
             active_ms,
         };
         receiver.part(input.position(), part)?;
-        if !names.insert(name.clone()) {
+        if names.insert(name.clone(), consumer).is_some() {
             return Err(input.corrupt("a stream consumer comes twice"));
         }
-        let owned = input.length()?;
-        for _ in 0..owned {
-            let id = read_raw_id(input)?;
-            let entry = pending
-                .binary_search_by_key(&id, |entry| entry.id)
-                .ok()
-                .and_then(|index| pending.get_mut(index))
-                .filter(|entry| entry.consumer.is_none())
-                .ok_or_else(|| input.corrupt("a consumer's entry is not its group's"))?;
-            entry.consumer = Some(consumer);
+        read_owned(input, &mut pending, consumer)?;
+    }
+    let unnamed = names.get(&Vec::new()).copied();
+    if released == Released::Listed
+        && read_owned(input, &mut pending, unnamed.unwrap_or(names.len()))? > 0
+    {
+        receiver.part(input.position(), Part::NotKept(RELEASED_ENTRIES))?;
+        if unnamed.is_none() {
+            let part = Part::StreamConsumer {
+                name: b"",
+                seen_ms: 0,
+                active_ms: None,
+            };
+            receiver.part(input.position(), part)?;
         }
     }
     for entry in pending {
@@ -253,6 +288,26 @@ fn read_group<R: Read>(
         receiver.part(input.position(), part)?;
     }
     Ok(())
+}
+
+/// Reads a list of ids, and gives those pending entries to `consumer`. Returns how many there were.
+fn read_owned<R: Read>(
+    input: &mut Input<R>,
+    pending: &mut [Pending],
+    consumer: usize,
+) -> Result<u64, FormatError> {
+    let owned = input.length()?;
+    for _ in 0..owned {
+        let id = read_raw_id(input)?;
+        let entry = pending
+            .binary_search_by_key(&id, |entry| entry.id)
+            .ok()
+            .and_then(|index| pending.get_mut(index))
+            .filter(|entry| entry.consumer.is_none())
+            .ok_or_else(|| input.corrupt("a consumer's entry is not its group's"))?;
+        entry.consumer = Some(consumer);
+    }
+    Ok(owned)
 }
 
 /// A group's pending entries, ids rising.
@@ -307,6 +362,24 @@ fn read_producers<R: Read>(
         receiver.part(input.position(), Part::StreamProducers(&copy))?;
     }
     Ok(())
+}
+
+/// When a stream forgets the last idempotent id that it remembers, in Unix milliseconds. `None` if it
+/// remembers none. `producers` is what `Part::StreamProducers` carries.
+#[must_use]
+pub fn producers_expire_at_ms(producers: &[u8]) -> Option<u64> {
+    let input = &mut Input::new(producers, u64::try_from(producers.len()).ok());
+    let seconds = input.length().ok()?;
+    let _entries_max = input.length().ok()?;
+    let mut newest_ms = None;
+    for _ in 0..input.length().ok()? {
+        input.skip_string().ok()?;
+        for _ in 0..input.length().ok()? {
+            input.skip_string().ok()?;
+            newest_ms = newest_ms.max(Some(read_id(input).ok()?.ms));
+        }
+    }
+    Some(newest_ms?.saturating_add(seconds.saturating_mul(1000)))
 }
 
 /// An id as two lengths.

@@ -8,3 +8,4 @@ mod positions;
 mod real_server;
 mod round_trip;
 mod samples;
+mod version_14;

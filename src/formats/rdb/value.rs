@@ -8,11 +8,11 @@ use std::io::Read;
 
 use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
 use super::input::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Input};
-use super::module;
 use super::packed::{self, ZsetOrder};
 use super::part::{Part, ValueSink};
 use super::stream::{self, StreamLayout};
 use super::ziplist;
+use super::{array, module};
 use crate::error::FormatError;
 use crate::integer::DecimalBuffer;
 use crate::intset::{Intset, IntsetError};
@@ -115,6 +115,8 @@ pub(super) fn read<R: Read>(
         code::STREAM_2 => read_stream(input, StreamLayout::Two, receiver),
         code::STREAM_3 => read_stream(input, StreamLayout::Three, receiver),
         code::STREAM_4 => read_stream(input, StreamLayout::Four, receiver),
+        code::STREAM_5 => stream::read_with_released(input, receiver).map(|()| Content::Some),
+        code::ARRAY => array::read(input, receiver),
         code::MODULE => read_module(input, receiver),
         _ => Err(FormatError::Unsupported {
             at: input.position(),
@@ -394,6 +396,9 @@ fn read_module<R: Read>(
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
     let id = input.length()?;
+    if id == array::ARRAY_ID {
+        return Err(input.corrupt("a module id that is reserved for arrays"));
+    }
     let payload = module::read_values(input)?;
     let part = Part::Module {
         id,

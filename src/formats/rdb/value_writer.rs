@@ -6,6 +6,7 @@
 
 use std::io::{self, Write};
 
+use super::array::ARRAY_ID;
 use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
 use super::output::Output;
 use super::stream::StreamLayout;
@@ -255,13 +256,17 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.string(zset.bytes())
     }
 
-    /// A whole value of a module, as `Part::Module` gave it.
+    /// A whole value of a module, or an array, as `Part::Module` gave it.
     ///
     /// # Errors
     /// As `string`.
     pub fn module(&mut self, id: u64, payload: &[u8]) -> io::Result<()> {
-        self.start(code::MODULE, Kind::Whole)?;
-        self.output.length(id)?;
+        if id == ARRAY_ID {
+            self.start(code::ARRAY, Kind::Whole)?;
+        } else {
+            self.start(code::MODULE, Kind::Whole)?;
+            self.output.length(id)?;
+        }
         self.output.bytes(payload)
     }
 

@@ -1,6 +1,8 @@
 //! DUMP and RESTORE: one value as bytes that any Redis can read.
 
-use holdfast_formats::rdb::{self, Compression, DumpWriter, RestoreError};
+use holdfast_formats::rdb::{
+    self, Compression, DumpWriter, Part, Refused, RestoreError, ValueSink,
+};
 use holdfast_resp::Reply;
 
 use crate::args::Args;
@@ -164,15 +166,19 @@ fn restore(
             context.log(&[b"DEL", key.bytes]);
         }
     } else {
+        let older_form = older_payload(payload, &value);
         put(context, key, value, deadline, options.usage);
         let mut text = DecimalBuffer::new();
         let deadline = text.format(deadline.unwrap_or(0));
-        if options.is_absolute {
+        if options.is_absolute && older_form.is_none() {
             context.log_as_given();
         } else {
             let mut command = context.given_words().to_vec();
             if let Some(ttl) = command.get_mut(2) {
                 *ttl = deadline;
+            }
+            if let (Some(given), Some(older)) = (command.get_mut(3), &older_form) {
+                *given = older;
             }
             command.push(b"ABSTTL");
             context.log(&command);
@@ -184,11 +190,39 @@ fn restore(
 
 fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, CommandError> {
     let mut builder = ValueBuilder::new(&context.keyspace.encodings);
-    rdb::restore(payload, &mut builder).map_err(|error| match error {
-        RestoreError::VersionOrChecksum => CommandError::DumpTrailer,
-        RestoreError::BadData(_) => CommandError::DumpData,
+    let mut absent = None;
+    let mut sink = |part: Part<'_>| {
+        absent = match part {
+            Part::Module { id, .. } => saved::absent_module(id),
+            _ if context.keyspace.mode() == Mode::Replay => None,
+            _ => saved::absent_stream_state(&part, context.now_ms()),
+        };
+        absent.map_or_else(|| builder.part(part), |what| Err(Refused(what)))
+    };
+    let restored = rdb::restore(payload, &mut sink);
+    restored.map_err(|error| match (error, absent) {
+        (RestoreError::VersionOrChecksum, _) => CommandError::DumpTrailer,
+        (RestoreError::BadData(_), Some(what)) => CommandError::DumpUnsupported(what),
+        (RestoreError::BadData(_), None) => CommandError::DumpData,
     })?;
     builder.finish().ok_or(CommandError::DumpData)
+}
+
+/// The value encoded again, if release 0.1.0 could not replay `payload` from the log.
+fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
+    if matches!(rdb::payload_version(payload), Some(..=13 | 80)) && !is_new_type(payload) {
+        return None;
+    }
+    let mut writer = DumpWriter::new(Compression::Lzf);
+    let written = saved::write_value(value.as_ref(), writer.value());
+    written.expect("writing to memory does not fail");
+    Some(writer.finish())
+}
+
+/// Whether a payload starts with a type code of RDB 14, or with key metadata that may precede one.
+/// Readers do not tie type codes to the version in the trailer.
+fn is_new_type(payload: &[u8]) -> bool {
+    matches!(payload.first(), Some(27..))
 }
 
 fn put(

@@ -190,8 +190,8 @@ fn headers_are_told_apart() {
         FormatError::Version { version: 0 }
     ));
     assert!(matches!(
-        error(b"REDIS0014"),
-        FormatError::Version { version: 14 }
+        error(b"REDIS0015"),
+        FormatError::Version { version: 15 }
     ));
     assert!(matches!(
         error(b"VALKEY081"),

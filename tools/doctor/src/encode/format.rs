@@ -8,7 +8,9 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use holdfast_formats::aof::AofWriter;
-use holdfast_formats::rdb::{Compression, FileVersion, KeyAttributes, RdbWriter, module_version};
+use holdfast_formats::rdb::{
+    ARRAY_ID, Compression, FileVersion, KeyAttributes, RdbWriter, module_version,
+};
 use serde::Serialize;
 
 use super::commands::commands_of;
@@ -168,6 +170,11 @@ impl<W: Write> FormWriter<W> {
     }
 
     fn key(&mut self, key: &Key) -> io::Result<()> {
+        if self.form.version().is_some() && matches!(key.value, Value::Module { id: ARRAY_ID, .. })
+        {
+            self.lose("arrays, which need RDB version 14", Some(&key.name));
+            return Ok(());
+        }
         if !self.form.takes(&key.value) {
             self.lose("vector sets, which only Redis 8 has", Some(&key.name));
             return Ok(());

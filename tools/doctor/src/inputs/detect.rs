@@ -8,6 +8,7 @@ use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use holdfast_formats::crc64;
+use holdfast_formats::rdb::TYPE_CODE_MAX;
 use holdfast_wal::archive::ArchivedSegment;
 
 use super::aof::layout::Layout;
@@ -37,8 +38,6 @@ const PACKED_MAGICS: [&[u8]; 5] = [
 const SEGMENT_MAGIC: &[u8] = b"HFWAL\0\0";
 /// How many digits the name of a log's archive has.
 const LOG_ID_DIGITS: usize = 32;
-/// The highest type code of any server.
-const TYPE_CODE_MAX: u8 = 26;
 /// The lowest opcode of a record that is no key.
 const OPCODE_MIN: u8 = 243;
 

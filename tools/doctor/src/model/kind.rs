@@ -80,6 +80,8 @@ pub(crate) fn of_code(code: u8) -> (Kind, &'static str) {
         22 | 24 => (Kind::Hash, "with deadlines"),
         23 | 25 => (Kind::Hash, "listpack with deadlines"),
         26 => (Kind::Stream, "version 4"),
+        27 => (Kind::Stream, "version 5"),
+        28 => (Kind::Module, "array"),
         _ => (Kind::Module, "module"),
     }
 }

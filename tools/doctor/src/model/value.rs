@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use holdfast_formats::rdb::{Part, Refused, StreamId, StreamMeta, ValueSink};
+use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, StreamId, StreamMeta, ValueSink, array_len};
 use holdfast_formats::{Element, Listpack};
 
 /// A key with its value.
@@ -138,6 +138,7 @@ impl Value {
             Self::Hash(_) => "hash",
             Self::Zset(_) => "zset",
             Self::Stream(_) => "stream",
+            Self::Module { id: ARRAY_ID, .. } => "array",
             Self::Module { id, .. } => return Cow::Owned(module_name(*id)),
         })
     }
@@ -151,6 +152,10 @@ impl Value {
             Self::Hash(fields) => fields.len(),
             Self::Zset(members) => members.len(),
             Self::Stream(stream) => return stream.meta.length,
+            Self::Module {
+                id: ARRAY_ID,
+                payload,
+            } => return array_len(payload).unwrap_or(0),
             Self::Module { payload, .. } => payload.len(),
         };
         u64::try_from(count).unwrap_or(u64::MAX)

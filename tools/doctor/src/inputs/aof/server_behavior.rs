@@ -49,7 +49,7 @@ pub fn takes(target: Target, question: &Question) -> bool {
                     Redis6_2 => 9,
                     Redis7_0 => 10,
                     Redis7_2 | Valkey8 | Valkey9 => 11,
-                    Redis8 => 13,
+                    Redis8 => 14,
                 }
         }
         Question::ValkeyVersion => target == Valkey9,
@@ -60,7 +60,7 @@ pub fn takes(target: Target, question: &Question) -> bool {
                     (Redis7_0, _) => 19,
                     (Redis7_2 | Valkey8, _) | (Valkey9, false) => 21,
                     (Valkey9, true) => 22,
-                    (Redis8, _) => 26,
+                    (Redis8, _) => 28,
                 }
         }
     }

@@ -3,7 +3,7 @@
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
 
-use holdfast_formats::rdb::{Part, Refused, ValueSink, ZIPMAP_COUNT_255};
+use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
 
@@ -37,7 +37,7 @@ impl ValueSink for DuplicateCheck {
             Part::SetMember(member)
             | Part::HashField { field: member, .. }
             | Part::ZsetMember { member, .. } => self.member(member)?,
-            Part::Module { id, .. } => self.module = Some(id),
+            Part::Module { id, .. } if id != ARRAY_ID => self.module = Some(id),
             Part::NotKept(what) if what == ZIPMAP_COUNT_255 => self.stops_servers = Some(what),
             _ => {}
         }

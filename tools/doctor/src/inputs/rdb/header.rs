@@ -1,13 +1,12 @@
 //! The nine-byte header of an RDB file.
 
-use holdfast_formats::rdb::Dialect;
+use holdfast_formats::rdb::{Dialect, VERSION_REDIS_MAX};
 
 /// Size of the header.
 pub(crate) const HEADER_BYTES: u64 = 9;
 /// Files before this version have no checksum.
 const VERSION_WITH_CHECKSUM: u32 = 5;
-/// The newest version of each dialect.
-const VERSION_REDIS_MAX: u32 = 13;
+/// The newest version of Valkey.
 const VERSION_VALKEY: u32 = 80;
 /// How far past the newest version a number is taken for a later version rather than for damage:
 /// Redis has raised its number by about one a year.
@@ -61,7 +60,8 @@ impl Header {
             16..=19 | 245 | 246 => 10,
             20 | 21 => 11,
             22..=25 | 244 => 12,
-            26 | 243 => VERSION_REDIS_MAX,
+            26 | 243 => 13,
+            27 | 28 => 14,
             _ => 9,
         };
         Self { version, dialect }
@@ -92,7 +92,7 @@ mod tests {
             assert_eq!(Header::parse(&header.bytes()), Some(header));
             assert_eq!(header.bytes().len() as u64, HEADER_BYTES);
         }
-        for bytes in [&b"REDIS0000"[..], b"REDIS0014", b"VALKEY079", b"REDIS009"] {
+        for bytes in [&b"REDIS0000"[..], b"REDIS0015", b"VALKEY079", b"REDIS009"] {
             assert_eq!(Header::parse(bytes), None);
         }
     }

@@ -14,6 +14,7 @@ use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use holdfast_formats::rdb::TYPE_CODE_MAX;
 use holdfast_formats::rdb::{Checksum, Dialect};
 use holdfast_formats::{FormatError, crc64};
 use serde::Serialize;
@@ -481,7 +482,7 @@ fn has_lost_header(path: &Path) -> Result<bool, DoctorError> {
     let beginning = beginning(path, HEADER_BYTES + 1)?;
     Ok(beginning
         .last()
-        .is_some_and(|code| *code <= 26 || *code >= 243))
+        .is_some_and(|code| *code <= TYPE_CODE_MAX || *code >= 243))
 }
 
 fn lost_header(path: &Path) -> Finding {

@@ -10,6 +10,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::rc::Rc;
 
+use holdfast_formats::rdb::TYPE_CODE_MAX;
 use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
 
 use super::digest::Digest;
@@ -300,10 +301,14 @@ impl<R: Read + Seek> Scanner<R> {
         };
         Ok(match code {
             255 => self.is_last && left == 1 + trailer,
-            252 => rest.get(8).is_some_and(|code| *code <= 26 || *code >= 248),
-            253 => rest.get(4).is_some_and(|code| *code <= 26 || *code >= 248),
+            252 => rest
+                .get(8)
+                .is_some_and(|code| *code <= TYPE_CODE_MAX || *code >= 248),
+            253 => rest
+                .get(4)
+                .is_some_and(|code| *code <= TYPE_CODE_MAX || *code >= 248),
             243..=251 | 254 => true,
-            0..=26 => may_be_key(rest, keys_are_text),
+            0..=TYPE_CODE_MAX => may_be_key(rest, keys_are_text),
             _ => false,
         })
     }
@@ -446,7 +451,7 @@ fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
 /// Values whose form says the same thing twice do not come about by chance.
 fn strictness(key: &KeyRecord) -> i32 {
     match key.type_code {
-        9..=17 | 19..=26 => 2,
+        9..=17 | 19..=TYPE_CODE_MAX => 2,
         _ => 0,
     }
 }

@@ -71,7 +71,7 @@ fn refused_version(target: Target, survey: &Survey) -> Option<String> {
         (Target::Redis6_2, _) => 9,
         (Target::Redis7_0, _) => 10,
         (Target::Redis7_2 | Target::Valkey8 | Target::Valkey9, _) => 11,
-        (Target::Redis8, _) => 13,
+        (Target::Redis8, _) => 14,
     };
     let name = match dialect {
         Dialect::Redis => "RDB",
@@ -85,7 +85,7 @@ fn refused_code(target: Target, survey: &Survey) -> Option<String> {
         Target::Redis6_2 => (15, &[]),
         Target::Redis7_0 => (19, &[245, 246]),
         Target::Redis7_2 | Target::Valkey8 => (21, &[245]),
-        Target::Redis8 => (26, &[243, 244, 245]),
+        Target::Redis8 => (28, &[243, 244, 245]),
         Target::Valkey9 if survey.header.dialect == Dialect::Valkey => (22, &[243, 245]),
         Target::Valkey9 => (21, &[245]),
     };
