@@ -121,7 +121,8 @@ local library_redis = copy(constants)
 library_redis.log, library_redis.register_function = prelude.log, register
 setmetatable(library_redis, { __index = unknown })
 
-local library_globals = setmetatable({ redis = protect(library_redis) }, { __index = unknown })
+local library_api = protect(library_redis)
+local library_globals = setmetatable({ redis = library_api, server = library_api }, { __index = unknown })
 library_globals._G = environment
 
 local function end_load()

@@ -418,6 +418,8 @@ redis.status_reply = function(...)
 end
 
 globals.redis = protect(redis)
+-- Valkey's name for the same table.
+globals.server = globals.redis
 
 -- ---- global environment ------------------------------------------------------------------------
 
