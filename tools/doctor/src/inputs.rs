@@ -3,6 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `detect` | finds out what a path holds |
+//! | `open` | decodes a compressed or converted file, or names its damage |
 //! | `rdb` | RDB files and Holdfast snapshots |
 //! | `aof` | append-only files |
 //! | `log` | Holdfast's Raft log, its archives and data directories |
@@ -13,5 +14,6 @@ pub mod aof;
 pub mod detect;
 pub mod log;
 pub(crate) mod newer;
+pub(crate) mod open;
 pub mod payload;
 pub mod rdb;

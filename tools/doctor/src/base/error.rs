@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_engine::replay::ReplayError;
+use holdfast_files::FilesError;
 
 use super::memory_bound::Bytes;
 use super::outcome::Outcome;
@@ -78,6 +79,22 @@ pub enum DoctorError {
     /// The user wishes to stop. What was being written is gone.
     #[error("interrupted; nothing was written")]
     Interrupted,
+}
+
+impl From<FilesError> for DoctorError {
+    fn from(error: FilesError) -> Self {
+        let (path, what) = match error {
+            FilesError::Io { path, source } => return Self::io("read", &path)(source),
+            FilesError::Nothing(path) => (path, "no append-only files found".to_owned()),
+            FilesError::Unreadable { path, cause } => (path, cause.to_string()),
+            FilesError::Ambiguous { dir, reason, candidates } => {
+                let lines = candidates.iter().map(|path| format!("\n  {}", shown_path(path)));
+                let lines: String = lines.collect();
+                (dir, format!("{reason}; give the path of the one that you mean:{lines}"))
+            }
+        };
+        Self::Unsupported { path, what }
+    }
 }
 
 impl DoctorError {

@@ -11,7 +11,8 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, Report, Severity};
 use crate::base::stdio::print;
-use crate::inputs::detect::{InputKind, RDB_NAME, kind_of, place_of, recognise};
+use crate::inputs::detect::{InputKind, RDB_NAME};
+use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::{aof, log, payload, rdb};
 
@@ -38,9 +39,14 @@ pub(crate) fn run(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let path = &place_of(&arguments.input)?;
-    let kind = kind_of(path, recognise(path)?)?;
-    let mut report = examine(path, kind, arguments.bound, interrupt)?;
+    let input = Input::open(&arguments.input)?;
+    let (path, kind) = (&input.path, input.kind);
+    let mut report = match input.cause {
+        // What a search finds in such a file would only mislead.
+        Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => Report::new(path, "a damaged file"),
+        _ => examine(path, kind, arguments.bound, interrupt).map_err(|error| input.rename(error))?,
+    };
+    input.complete(&mut report);
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
     }
@@ -49,9 +55,9 @@ pub(crate) fn run(
         print(&(json + "\n"))?;
     } else {
         let mut text = report.to_text();
-        let can_be_repaired = kind != InputKind::DumpPayload;
+        let can_be_repaired = kind != InputKind::DumpPayload && !input.is_beyond_repair();
         if report.outcome() == Outcome::Damaged && can_be_repaired {
-            text += &next_step::after_check(path, kind)?;
+            text += &next_step::after_check(&input.shown, kind)?;
         }
         print(&text)?;
     }

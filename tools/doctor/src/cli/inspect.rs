@@ -13,7 +13,8 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, printable, unprintable};
 use crate::base::stdio::{OUTPUT, has_reader_gone, note};
 use crate::encode::write_key;
-use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::inputs::detect::InputKind;
+use crate::inputs::open::Input;
 use crate::inputs::payload::{AsImage, Undone};
 use crate::inputs::rdb::{self, Summary};
 use crate::inputs::{aof, log};
@@ -88,8 +89,11 @@ pub(crate) fn run(
     arguments: &InspectArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let path = &place_of(&arguments.input)?;
-    let kind = kind_of(path, recognise(path)?)?;
+    let input = Input::open(&arguments.input)?;
+    let (path, kind) = (&input.path, input.kind);
+    if input.is_beyond_repair() {
+        input.refuse_damage()?;
+    }
     let mut out = BufWriter::new(stdout().lock());
     let shown = show(arguments, path, kind, interrupt, &mut out).and_then(|outcome| {
         let flushed = out.flush();
@@ -98,7 +102,7 @@ pub(crate) fn run(
     });
     match shown {
         Err(error) if has_reader_gone(&error) => Ok(Outcome::Good),
-        shown => shown,
+        shown => shown.map_err(|error| input.rename(error)),
     }
 }
 

@@ -17,7 +17,8 @@ use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::aof;
 use crate::inputs::aof::salvage::SalvageOptions;
-use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::inputs::detect::InputKind;
+use crate::inputs::open::Input;
 use crate::inputs::log::Origin;
 use crate::inputs::payload::Undone;
 use crate::inputs::rdb::{self, Method, RepairPaths, RepairReport};
@@ -75,8 +76,11 @@ pub(crate) fn run(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let path = &place_of(&arguments.input)?;
-    let kind = kind_of(path, recognise(path)?)?;
+    let input = Input::open(&arguments.input)?;
+    let (path, kind) = (&input.path, input.kind);
+    if input.is_beyond_repair() {
+        input.refuse_damage()?;
+    }
     refuse_outputs(arguments)?;
     refuse_options(arguments, path, kind)?;
     if let Some(undone) = Undone::of_kind(path, kind)? {
@@ -112,8 +116,17 @@ pub(crate) fn run(
     };
     let Some(staged) = staged else {
         let (outcome, next) = repair(path, arguments, &wanted, interrupt)?;
-        print(&next)?;
-        return Ok(outcome);
+        if input.is_copy() {
+            for decoding in &input.decodings {
+                print(&format!("a decoded copy was read: {decoding}\n"))?;
+            }
+        } else {
+            print(&next)?;
+        }
+        return Ok(match &input.decoding_error {
+            Some(error) => print(&format!("{error}\n")).map(|()| Outcome::Damaged)?,
+            None => outcome,
+        });
     };
     // What comes next depends on the server that is to have it.
     let (repaired, _) = repair(path, arguments, &staged.paths(), interrupt)?;
@@ -202,7 +215,7 @@ fn repair_rdb(
 
 /// The same of append-only files.
 fn repair_aof(
-    _: &Path,
+    path: &Path,
     arguments: &RepairArguments,
     paths: &RepairPaths,
     interrupt: &Interrupt,
@@ -215,13 +228,13 @@ fn repair_aof(
     for output in [&paths.output, &paths.suspects].into_iter().flatten() {
         refuse_existing(output)?;
     }
-    let repair = aof::repair(&arguments.input, paths, options, arguments.bound, interrupt)?;
+    let repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &repair)?;
     }
     print(&repair.to_text())?;
     let next = match &paths.output {
-        Some(output) => next_step::after_repair(&aof::place_of(&arguments.input)?, output),
+        Some(output) => next_step::after_repair(&aof::place_of(path)?, output),
         None => String::new(),
     };
     Ok((repair.outcome(), next))

@@ -7,11 +7,12 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use holdfast_files::{DataSet, FilesError, Names, locate};
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::TYPE_CODE_MAX;
 use holdfast_wal::archive::ArchivedSegment;
 
-use super::aof::layout::Layout;
+use super::aof::layout::{Layout, is_named_as_aof};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::model::has_commands_behind;
@@ -23,7 +24,7 @@ const PAYLOAD_BYTES_MAX: u64 = 600 * 1024 * 1024;
 /// Type byte, one byte of value, version and checksum.
 const PAYLOAD_BYTES_MIN: u64 = 12;
 /// What servers call their RDB file unless told otherwise.
-pub(crate) const RDB_NAME: &str = "dump.rdb";
+pub(crate) const RDB_NAME: &str = holdfast_files::RDB_NAME;
 /// How the names of manifests end.
 const MANIFEST_ENDING: &str = ".manifest";
 /// How files begin that zstd, gzip, xz, bzip2 or lz4 have packed.
@@ -114,7 +115,7 @@ impl InputKind {
 /// What stands for an input: of a server's directory without append-only files, its RDB file.
 ///
 /// # Errors
-/// If it cannot be read, or is a pipe, in which nothing can be looked for.
+/// If it cannot be read, is a pipe, or is a directory with several data sets.
 pub fn place_of(path: &Path) -> Result<PathBuf, DoctorError> {
     let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
     if !metadata.is_dir() && !metadata.is_file() {
@@ -123,16 +124,26 @@ pub fn place_of(path: &Path) -> Result<PathBuf, DoctorError> {
             what: "cannot read a pipe or device; write its contents to a file first".to_owned(),
         });
     }
-    // Whoever names a manifest, as for redis-check-aof, means the files that it names.
-    if metadata.is_file() && path.to_string_lossy().ends_with(MANIFEST_ENDING) {
-        return Ok(folder_of(path).to_path_buf());
+    let located = |path| locate(path, &Names::default()).map(|located| located.data);
+    // Whoever names a manifest, as for redis-check-aof, means the files that it names. Their folder
+    // stands for them, unless it holds those of another server too.
+    if metadata.is_file() && is_manifest(path) {
+        let (folder, files) = (folder_of(path), located(path)?);
+        let is_alone = located(folder).is_ok_and(|found| found == files);
+        return Ok(if is_alone { folder } else { path }.to_path_buf());
     }
-    let image = path.join(RDB_NAME);
-    let is_of_server = metadata.is_dir() && image.is_file();
-    match is_of_server && kind_of(path, recognise(path)?)? == InputKind::Unknown {
-        true => Ok(image),
-        false => Ok(path.to_path_buf()),
+    if metadata.is_file() || recognise(path)?.is_of_log() {
+        return Ok(path.to_path_buf());
     }
+    match located(path) {
+        Ok(DataSet::File(file)) if !is_named_as_aof(&file) => Ok(file),
+        Ok(_) | Err(FilesError::Nothing(_)) => Ok(path.to_path_buf()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn is_manifest(path: &Path) -> bool {
+    path.to_string_lossy().ends_with(MANIFEST_ENDING)
 }
 
 /// The kind of an input whose beginning or name does not tell all: an RDB file that says that it is
@@ -145,8 +156,6 @@ pub fn kind_of(path: &Path, kind: InputKind) -> Result<InputKind, DoctorError> {
         InputKind::Rdb if has_commands_behind(path)? => InputKind::Aof,
         InputKind::Unknown if path.is_dir() => match Layout::of(path) {
             Ok(_) => InputKind::AofDirectory,
-            // It is none of those folders, and was taken for a file.
-            Err(DoctorError::Io { source, .. }) if source.kind() == ErrorKind::IsADirectory => kind,
             Err(error @ DoctorError::Io { .. }) => return Err(error),
             Err(_) => kind,
         },
@@ -168,6 +177,9 @@ fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
     let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
     if metadata.is_dir() {
         return recognise_directory(path);
+    }
+    if is_manifest(path) {
+        return Ok(InputKind::AofDirectory);
     }
     let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
     let mut beginning = Vec::with_capacity(BEGINNING_BYTES);

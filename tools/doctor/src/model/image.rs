@@ -117,7 +117,8 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
     }
 }
 
-/// Whether an RDB file says that it is the preamble of an append-only file.
+/// Whether an RDB file says that it is the preamble of an append-only file, or has commands
+/// appended to it.
 pub(crate) fn has_commands_behind(path: &Path) -> Result<bool, DoctorError> {
     let file = File::open(path).map_err(DoctorError::io("open", path))?;
     let Ok(mut reader) = RdbReader::new(BufReader::new(file), None) else {
@@ -129,5 +130,5 @@ pub(crate) fn has_commands_behind(path: &Path) -> Result<bool, DoctorError> {
             return Ok(true);
         }
     }
-    Ok(false)
+    Ok(holdfast_files::has_commands_after_rdb(path)?)
 }

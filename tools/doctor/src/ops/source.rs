@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::io::{BufRead as _, BufReader, Seek as _, SeekFrom};
+use std::path::Path;
 
+use holdfast_files::Tail;
 use holdfast_formats::rdb::{RdbReader, restore};
 
 use super::restore as past;
@@ -23,9 +24,10 @@ use crate::inputs::aof::item::Item as AofItem;
 use crate::inputs::aof::layout::Layout;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::aof::scan::{Piece, Scan};
-use crate::inputs::detect::{InputKind, kind_of, place_of, recognise};
+use crate::inputs::detect::InputKind;
+use crate::inputs::open::Input;
 use crate::model::{
-    Item, Key, Sink, ValueBuilder, damaged, has_commands_behind, json_lines, read_image,
+    Item, Key, Sink, ValueBuilder, damaged, json_lines, read_image,
 };
 
 /// The bar moves once in so many records.
@@ -35,8 +37,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// An input whose keys can be read.
 #[derive(Debug)]
 pub struct Source {
-    path: PathBuf,
-    kind: InputKind,
+    input: Input,
     bound: MemoryBound,
 }
 
@@ -46,8 +47,9 @@ impl Source {
     /// # Errors
     /// If it cannot be read, or is of no kind that holds keys.
     pub fn open(path: &Path) -> Result<Self, DoctorError> {
-        let path = &place_of(path)?;
-        let kind = kind_of(path, recognise(path)?)?;
+        let input = Input::open(path)?;
+        input.refuse_damage()?;
+        let (path, kind) = (&input.shown, input.kind);
         match kind {
             // A file of commands or text may be empty and whole, an image never.
             InputKind::Empty if path.extension().is_some_and(|ending| ending == "rdb") => {
@@ -65,8 +67,7 @@ impl Source {
             | InputKind::Archive
             | InputKind::DataDirectory
             | InputKind::Empty => Ok(Self {
-                path: path.to_path_buf(),
-                kind,
+                input,
                 bound: MemoryBound::NONE,
             }),
             InputKind::RdbWithoutHeader => Err(DoctorError::NothingDone {
@@ -90,7 +91,7 @@ impl Source {
     /// What it is.
     #[must_use]
     pub fn kind(&self) -> InputKind {
-        self.kind
+        self.input.kind
     }
 
     /// Hands over everything.
@@ -98,12 +99,17 @@ impl Source {
     /// # Errors
     /// If it is damaged or cannot be read, and what `sink` says.
     pub fn for_each(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
-        match self.kind {
-            InputKind::Rdb if !has_commands_behind(&self.path)? => self.read_image(interrupt, sink),
+        let read = self.read(interrupt, sink);
+        read.map_err(|error| self.input.rename(error))
+    }
+
+    fn read(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+        match self.input.kind {
+            InputKind::Rdb => self.read_image(interrupt, sink),
             InputKind::DumpPayload => self.read_payload(sink),
             InputKind::JsonLines => self.read_lines(interrupt, sink),
             InputKind::Log | InputKind::Archive | InputKind::DataDirectory => {
-                past::for_each_item(&self.path, self.bound, interrupt, sink)
+                past::for_each_item(&self.input.path, self.bound, interrupt, sink)
             }
             InputKind::Empty => Ok(()),
             _ => self.read_commands(interrupt, sink),
@@ -111,7 +117,7 @@ impl Source {
     }
 
     fn read_image(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
-        let path = &self.path;
+        let path = &self.input.path;
         let file = File::open(path).map_err(DoctorError::io("open", path))?;
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
         let size = metadata.len();
@@ -128,16 +134,18 @@ impl Source {
         };
         read_image(&mut reader, &mut step, sink).map_err(|error| error.at(path))?;
         let behind = size.saturating_sub(reader.position());
-        match behind {
-            0 => Ok(()),
-            _ => sink(Item::Note(format!(
+        let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
+        let tail = file.seek(SeekFrom::Start(reader.position()));
+        match tail.and_then(|_| Tail::of(file)).map_err(DoctorError::io("read", path))? {
+            Tail::None | Tail::Padding => Ok(()),
+            Tail::Junk | Tail::Data => sink(Item::Note(format!(
                 "{behind} bytes after the end of the RDB data"
             ))),
         }
     }
 
     fn read_lines(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
-        let path = &self.path;
+        let path = &self.input.path;
         let file = File::open(path).map_err(DoctorError::io("open", path))?;
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
         let progress = Progress::new("Reading", metadata.len(), interrupt);
@@ -165,7 +173,7 @@ impl Source {
     }
 
     fn read_payload(&self, sink: Sink<'_>) -> Result<(), DoctorError> {
-        let path = &self.path;
+        let path = &self.input.path;
         let payload = fs::read(path).map_err(DoctorError::io("read", path))?;
         let mut builder = ValueBuilder::default();
         let nothing = |what: String| DoctorError::NothingDone {
@@ -189,7 +197,7 @@ impl Source {
     }
 
     fn read_commands(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
-        let layout = Layout::of(&self.path)?;
+        let layout = Layout::of(&self.input.path)?;
         // What servers would load of these is half the data, without a word.
         if let Some(Finding {
             file,

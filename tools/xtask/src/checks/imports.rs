@@ -11,6 +11,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("holdfast-raft", &["holdfast-wal"]),
     ("holdfast-formats", &["holdfast-resp"]),
+    ("holdfast-files", &["holdfast-formats"]),
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
     ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
     ("holdfast-net", &["holdfast-raft"]),
@@ -23,6 +24,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 const SERVER: &[&str] = &[
+    "holdfast-files",
     "holdfast-resp",
     "holdfast-formats",
     "holdfast-engine",
@@ -42,6 +44,7 @@ const BELOW_THE_CONFIG: &[&str] = &[
 ];
 
 const BELOW_THE_SERVER: &[&str] = &[
+    "holdfast-files",
     "holdfast-resp",
     "holdfast-lua",
     "holdfast-formats",

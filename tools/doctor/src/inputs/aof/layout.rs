@@ -1,60 +1,18 @@
-//! Finds the files of an append-only data set: from the manifest if it is valid, otherwise from
-//! file names and contents.
-//!
-//! It only reads, and it distinguishes the files that the manifest lists from those that merely
-//! exist.
+//! The files of an append-only data set, as `holdfast_files` finds them, and which of them to believe.
 
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-use holdfast_formats::aof::{Manifest, ManifestError, ManifestFile};
+use holdfast_files::{DataSet, FilesError, Names, locate};
+pub use holdfast_files::{ManifestState, Part, Role};
 
 use crate::base::error::DoctorError;
 
 /// What servers call their folder of append-only files unless told otherwise.
-pub const FOLDER_NAME: &str = "appendonlydir";
-/// What they call the files unless told otherwise.
-const PREFIX: &[u8] = b"appendonly.aof";
+pub const FOLDER_NAME: &str = holdfast_files::APPEND_DIR_NAME;
 const MANIFEST_ENDING: &[u8] = b".manifest";
-
-/// What a file of append-only data is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
-    /// What all else builds on.
-    Base,
-    /// What came after the base.
-    Incremental,
-}
-
-/// A file of append-only data.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
-    /// Its name within the folder.
-    pub name: Vec<u8>,
-    /// What it is.
-    pub role: Role,
-    /// Its number; base and incremental files count apart.
-    pub sequence: u64,
-    /// How long it is; `None` if it is not there.
-    pub bytes: Option<u64>,
-    /// Whether the manifest names it.
-    pub is_named: bool,
-}
-
-/// What is known of the manifest.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ManifestState {
-    /// One file by itself has none.
-    None,
-    /// It is there and well formed.
-    Whole,
-    /// It is there and no server takes it.
-    Damaged(ManifestError),
-    /// It is not there.
-    Missing,
-}
 
 /// The files of append-only data.
 #[derive(Clone, Debug)]
@@ -75,25 +33,20 @@ impl Layout {
     /// # Errors
     /// If something cannot be read, or holds no append-only data.
     pub fn of(path: &Path) -> Result<Self, DoctorError> {
-        let metadata = fs::metadata(path).map_err(DoctorError::io("read", path))?;
-        if !metadata.is_dir() {
-            return match path.file_name() {
-                Some(name) if name.as_bytes().ends_with(MANIFEST_ENDING) => {
-                    Self::of_folder(crate::base::output_file::folder_of(path))
-                }
-                _ => Ok(Self::of_file(path, metadata.len())),
-            };
-        }
-        let inner = path.join(FOLDER_NAME);
-        if inner.is_dir() {
-            return Self::of_folder(&inner);
-        }
-        let single = path.join(OsStr::from_bytes(PREFIX));
-        match fs::metadata(&single) {
-            Ok(metadata) if metadata.is_file() && !has_parts(path)? => {
-                Ok(Self::of_file(&single, metadata.len()))
+        match locate(path, &Names::default())?.data {
+            DataSet::MultiPart(files) => Ok(Self {
+                folder: files.folder,
+                prefix: files.prefix,
+                manifest: files.manifest,
+                parts: files.parts,
+            }),
+            DataSet::File(file) if file != path && !is_named_as_aof(&file) => {
+                Err(FilesError::Nothing(path.to_path_buf()).into())
             }
-            _ => Self::of_folder(path),
+            DataSet::File(file) => {
+                let metadata = fs::metadata(&file).map_err(DoctorError::io("read", &file))?;
+                Ok(Self::of_file(&file, metadata.len()))
+            }
         }
     }
 
@@ -110,95 +63,6 @@ impl Layout {
                 bytes: Some(bytes),
                 is_named: true,
             }],
-        }
-    }
-
-    fn of_folder(folder: &Path) -> Result<Self, DoctorError> {
-        let names = names_in(folder)?;
-        let manifest_name = names.iter().find(|name| is_manifest(name));
-        let mut found: Vec<Part> = names.iter().filter_map(|name| part_of(name)).collect();
-        for part in &mut found {
-            let metadata = fs::metadata(folder.join(OsStr::from_bytes(&part.name)));
-            part.bytes = metadata.ok().map(|metadata| metadata.len());
-        }
-        let prefix = match (manifest_name, found.first()) {
-            (Some(name), _) => name
-                .strip_suffix(MANIFEST_ENDING)
-                .unwrap_or(PREFIX)
-                .to_vec(),
-            (None, Some(part)) => prefix_of(&part.name).to_vec(),
-            (None, None) => {
-                return Err(DoctorError::Unsupported {
-                    path: folder.to_path_buf(),
-                    what: "no append-only files found".to_owned(),
-                });
-            }
-        };
-        let mut layout = Self {
-            folder: folder.to_path_buf(),
-            prefix,
-            manifest: ManifestState::Missing,
-            parts: found,
-        };
-        if let Some(name) = manifest_name {
-            let path = folder.join(OsStr::from_bytes(name));
-            let text = fs::read(&path).map_err(DoctorError::io("read", &path))?;
-            layout.read_manifest(&text);
-        }
-        layout
-            .parts
-            .sort_by_key(|part| (part.role, part.sequence, !part.is_named));
-        Ok(layout)
-    }
-
-    /// Notes what the manifest names. Of a damaged one, what its whole lines name.
-    fn read_manifest(&mut self, text: &[u8]) {
-        self.manifest = match Manifest::parse(text) {
-            Ok(manifest) => {
-                self.name_all(&manifest);
-                ManifestState::Whole
-            }
-            Err(error) => {
-                for line in text.split_inclusive(|byte| *byte == b'\n') {
-                    if let Ok(manifest) = Manifest::parse(line) {
-                        self.name_all(&manifest);
-                    }
-                }
-                ManifestState::Damaged(error)
-            }
-        };
-        // What is to be deleted is not part of the data.
-        if let Ok(manifest) = Manifest::parse(text) {
-            let is_old = |part: &Part| manifest.history.iter().any(|file| file.name == part.name);
-            self.parts.retain(|part| !is_old(part));
-        }
-    }
-
-    fn name_all(&mut self, manifest: &Manifest) {
-        let base = manifest.base.iter().map(|file| (Role::Base, file));
-        let incremental = manifest.incremental.iter();
-        for (role, file) in base.chain(incremental.map(|file| (Role::Incremental, file))) {
-            self.name(role, file);
-        }
-    }
-
-    fn name(&mut self, role: Role, file: &ManifestFile) {
-        match self.parts.iter_mut().find(|part| part.name == file.name) {
-            Some(part) => {
-                part.is_named = true;
-                part.role = role;
-                part.sequence = file.sequence;
-            }
-            None => {
-                let metadata = fs::metadata(self.folder.join(OsStr::from_bytes(&file.name)));
-                self.parts.push(Part {
-                    name: file.name.clone(),
-                    role,
-                    sequence: file.sequence,
-                    bytes: metadata.ok().map(|metadata| metadata.len()),
-                    is_named: true,
-                });
-            }
         }
     }
 
@@ -226,20 +90,14 @@ impl Layout {
     /// than all that it names.
     #[must_use]
     pub fn is_left_out(&self, part: &Part) -> bool {
-        let named = self.parts.iter().filter(|other| other.is_named);
-        let newest = named
-            .filter(|other| other.role == part.role)
-            .map(|other| other.sequence)
-            .max();
-        !part.is_named && part.bytes > Some(0) && newest.is_none_or(|newest| newest < part.sequence)
+        part.is_left_out(&self.parts)
     }
 
     /// Whether a base has lost its contents, which servers take for one without keys. An RDB file has bytes even then; a
     /// first base of commands (`aof-use-rdb-preamble no`) has none where the server began without keys.
     #[must_use]
     pub fn is_emptied(&self, part: &Part) -> bool {
-        let may_be_empty = part.sequence == 1 && part.name.ends_with(b".aof");
-        part.role == Role::Base && part.bytes == Some(0) && self.is_multi_part() && !may_be_empty
+        self.is_multi_part() && part.is_emptied()
     }
 
     /// The parts that make up the data, as far as can be told: what the manifest names and what it
@@ -263,53 +121,9 @@ impl Layout {
     }
 }
 
-fn names_in(folder: &Path) -> Result<Vec<Vec<u8>>, DoctorError> {
-    let failed = || DoctorError::io("list", folder);
-    let mut names = Vec::new();
-    for entry in fs::read_dir(folder).map_err(failed())? {
-        names.push(entry.map_err(failed())?.file_name().into_vec());
-    }
-    names.sort();
-    Ok(names)
-}
-
-fn has_parts(folder: &Path) -> Result<bool, DoctorError> {
-    let names = names_in(folder)?;
-    Ok(names
-        .iter()
-        .any(|name| is_manifest(name) || part_of(name).is_some()))
-}
-
-fn is_manifest(name: &[u8]) -> bool {
-    name.ends_with(MANIFEST_ENDING) && !name.starts_with(b"temp-")
-}
-
-/// What a file is by its name: `<prefix>.<number>.base.rdb`, `.base.aof`, or `.incr.aof`.
-fn part_of(name: &[u8]) -> Option<Part> {
-    let endings = [
-        (&b".base.rdb"[..], Role::Base),
-        (b".base.aof", Role::Base),
-        (b".incr.aof", Role::Incremental),
-    ];
-    let (rest, role) = endings
-        .iter()
-        .find_map(|(ending, role)| Some((name.strip_suffix(*ending)?, *role)))?;
-    let digits = rest.rsplit(|byte| *byte == b'.').next()?;
-    let sequence = std::str::from_utf8(digits).ok()?.parse().ok()?;
-    let is_temporary = name.starts_with(b"temp-");
-    (!is_temporary).then(|| Part {
-        name: name.to_vec(),
-        role,
-        sequence,
-        bytes: None,
-        is_named: false,
-    })
-}
-
-/// What stands before the number in a part's name.
-fn prefix_of(name: &[u8]) -> &[u8] {
-    let mut words = name.rsplitn(4, |byte| *byte == b'.');
-    words.nth(3).unwrap_or(PREFIX)
+/// Whether a file in a server's directory is an uncompressed append-only file, by its name.
+pub(crate) fn is_named_as_aof(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending == "aof")
 }
 
 #[cfg(test)]

@@ -1,0 +1,30 @@
+//! Finds and opens the files of a Redis or Valkey server, for imports and for the doctor. It only
+//! reads.
+//!
+//! | module | job |
+//! |---|---|
+//! | `scan` | lists the data sets in a directory |
+//! | `locate` | chooses one of them, or refuses with the candidates |
+//! | `parts` | the files of a multi-part AOF, by its manifest and by their names |
+//! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
+//! | `cause` | names what happened to a file that no server can load |
+//! | `tail` | what follows the end of RDB data |
+
+mod cause;
+mod error;
+mod locate;
+mod open;
+mod parts;
+mod scan;
+mod tail;
+
+pub use cause::Cause;
+pub use error::FilesError;
+pub use locate::{Located, locate};
+pub use open::{Decoding, Opened, has_valid_checksum, open};
+pub use parts::{ManifestState, MultiPart, Part, Role};
+pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};
+pub use tail::{Tail, has_commands_after_rdb};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! `Input`: what a path on the command line stands for, as a plain file or a directory.
+//!
+//! The readers seek and map their files, so a compressed or CRLF-converted file is first decoded into
+//! a temporary directory in TMPDIR, which lasts as long as the `Input`.
+
+use std::fs::File;
+use std::io::{Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use holdfast_files::{Cause, Decoding, FilesError, Opened};
+use tempfile::TempDir;
+
+use super::detect::{InputKind, kind_of, place_of, recognise};
+use crate::base::error::DoctorError;
+use crate::base::report::{Finding, Report, Severity};
+
+const BUFFER_BYTES: usize = 256 * 1024;
+
+/// An input that is ready to be read.
+#[derive(Debug)]
+pub(crate) struct Input {
+    /// The path to read.
+    pub(crate) path: PathBuf,
+    /// The path to show. It differs from `path` if that is a decoded copy.
+    pub(crate) shown: PathBuf,
+    pub(crate) kind: InputKind,
+    /// How the copy was decoded.
+    pub(crate) decodings: Vec<Decoding>,
+    /// What has damaged the file as a whole, if that is known.
+    pub(crate) cause: Option<Cause>,
+    /// Why the copy ends early: the compressed data is truncated or damaged.
+    pub(crate) decoding_error: Option<String>,
+    copy: Option<TempDir>,
+}
+
+impl Input {
+    /// Finds, decodes and recognises an input.
+    ///
+    /// # Errors
+    /// It cannot be read, is an archive, or is a directory with several data sets.
+    pub(crate) fn open(given: &Path) -> Result<Self, DoctorError> {
+        let path = place_of(given)?;
+        let mut input = Self {
+            kind: recognise(&path)?,
+            shown: path.clone(),
+            path,
+            decodings: Vec::new(),
+            cause: None,
+            decoding_error: None,
+            copy: None,
+        };
+        // Segments of an archive are compressed too, but only their directory can be read.
+        let is_of_archive = input.path.to_string_lossy().ends_with(".seg.zst");
+        if input.path.is_file() && input.kind != InputKind::AofDirectory && !is_of_archive {
+            match holdfast_files::open(&input.path) {
+                Ok(opened) if opened.decodings.is_empty() => {}
+                Ok(opened) => input.decode(opened)?,
+                Err(FilesError::Unreadable { .. }) if input.kind == InputKind::Empty => {}
+                Err(FilesError::Unreadable { cause, .. }) if is_damage(cause) => input.cause = Some(cause),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        input.kind = kind_of(&input.path, input.kind)?;
+        Ok(input)
+    }
+
+    fn decode(&mut self, mut opened: Opened) -> Result<(), DoctorError> {
+        let temporary = std::env::temp_dir();
+        let dir = tempfile::tempdir().map_err(DoctorError::io("create a directory in", &temporary))?;
+        let name = match opened.decodings[..] {
+            [Decoding::CrlfUndone] => self.shown.file_name(),
+            _ => self.shown.file_stem(),
+        };
+        let path = dir.path().join(name.unwrap_or("input".as_ref()));
+        let mut file = File::create(&path).map_err(DoctorError::io("create", &path))?;
+        let mut buffer = vec![0; BUFFER_BYTES];
+        loop {
+            match opened.read(&mut buffer) {
+                Ok(0) => break,
+                Ok(count) => file.write_all(&buffer[..count]).map_err(DoctorError::io("write to", &path))?,
+                Err(error) if error.raw_os_error().is_none() => {
+                    self.decoding_error = Some(error.to_string());
+                    break;
+                }
+                Err(error) => return Err(DoctorError::io("read", &self.shown)(error)),
+            }
+        }
+        self.kind = recognise(&path)?;
+        (self.path, self.copy, self.decodings) = (path, Some(dir), opened.decodings);
+        Ok(())
+    }
+
+    /// Whether `path` is a decoded copy.
+    pub(crate) const fn is_copy(&self) -> bool {
+        self.copy.is_some()
+    }
+
+    /// Whether nothing in the file can be trusted, so that no repair is to be tried.
+    pub(crate) const fn is_beyond_repair(&self) -> bool {
+        matches!(self.cause, Some(Cause::Zeros | Cause::Reencoded(_)))
+    }
+
+    /// Refuses a file that is damaged as a whole, or was decoded only in part.
+    pub(crate) fn refuse_damage(&self) -> Result<(), DoctorError> {
+        let what = self.cause.map(|cause| cause.to_string());
+        match what.or_else(|| self.decoding_error.clone()) {
+            None => Ok(()),
+            Some(what) => Err(DoctorError::NothingDone { path: self.shown.clone(), what }),
+        }
+    }
+
+    /// Names the input, not its copy, in an error.
+    pub(crate) fn rename(&self, mut error: DoctorError) -> DoctorError {
+        if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } = &mut error
+            && *path == self.path
+        {
+            path.clone_from(&self.shown);
+        }
+        error
+    }
+
+    /// Names the input, not its copy, in a report, and puts what opening it has found first.
+    pub(crate) fn complete(&self, report: &mut Report) {
+        let files = report.findings.iter_mut().map(|finding| &mut finding.file);
+        for path in files.chain([&mut report.input]).filter(|path| **path == self.path) {
+            path.clone_from(&self.shown);
+        }
+        let decodings = self.decodings.iter().map(|decoding| match decoding {
+            Decoding::CrlfUndone => (Severity::Damage, decoding.to_string()),
+            _ => (Severity::Note, format!("{decoding}; decompress it for Redis or Valkey")),
+        });
+        let damage = self.cause.map(|cause| cause.to_string());
+        let damage = damage.into_iter().chain(self.decoding_error.clone());
+        let findings = decodings.chain(damage.map(|found| (Severity::Damage, found)));
+        let findings = findings.map(|(severity, found)| Finding {
+            file: self.shown.clone(),
+            offset: 0,
+            end: None,
+            severity,
+            expected: "the bytes that a server wrote".to_owned(),
+            found: format!("that {found}"),
+            keys: Vec::new(),
+        });
+        report.findings.splice(..0, findings);
+    }
+}
+
+/// Whether a server's file was damaged, as opposed to a file of another kind.
+const fn is_damage(cause: Cause) -> bool {
+    !matches!(cause, Cause::Zip | Cause::Tar | Cause::Compressed(_) | Cause::Page)
+}
