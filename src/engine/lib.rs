@@ -16,6 +16,7 @@
 //! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
 //! | `scripts`, `users` | replicated scripts, function libraries and ACL users |
 //! | `digest`, `comparison` | content digests, and the consistency check between nodes |
+//! | `newer` | translates the logged commands of newer servers |
 //! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
 
 pub mod args;
@@ -34,6 +35,7 @@ pub mod hashing;
 pub mod keyspace;
 pub mod level;
 pub mod lineage;
+pub mod newer;
 pub mod notify;
 pub mod number;
 pub mod packed;

@@ -13,7 +13,7 @@ mod claim;
 mod edit;
 mod effects;
 mod group;
-mod ids;
+pub(crate) mod ids;
 mod info;
 mod pending;
 mod read;

@@ -180,7 +180,9 @@ fn restore(
             if let (Some(given), Some(older)) = (command.get_mut(3), &older_form) {
                 *given = older;
             }
-            command.push(b"ABSTTL");
+            if !options.is_absolute {
+                command.push(b"ABSTTL");
+            }
             context.log(&command);
         }
     }

@@ -188,3 +188,34 @@ fn fields_keep_their_deadlines_in_a_payload_of_redis_7_4() {
         ("OBJECT ENCODING copy", "$10|listpackex"),
     ]);
 }
+
+/// A value with the trailer of Redis 8.8.
+fn of_version_14(value: &[u8]) -> Vec<u8> {
+    let summed = [value, b"\x0e\x00"].concat();
+    [
+        &summed[..],
+        &holdfast_formats::crc64(0, &summed).to_le_bytes(),
+    ]
+    .concat()
+}
+
+#[test]
+fn a_payload_of_version_14_is_logged_in_the_form_of_version_10() {
+    let mut harness = Harness::new();
+    let newer = of_version_14(b"\x00\x05hello");
+    for options in ["REPLACE", "REPLACE ABSTTL"] {
+        assert_eq!(restore(&mut harness, HELLO, "a 0", options), "+OK");
+        let older = harness.logged.clone();
+        assert_eq!(restore(&mut harness, &newer, "a 0", options), "+OK");
+        assert_eq!(harness.logged, older);
+    }
+}
+
+#[test]
+fn an_absent_type_is_refused_by_name() {
+    let array = of_version_14(b"\x1c\x01\x00\x00\x03\x01a");
+    assert_eq!(
+        restore(&mut Harness::new(), &array, "a 0", ""),
+        "-ERR Bad data format: this version does not support an array of Redis 8.8"
+    );
+}

@@ -68,7 +68,7 @@ fn parse_u64(text: &[u8]) -> Option<u64> {
 }
 
 /// Reads an id; `sequence` stands for the number if that is missing.
-pub(super) fn parse(text: &[u8], sequence: u64) -> Result<StreamId, CommandError> {
+pub(crate) fn parse(text: &[u8], sequence: u64) -> Result<StreamId, CommandError> {
     let halves = halves(text).ok_or(CommandError::InvalidStreamId)?;
     let sequence = match halves.sequence {
         Sequence::Missing => sequence,

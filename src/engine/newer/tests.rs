@@ -1,0 +1,179 @@
+//! The logged forms are those of Redis 8.8 and Valkey 9.1, and so are the expected results.
+
+use super::{Omitted, Translation, translate};
+use crate::commands::testing::Harness;
+use crate::keyspace::DatabaseIndex;
+
+fn translated(harness: &Harness, line: &str) -> Option<Translation> {
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    translate(&harness.keyspace, DatabaseIndex(0), &words)
+}
+
+/// Replays the lines of `log`, and returns the reply to `question` without its RESP headers.
+fn after(log: &str, question: &str) -> String {
+    let mut harness = Harness::new();
+    for line in log.split("; ") {
+        let replies = match translated(&harness, line) {
+            None => vec![harness.run(line)],
+            Some(Translation { commands, .. }) => commands
+                .iter()
+                .map(|(_, words)| {
+                    harness.run_words(&words.iter().map(Vec::as_slice).collect::<Vec<_>>())
+                })
+                .collect(),
+        };
+        assert!(
+            !replies.iter().any(|reply| reply.starts_with('-')),
+            "{line}: {replies:?}"
+        );
+    }
+    let reply = harness.run(question);
+    let words = reply
+        .split('|')
+        .filter(|word| !word.starts_with(['*', '$']));
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn strings_hashes_and_sorted_sets_end_as_on_the_server() {
+    const BITS: &str = "SET a 7; SET b 5; SET c 1";
+    for (log, question, want) in [
+        ("SET k a; set k b IFEQ a", "GET k", "b"),
+        ("SET k a; set k b IFEQ x", "GET k", "a"),
+        (
+            "set k b PXAT 9999999999999 IFNE x",
+            "PEXPIRETIME k",
+            ":9999999999999",
+        ),
+        ("SET k a; delex k", "EXISTS k", ":0"),
+        ("SET k a; delex k IFNE a; DELIFEQ k b", "EXISTS k", ":1"),
+        (
+            "msetex 2 a 1 b 2 PXAT 9999999999999",
+            "PEXPIRETIME b",
+            ":9999999999999",
+        ),
+        ("SET a 0; msetex 2 a 1 b 2 NX", "MGET a b", "0"),
+        ("SET a 0; msetex 1 a NX XX KEEPTTL", "GET a", "NX"),
+        (&format!("{BITS}; bitop DIFF d a b c"), "GET d", "\x02"),
+        (&format!("{BITS}; bitop DIFF1 d c a b"), "GET d", "\x06"),
+        (&format!("{BITS}; bitop ANDOR d a c missing"), "GET d", "1"),
+        (&format!("{BITS}; bitop ONE d a b c"), "GET d", "\x02"),
+        (
+            "hsetex h FIELDS 1 f v PXAT 9999999999999",
+            "HPEXPIRETIME h FIELDS 1 f",
+            ":9999999999999",
+        ),
+        (
+            "HSET h f v; HPEXPIREAT h 9999999999999 FIELDS 1 f NX",
+            "HPEXPIRETIME h FIELDS 1 f",
+            ":9999999999999",
+        ),
+        (
+            "ZADD y 9 a 9 b; SADD z b; zunionstore d 2 y z WEIGHTS 1 2.5 AGGREGATE COUNT",
+            "ZRANGE d 0 -1 WITHSCORES",
+            "a 1 b 3.5",
+        ),
+        (
+            "ZADD y 9 a 9 b; SADD z b; zinterstore d 2 y z AGGREGATE COUNT",
+            "ZRANGE d 0 -1 WITHSCORES",
+            "b 2",
+        ),
+        (
+            "SET k1 a; SET k2 b; CLUSTER FLUSHSLOT 12706",
+            "KEYS *",
+            "k2",
+        ),
+        (
+            "SET k1 a; SET k2 b; TRIMSLOTS RANGES 1 0 1000",
+            "KEYS *",
+            "k1",
+        ),
+    ] {
+        assert_eq!(after(log, question), want, "{log}");
+    }
+}
+
+#[test]
+fn streams_end_as_on_the_server() {
+    // Entry 1 is pending, entry 2 is acknowledged, and entry 3 is unread.
+    const BEFORE: &str = "XADD s 1-0 f v; XADD s 2-0 f v; XADD s 3-0 f v; XGROUP CREATE s g 0; \
+        XREADGROUP GROUP g c COUNT 2 STREAMS s >; XACK s g 2-0";
+    for (line, entries, pending) in [
+        (
+            "xadd s KEEPREF MAXLEN 2 4-0 f v",
+            "3-0 4-0",
+            ":1 1-0 1-0 c 1",
+        ),
+        (
+            "xadd s MINID = 3-0 LIMIT 10 4-0 f v",
+            "3-0 4-0",
+            ":1 1-0 1-0 c 1",
+        ),
+        (
+            "xadd s NOMKSTREAM DELREF MAXLEN = 2 4-0 f v",
+            "3-0 4-0",
+            ":0",
+        ),
+        ("xtrim s MAXLEN 0 ACKED", "1-0 3-0", ":1 1-0 1-0 c 1"),
+        ("xdelex s IDS 1 1-0", "2-0 3-0", ":1 1-0 1-0 c 1"),
+        (
+            "xdelex s ACKED IDS 3 1-0 2-0 3-0",
+            "1-0 3-0",
+            ":1 1-0 1-0 c 1",
+        ),
+        ("xackdel s g ACKED IDS 2 1-0 2-0", "2-0 3-0", ":0"),
+        ("xnack s g FAIL IDS 1 1-0", "1-0 2-0 3-0", ":1 1-0 1-0  1"),
+    ] {
+        let log = format!("{BEFORE}; {line}");
+        assert_eq!(
+            after(&log, "XRANGE s - +").replace(" f v", ""),
+            entries,
+            "{line}"
+        );
+        assert_eq!(after(&log, "XPENDING s g"), pending, "{line}");
+    }
+}
+
+#[test]
+fn what_the_engine_cannot_hold_is_named() {
+    let harness = Harness::new();
+    for (line, is_data, name) in [
+        ("arset a 0 x", true, "array"),
+        ("VADD v VALUES 1 1 e", true, "vector set"),
+        ("JSON.SET j $ 1", true, "JSON"),
+        ("xadd s IDMP p i 9999999999999-0 f v", true, "IDMP"),
+        ("xadd s IDMPAUTO p 1-0 f v", false, "IDMP"),
+        ("xcfgset s IDMP-DURATION 5", false, "IDMP"),
+    ] {
+        let named = match translated(&harness, line).and_then(|translation| translation.omitted) {
+            Some(Omitted::Data(what)) => (true, what.contains(name)),
+            Some(Omitted::Detail(what)) => (false, what.contains(name)),
+            None => panic!("{line}"),
+        };
+        assert_eq!(named, (is_data, true), "{line}");
+    }
+}
+
+#[test]
+fn old_and_unknown_forms_are_left_to_the_engine() {
+    let harness = Harness::new();
+    for line in [
+        "SET k IFEQ",
+        "SET k v IFEQ",
+        "SET k v LATER x",
+        "XADD s MAXLEN 2 1-0 KEEPREF v",
+        "XADD s KEEPREF LATER 1-0 f v",
+        "XTRIM s MAXLEN 2 KEEPREF LATER",
+        "XADD",
+        "HSETEX h PXAT 1 FIELDS 1 f v",
+        "msetex 1 a 1 LATER",
+        "msetex 9 a 1",
+        "bitop AND d a b",
+        "xdelex s LATER IDS 1 1-0",
+        "xcfgset s LATER 1",
+        "CLUSTER FLUSHSLOT 16384",
+        "ZUNIONSTORE d 1 z AGGREGATE MAX",
+    ] {
+        assert_eq!(translated(&harness, line), None, "{line}");
+    }
+}
