@@ -75,6 +75,7 @@ pub mod identity {
 
 pub mod import {
     pub use crate::node::transfers::jobs::{Counts, ImportOptions as Wish, Imported, Present};
+    pub use crate::transfer::import::modules::Unsupported;
     pub use crate::transfer::import::source::{Item, SourceError};
     pub use crate::transfer::import::{ImportError, is_unfinished};
 }

@@ -223,16 +223,25 @@ pub fn find(name: &[u8]) -> Option<(usize, &'static Definition)> {
 }
 
 /// The value of every option.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Settings {
     /// In the order of the table.
     values: Vec<Value>,
+    /// Which of them were set, even if to their default.
+    given: Vec<bool>,
+}
+
+impl PartialEq for Settings {
+    fn eq(&self, other: &Self) -> bool {
+        self.values == other.values
+    }
 }
 
 impl Default for Settings {
     fn default() -> Self {
         Self {
             values: all().map(Definition::default_value).collect(),
+            given: all().map(|_| false).collect(),
         }
     }
 }
@@ -253,9 +262,16 @@ impl Settings {
         find(name.as_bytes()).map(|(place, _)| &*self.at(place).text)
     }
 
+    /// Like [`Self::text`], but `None` unless the option was set.
+    pub fn given_text(&self, name: &str) -> Option<&[u8]> {
+        let (place, _) = find(name.as_bytes())?;
+        self.given[place].then(|| &*self.at(place).text)
+    }
+
     /// Replaces the value of the option at this index.
     pub fn set(&mut self, place: usize, value: Value) {
         self.values[place] = value;
+        self.given[place] = true;
     }
 }
 

@@ -4,14 +4,18 @@
 //! - `online`: HOLDFAST IMPORT, while the node serves.
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
-//! - `execute`, `scripts`: execute the input in short time slices.
+//! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
+//! - `dry_run`: checks the input before the node's data is erased for it.
 //!
 //! A marker file records an unfinished `--import`, and the directory is not served until an import
 //! has finished. Unsupported data fails the import and is never dropped silently.
 
+mod commands;
+mod dry_run;
 mod execute;
 mod files;
-mod modules;
+mod libraries;
+pub(crate) mod modules;
 pub(crate) mod online;
 pub(crate) mod primary;
 mod scripts;
@@ -72,6 +76,25 @@ pub enum ImportError {
     /// A command of an append-only file or a primary is unknown.
     #[error("this version does not support the command `{0}`")]
     Unknown(String),
+    /// A command writes data that this server cannot hold.
+    #[error("`{name}`: {source}")]
+    Unsupported {
+        /// The command.
+        name: String,
+        /// The key and the kind of data.
+        source: modules::Unsupported,
+    },
+    /// A function library does not compile, or conflicts with another.
+    #[error("the function library `{name}` cannot be loaded: {error}")]
+    Library {
+        /// Its name.
+        name: String,
+        /// The error of FUNCTION LOAD.
+        error: String,
+    },
+    /// The RDB data of a primary cannot be loaded.
+    #[error("cannot load the primary's data: {0}")]
+    PrimaryData(String),
     /// A key or a command cannot be executed.
     #[error("`{name}` failed: {source}")]
     Failed {

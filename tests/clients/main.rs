@@ -6,6 +6,7 @@ mod diagnostics;
 mod ends;
 mod expired_fields;
 mod host;
+mod import;
 mod key_permissions;
 mod node;
 mod once;

@@ -11,6 +11,8 @@ use crate::SavePoint;
 use crate::kind::Kind;
 use crate::parsers;
 
+const IMPORT_NAME: &str =
+    "Holdfast writes no AOF. An import of a directory looks for append-only files under this name.";
 const LOG: &str =
     "There is no AOF. The Raft log is always on, and is fsynced before a write is acknowledged.";
 const SLOWNESS: &str = "Saving and loading are never delayed for tests.";
@@ -119,8 +121,8 @@ pub(super) const OPTIONS: &[Definition] = &[
     yes_no("no-appendfsync-on-rewrite", "no").only_default(LOG),
     text("appendfilename", "appendonly.aof")
         .at_start()
-        .ignored(LOG),
-    text("appenddirname", "appendonlydir").at_start().ignored(LOG),
+        .ignored(IMPORT_NAME),
+    text("appenddirname", "appendonlydir").at_start().ignored(IMPORT_NAME),
     integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").ignored(LOG),
     memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").ignored(LOG),
     yes_no("aof-load-truncated", "yes")
@@ -156,7 +158,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     yes_no("holdfast-import-skips-modules", "no").sets(
-        "Whether an import skips and logs the data of unsupported modules. Otherwise the first such key fails the import.",
+        "Whether an import skips and logs unsupported data: values of modules, arrays, vector sets and idempotent ids of streams. \
+         Otherwise the first such key fails the import.",
         |config, value| {
             config.transfers.skips_modules = value.is_yes();
             Ok(())

@@ -67,6 +67,15 @@ impl Manifest {
                 what: "the manifest is empty",
             });
         }
+        if [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"]
+            .iter()
+            .any(|mark| text.starts_with(mark))
+        {
+            return Err(ManifestError {
+                line: 1,
+                what: "it starts with a byte order mark (BOM); save it as plain ASCII",
+            });
+        }
         for (index, line) in text.split_inclusive(|byte| *byte == b'\n').enumerate() {
             let number = index.saturating_add(1);
             let error = |what| ManifestError { line: number, what };

@@ -131,6 +131,19 @@ impl<R: Read> AofReader<R> {
         }
     }
 
+    /// The next byte, which is not consumed. `None` at the end of the file.
+    ///
+    /// # Errors
+    /// If the stream fails.
+    pub fn peek(&mut self) -> Result<Option<u8>, FormatError> {
+        Ok(self.input.peek::<1>()?.first().copied())
+    }
+
+    /// The bytes that have not been consumed.
+    pub fn into_rest(self) -> impl Read {
+        self.input.into_rest()
+    }
+
     /// The arguments of the command that `next_step` said came; at least one, the command's name.
     pub fn arguments(&self) -> impl Iterator<Item = &[u8]> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());

@@ -139,6 +139,12 @@ impl<R: Read> Input<R> {
         usize::try_from(count.min(bound)).unwrap_or(0)
     }
 
+    /// The bytes that have not been consumed.
+    pub(crate) fn into_rest(self) -> impl Read {
+        let unread = self.buffer.get(self.from..self.to).unwrap_or(&[]);
+        std::io::Cursor::new(unread.to_vec()).chain(self.reader)
+    }
+
     /// Whether nothing is left.
     pub(crate) fn at_end(&mut self) -> Result<bool, FormatError> {
         Ok(self.from == self.to && !self.fill()?)

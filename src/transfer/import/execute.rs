@@ -5,14 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_engine::Caller;
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_resp::{Protocol, Reply};
+use holdfast_engine::keyspace::DatabaseIndex;
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
 use tracing::info;
 
+use super::commands::{self, Replayer};
 use super::source::{self, Item, SourceError};
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
@@ -20,6 +19,7 @@ use super::{
 use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::internal;
+use crate::node::exec::scripts::sandbox_limits;
 use crate::node::exec::{blocking, completion};
 use crate::node::tasks::eviction;
 use crate::node::transfers::jobs::{Counts, Present};
@@ -57,10 +57,12 @@ pub(super) async fn read_and_execute(
     settings: source::Settings,
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
+    let mut replayer = Replayer::new(settings.modules, sandbox_limits(&shared.borrow().config));
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
-    let tally = execute_all(shared, receiver, present).await?;
-    let counts = reader.await.unwrap_or(Err(SourceError::Died))?;
+    let tally = execute_all(shared, receiver, present, &mut replayer).await?;
+    let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
+    counts.skipped += replayer.omissions.skipped;
     verify_totals(&counts, tally.keys, tally.digest)?;
     Ok((tally, counts))
 }
@@ -69,6 +71,7 @@ async fn execute_all(
     shared: &Shared,
     mut batches: mpsc::Receiver<Vec<Item>>,
     present: Present,
+    replayer: &mut Replayer,
 ) -> Result<Tally, ImportError> {
     let started = Instant::now();
     let (mut executed, mut reported) = (0_u64, Instant::now());
@@ -87,7 +90,7 @@ async fn execute_all(
                     && let Some(item) = items.next()
                 {
                     core.tick();
-                    execute_item(&mut core, &item, present, &mut tally)?;
+                    execute_item(&mut core, &item, present, replayer, &mut tally)?;
                     executed += 1;
                 }
                 core.transfers.jobs_mut().items_count = executed;
@@ -120,6 +123,7 @@ fn execute_item(
     core: &mut Core,
     item: &Item,
     present: Present,
+    replayer: &mut Replayer,
     tally: &mut Tally,
 ) -> Result<(), ImportError> {
     if eviction::make_room(core) == eviction::Headroom::Lacking {
@@ -135,13 +139,14 @@ fn execute_item(
             if scripts::is_call(&command) {
                 scripts::run(core, DatabaseIndex(*database), &command)?;
             } else {
-                execute_imported(core, *database, &command)?;
+                let (mut engine, table) = core.shard.engine_with_replay_table();
+                replayer.replay(&mut engine, table, DatabaseIndex(*database), &command)?;
             }
         }
         Item::Library(code) => {
-            let loaded =
-                internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", code]);
-            loaded.map_err(failed("FUNCTION LOAD"))?;
+            let (mut engine, table) = core.shard.engine_with_replay_table();
+            let command: [&[u8]; 4] = [b"FUNCTION", b"LOAD", b"REPLACE", code];
+            replayer.replay(&mut engine, table, DatabaseIndex(0), &command)?;
         }
         Item::Script(body) => {
             let loaded = internal::record(&mut core.shard, &[b"SCRIPT", b"LOAD", body]);
@@ -197,7 +202,8 @@ fn restore_key(
     if let Some((name, value)) = &usage {
         command.extend([*name, value.as_bytes()]);
     }
-    execute_imported(core, *database, &command)?;
+    let (mut engine, table) = core.shard.engine_with_replay_table();
+    commands::execute(&mut engine, table, DatabaseIndex(*database), &command)?;
     core.shard.keyspace_mut().go_back_to_ms(0);
     let found = digest::of_name(core.shard.keyspace(), DatabaseIndex(*database), key);
     core.shard.keyspace_mut().set_now_ms(now_ms);
@@ -208,93 +214,19 @@ fn restore_key(
     Ok(())
 }
 
-/// Runs a command as if no time had passed since it was logged, because a later command may extend
-/// the TTL of a key that is overdue by now. Keys that stay overdue expire after the import.
+/// Runs a primary's command at the time at which it was logged.
 pub(super) fn at_logged_time<T>(
     core: &mut Core,
     database: DatabaseIndex,
     command: &[&[u8]],
     execute: impl FnOnce(&mut Core) -> T,
 ) -> T {
-    let keyspace = core.shard.keyspace();
-    let now_ms = keyspace.now_ms();
-    // A command that needs the current time gets the last moment at which its key existed.
-    let then_ms = time_dependent_key(command).map_or(0, |key| {
-        let stored = keyspace.stored(database, keyspace.key(key));
-        let expires_at_ms = stored.and_then(Entry::expires_at_ms);
-        expires_at_ms.map_or(now_ms, |expires_at_ms| expires_at_ms.saturating_sub(1))
-    });
+    let now_ms = core.shard.keyspace().now_ms();
+    let then_ms = commands::logged_time_ms(core.shard.keyspace(), database, command);
     core.shard.keyspace_mut().go_back_to_ms(then_ms);
     let executed = execute(core);
     core.shard.keyspace_mut().set_now_ms(now_ms);
     executed
-}
-
-fn execute_imported(core: &mut Core, database: u32, command: &[&[u8]]) -> Result<(), ImportError> {
-    let database = DatabaseIndex(database);
-    at_logged_time(core, database, command, |core| {
-        execute_now(core, database, command)
-    })
-}
-
-fn execute_now(
-    core: &mut Core,
-    database: DatabaseIndex,
-    command: &[&[u8]],
-) -> Result<(), ImportError> {
-    let argument =
-        |at: usize| String::from_utf8_lossy(command.get(at).copied().unwrap_or_default());
-    let (mut engine, table) = core.shard.engine_with_replay_table();
-    let found = table.find(command);
-    let (handler, skip) = found.ok_or_else(|| ImportError::unknown(command))?;
-
-    let outcome = engine.execute(
-        handler,
-        command,
-        skip,
-        database,
-        Caller::default(),
-        &mut Reply::new(Protocol::Resp2),
-    );
-    match outcome.error {
-        None => Ok(()),
-        Some(source) => Err(failed(&format!("{} {}", argument(0), argument(1)))(source)),
-    }
-}
-
-/// Whether a command depends on the current time, through a relative TTL or a generated id. Redis
-/// logs absolute values instead, but early versions and other tools may not.
-fn uses_current_time(command: &[&[u8]]) -> bool {
-    let is = |argument: &[u8], names: &[&str]| {
-        names
-            .iter()
-            .any(|name| argument.eq_ignore_ascii_case(name.as_bytes()))
-    };
-    let Some((name, rest)) = command.split_first() else {
-        return false;
-    };
-    let by_name = [
-        "expire", "pexpire", "setex", "psetex", "hexpire", "hpexpire",
-    ];
-    let by_option = ["set", "getex", "hsetex", "hgetex"];
-    let has = |names: &[&str]| rest.iter().any(|argument| is(argument, names));
-    is(name, &by_name)
-        || is(name, &by_option) && has(&["ex", "px"])
-        || is(name, &["restore"]) && !has(&["absttl"])
-        || is(name, &["xadd", "ts.add", "ts.madd"]) && has(&["*"])
-        || is(name, &["ts.incrby", "ts.decrby"]) && !has(&["timestamp"])
-}
-
-/// The key of a command that cannot run at time zero: it depends on the current time, or records a
-/// consumer's delivery time, so that other consumers could claim the entry at once.
-fn time_dependent_key<'a>(command: &[&'a [u8]]) -> Option<&'a [u8]> {
-    match *command {
-        [name, key, ..] if name.eq_ignore_ascii_case(b"xclaim") || uses_current_time(command) => {
-            Some(key)
-        }
-        [name, _, key, ..] if name.eq_ignore_ascii_case(b"xgroup") => Some(key),
-        _ => None,
-    }
 }
 
 fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {

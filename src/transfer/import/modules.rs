@@ -1,5 +1,8 @@
-//! Data of unsupported Redis modules. It fails the import, or is skipped and logged on request.
+//! Data that this server cannot hold: values of modules, arrays, vector sets and newer stream state.
+//! It fails the import, or is skipped and logged on request.
 
+use holdfast_config::Config;
+use holdfast_engine::newer::{Omitted, omitted_stream_state};
 use holdfast_engine::saved::{ValueBuilder, absent_module};
 use holdfast_formats::rdb::{Part, Refused, ValueSink};
 use tracing::warn;
@@ -7,7 +10,7 @@ use tracing::warn;
 /// How messages name the per-key metadata that Redis 8.6 saves for modules.
 pub(super) const KEY_METADATA: &str = "a module's key metadata (KEY_META)";
 
-/// The number of skipped keys that are logged by name. Further ones are only counted.
+/// The number of keys that are logged by name. Further ones are only counted.
 const NAMED_MAX: u64 = 100;
 
 /// What to do with such data (`holdfast-import-skips-modules`).
@@ -19,33 +22,90 @@ pub(super) enum ModulePolicy {
     Skipped,
 }
 
-/// Builds a value, unless it is to be skipped.
+impl ModulePolicy {
+    pub(super) const fn of(config: &Config) -> Self {
+        match config.transfers.skips_modules {
+            true => Self::Skipped,
+            false => Self::Refused,
+        }
+    }
+}
+
+/// Builds a value, and notes what it leaves out.
 pub(super) struct ModuleFilter<'e> {
     pub(super) builder: ValueBuilder<'e>,
-    pub(super) modules: ModulePolicy,
-    /// The kind of value, if it is skipped.
-    pub(super) skipped: Option<&'static str>,
+    pub(super) now_ms: i64,
+    pub(super) omitted: Vec<Omitted>,
+    /// Whether the whole value is left out.
+    pub(super) is_absent: bool,
 }
 
 impl ValueSink for ModuleFilter<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
-        if let (ModulePolicy::Skipped, Part::Module { id, .. }) = (self.modules, &part) {
-            self.skipped = absent_module(*id);
+        if let Part::Module { id, .. } = part
+            && let Some(what) = absent_module(id)
+        {
+            self.omitted.push(Omitted::Data(what));
+            self.is_absent = true;
+            return Ok(());
         }
-        match self.skipped {
-            Some(_) => Ok(()),
-            None => self.builder.part(part),
-        }
+        self.omitted
+            .extend(omitted_stream_state(&part, self.now_ms));
+        self.builder.part(part)
     }
 }
 
-/// Logs the `count`-th skipped key.
-pub(super) fn log_skipped(count: u64, key: &[u8], what: &str) {
-    let key = String::from_utf8_lossy(key);
-    if count <= NAMED_MAX {
-        warn!(%key, what, "skipped data of an unsupported module");
-    }
-    if count == NAMED_MAX {
-        warn!("further skipped keys are not logged; the import's summary has the total");
+/// Data that is neither supported nor to be skipped.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "key {key:?} has {what}, which this version does not support; `holdfast-import-skips-modules yes` leaves it out"
+)]
+pub struct Unsupported {
+    key: String,
+    what: &'static str,
+}
+
+/// Counts and logs what an import leaves out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Omissions {
+    /// How often data was skipped.
+    pub(super) skipped: u64,
+    details: u64,
+}
+
+impl Omissions {
+    /// Notes something of `key` that is left out.
+    ///
+    /// # Errors
+    /// It is data, and the policy is to refuse it.
+    pub(super) fn note(
+        &mut self,
+        policy: ModulePolicy,
+        key: &[u8],
+        omitted: Omitted,
+    ) -> Result<(), Unsupported> {
+        let key = String::from_utf8_lossy(key);
+        let (count, what, message) = match (omitted, policy) {
+            (Omitted::Data(what), ModulePolicy::Refused) => {
+                return Err(Unsupported {
+                    key: format!("{key:.128}"),
+                    what,
+                });
+            }
+            (Omitted::Data(what), ModulePolicy::Skipped) => {
+                (&mut self.skipped, what, "skipped unsupported data")
+            }
+            (Omitted::Detail(what), _) => {
+                (&mut self.details, what, "part of a key's state is not kept")
+            }
+        };
+        *count += 1;
+        if *count <= NAMED_MAX {
+            warn!(?key, what, "{message}");
+        }
+        if *count == NAMED_MAX {
+            warn!("{message}: further keys are not logged");
+        }
+        Ok(())
     }
 }

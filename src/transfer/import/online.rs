@@ -4,12 +4,12 @@
 //! each key is imported atomically.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 
+use super::dry_run::validate;
 use super::execute::read_and_execute;
-use super::source::{self, Commands, SourceError};
-use super::{BATCHES_WAITING_MAX, ImportError, wait_until};
+use super::source::{self, Commands};
+use super::{ImportError, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, internal};
 use crate::node::transfers::jobs::{Counts, ImportOptions, Imported, Present};
@@ -48,19 +48,10 @@ fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
     source::Settings::new(core, &options.path, commands)
 }
 
-/// Reads the whole source without executing it, to check it before existing data is flushed.
-pub(super) async fn validate(settings: source::Settings) -> Result<(), ImportError> {
-    let (sender, mut receiver) = mpsc::channel(BATCHES_WAITING_MAX);
-    let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
-    while receiver.recv().await.is_some() {}
-    reader.await.unwrap_or(Err(SourceError::Died))?;
-    Ok(())
-}
-
 async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
     if options.present == Present::Flushed {
         let settings = settings(&shared.borrow(), options);
-        validate(settings).await?;
+        validate(shared, settings).await?;
     }
     let settings = {
         let mut core = shared.borrow_mut();

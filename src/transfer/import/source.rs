@@ -5,27 +5,26 @@
 //! Only records that do not affect the data are skipped silently. A transaction is sent only if it
 //! is complete, and only the last file may be truncated.
 
-use std::fs::File;
+mod rdb;
+
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
-use holdfast_engine::value::Value;
+use holdfast_engine::digest::Digest;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_files::{
+    Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum,
+};
 use holdfast_formats::FormatError;
 use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
-use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Record};
 use thiserror::Error;
 use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
-use super::files::files_of;
-use super::modules::{KEY_METADATA, ModuleFilter, ModulePolicy, log_skipped};
+use super::files::{self, files_of};
+use super::modules::{ModulePolicy, Omissions, Unsupported};
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Counts;
-use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// The approximate size of a batch of items.
 const BATCH_BYTES: usize = 256 << 10;
@@ -36,10 +35,13 @@ const ITEM_BYTES: usize = size_of::<Item>();
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) path: PathBuf,
+    pub(super) names: Names,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
     /// Keys that have expired by this time are dropped, unless commands may follow them.
     pub(super) now_ms: i64,
+    /// The current time, whatever `now_ms` is.
+    pub(super) wall_ms: i64,
     pub(super) commands: Commands,
     pub(super) modules: ModulePolicy,
 }
@@ -49,14 +51,13 @@ impl Settings {
     pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
         Self {
             path: path.to_owned(),
+            names: files::names(&core.config),
+            wall_ms: crate::platform::clock::wall_ms(),
             encodings: core.shard.keyspace().encodings,
             databases_count: core.shard.keyspace().databases_count(),
             now_ms: core.shard.keyspace().now_ms(),
             commands,
-            modules: match core.config.transfers.skips_modules {
-                true => ModulePolicy::Skipped,
-                false => ModulePolicy::Refused,
-            },
+            modules: ModulePolicy::of(&core.config),
         }
     }
 }
@@ -119,9 +120,41 @@ pub enum SourceError {
         source: io::Error,
     },
     /// There is nothing to import.
-    #[error("{} contains no manifest, appendonly.aof or dump.rdb", .0.display())]
+    #[error("{} contains no RDB file, append-only file or manifest", .0.display())]
     Nothing(PathBuf),
-    /// A directory has an append-only file and a much newer `dump.rdb`.
+    /// A directory has several data sets, or a file is in a form that cannot be read.
+    #[error(transparent)]
+    Files(FilesError),
+    /// A multi-part AOF lacks its manifest or a file.
+    #[error("{}: {defect}; look at it with `holdfast-doctor check`{}", path.display(), alternatives(others))]
+    Incomplete {
+        /// The manifest, or its folder.
+        path: PathBuf,
+        /// What is missing.
+        defect: String,
+        /// The other data sets of the directory.
+        others: Vec<PathBuf>,
+    },
+    /// The files have neither RDB data nor a complete command.
+    #[error("{} has no RDB data and no complete command, so there is nothing to import", .0.display())]
+    NoData(PathBuf),
+    /// A file is intact as far as can be told, but a newer server has written it.
+    #[error("{}: {source}; a newer server has written it", path.display())]
+    NewerServer {
+        /// The file.
+        path: PathBuf,
+        /// The version or the type.
+        source: FormatError,
+    },
+    /// A key has data that this server cannot hold.
+    #[error("{}: {source}", path.display())]
+    Unsupported {
+        /// The file.
+        path: PathBuf,
+        /// The key and the kind of data.
+        source: Unsupported,
+    },
+    /// No longer returned: [`Self::Files`] reports a much newer RDB file.
     #[error("{} was written {later_seconds} s after {}: give the path of the one to import, either `dump.rdb` or the append-only file or its manifest", dump.display(), files.display())]
     TwoAges {
         /// The RDB file.
@@ -148,7 +181,7 @@ pub enum SourceError {
         source: holdfast_engine::level::NewerFormat,
     },
     /// A manifest is damaged.
-    #[error("{}: {source}", path.display())]
+    #[error("{}: {source}; `holdfast-doctor repair` can write a new manifest", path.display())]
     Manifest {
         /// The file.
         path: PathBuf,
@@ -187,6 +220,16 @@ pub enum SourceError {
     Died,
 }
 
+fn alternatives(paths: &[PathBuf]) -> String {
+    let paths = paths.iter().map(|path| {
+        format!(
+            ", or import {} by its path, which may be older",
+            path.display()
+        )
+    });
+    paths.collect()
+}
+
 /// Whether a file is the last one, which a crash may have left truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Position {
@@ -202,9 +245,30 @@ pub(super) fn read(
     settings: &Settings,
     batches: &Sender<Vec<Item>>,
 ) -> Result<Counts, SourceError> {
-    let files = files_of(&settings.path)?;
+    read_into(settings, &mut |batch| {
+        batches
+            .blocking_send(batch)
+            .map_err(|_| SourceError::Stopped)
+    })
+}
+
+/// Like [`read`], but hands the items to a function.
+pub(super) fn read_into(
+    settings: &Settings,
+    batches: &mut dyn FnMut(Vec<Item>) -> Result<(), SourceError>,
+) -> Result<Counts, SourceError> {
+    let files = files_of(&settings.path, &settings.names)?;
+    let count = files.len();
+    // A part of a multi-part AOF is empty until something is written to it.
+    let is_unused = |path: &Path| count > 1 && path.metadata().is_ok_and(|found| found.len() == 0);
+    let files = files
+        .iter()
+        .enumerate()
+        .filter(|(_, path)| !is_unused(path));
     if settings.commands == Commands::Refused {
-        files.iter().try_for_each(|path| refuse_commands(path))?;
+        files
+            .clone()
+            .try_for_each(|(_, path)| refuse_commands(path))?;
     }
     let mut reader = Reader {
         settings,
@@ -212,9 +276,10 @@ pub(super) fn read(
         batch: Vec::new(),
         batch_bytes: 0,
         counts: Counts::default(),
+        omissions: Omissions::default(),
+        has_data: false,
     };
-    let count = files.len();
-    for (number, path) in files.iter().enumerate() {
+    for (number, path) in files {
         info!(path = %path.display(), "reading import file");
         let position = if number + 1 == count {
             Position::Last
@@ -223,39 +288,60 @@ pub(super) fn read(
         };
         reader.read_file(path, position)?;
     }
+    if !reader.has_data {
+        return Err(SourceError::NoData(settings.path.clone()));
+    }
     reader.send_batch()?;
+    reader.counts.skipped = reader.omissions.skipped;
     Ok(reader.counts)
 }
 
 /// Fails early if a file starts with a command. Commands after an RDB preamble are detected when
 /// they are reached.
 fn refuse_commands(path: &Path) -> Result<(), SourceError> {
-    let file = File::open(path).map_err(io_error(path))?;
     let mut first = Vec::new();
+    let file = holdfast_files::open(path)?;
     file.take(1)
         .read_to_end(&mut first)
         .map_err(io_error(path))?;
-    match first.first() {
-        Some(b'*' | b'#') => Err(SourceError::HasCommands(path.to_owned())),
-        _ => Ok(()),
+    match first.first().copied().is_some_and(Tail::starts_commands) {
+        true => Err(SourceError::HasCommands(path.to_owned())),
+        false => Ok(()),
     }
 }
 
-pub(super) fn io_error(path: &Path) -> impl Fn(io::Error) -> SourceError {
-    let path = path.to_owned();
+fn io_error(path: &Path) -> impl Fn(io::Error) -> SourceError {
     move |source| SourceError::Io {
-        path: path.clone(),
+        path: path.to_owned(),
         source,
+    }
+}
+
+/// Tells a read error and the file of a newer server from damage.
+fn format_error(path: &Path) -> impl Fn(FormatError) -> SourceError {
+    move |source| {
+        let is_newer = source.is_unsupported()
+            && (matches!(source, FormatError::Version { .. })
+                || has_valid_checksum(path).unwrap_or(false));
+        let path = path.to_owned();
+        match source {
+            FormatError::Io { source, .. } => SourceError::Io { path, source },
+            source if is_newer => SourceError::NewerServer { path, source },
+            source => SourceError::Format { path, source },
+        }
     }
 }
 
 /// Turns files into batches of items.
 struct Reader<'s> {
     settings: &'s Settings,
-    batches: &'s Sender<Vec<Item>>,
+    batches: &'s mut dyn FnMut(Vec<Item>) -> Result<(), SourceError>,
     batch: Vec<Item>,
     batch_bytes: usize,
     counts: Counts,
+    omissions: Omissions,
+    /// Whether any file has RDB data or a complete command.
+    has_data: bool,
 }
 
 impl Reader<'_> {
@@ -268,6 +354,7 @@ impl Reader<'_> {
         };
         self.batch_bytes += bytes + ITEM_BYTES;
         self.batch.push(item);
+        self.has_data = true;
         if self.batch_bytes >= BATCH_BYTES {
             self.send_batch()?;
         }
@@ -277,9 +364,7 @@ impl Reader<'_> {
     fn send_batch(&mut self) -> Result<(), SourceError> {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
-        self.batches
-            .blocking_send(batch)
-            .map_err(|_| SourceError::Stopped)
+        (self.batches)(batch)
     }
 
     fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
@@ -287,23 +372,30 @@ impl Reader<'_> {
             let path = path.to_owned();
             return Err(SourceError::Newer { path, source });
         }
-        let stream = File::open(path).map_err(io_error(path))?;
-        let size = stream.metadata().map_err(io_error(path))?.len();
-        if size == 0 {
-            warn!(path = %path.display(), "import file is empty");
+        let stream = holdfast_files::open(path)?;
+        if stream.decodings.contains(&Decoding::CrlfUndone) {
+            warn!(path = %path.display(), "{}", Decoding::CrlfUndone);
         }
-        let format = |source| SourceError::Format {
-            path: path.to_owned(),
-            source,
-        };
-        let mut commands = match aof::open(stream, Some(size)).map_err(format)? {
+        let size = stream.size;
+        let mut commands = match aof::open(stream, size).map_err(format_error(path))? {
             AofStart::Commands(commands) => commands,
             AofStart::Preamble(mut rdb) => {
-                self.read_rdb(path, &mut rdb)?;
-                if rdb.position() == size {
-                    return Ok(());
+                // Later commands may extend a TTL, so no key counts as expired before them.
+                let has_commands = position == Position::NotLast
+                    || size.is_some() && has_commands_after_rdb(path)?;
+                let now_ms = if has_commands {
+                    0
+                } else {
+                    self.settings.now_ms
+                };
+                self.read_rdb(path, &mut rdb, now_ms)?;
+                self.has_data = true;
+                let mut commands = AofReader::after_preamble(rdb);
+                let next = commands.peek().map_err(format_error(path))?;
+                if !next.is_some_and(Tail::starts_commands) {
+                    return ignore_tail(path, commands);
                 }
-                AofReader::after_preamble(rdb)
+                commands
             }
         };
         self.read_commands(path, &mut commands, position)
@@ -319,140 +411,17 @@ impl Reader<'_> {
             })
     }
 
-    fn read_rdb(&mut self, path: &Path, rdb: &mut RdbReader<File>) -> Result<(), SourceError> {
-        let format = |source| SourceError::Format {
-            path: path.to_owned(),
-            source,
-        };
-        let mut database = 0;
-        let mut deadlines = ArrivingDeadlines::default();
-        let mut now_ms = self.settings.now_ms;
-        loop {
-            let at = rdb.position();
-            let unsupported = |what| SourceError::NotKept {
-                path: path.to_owned(),
-                at,
-                what,
-            };
-            match rdb.next_record().map_err(format)? {
-                None => return Ok(()),
-                Some(Record::SelectDb(number)) => database = number,
-                Some(Record::Key(record)) => {
-                    let mut sink = ModuleFilter {
-                        builder: ValueBuilder::new(&self.settings.encodings),
-                        modules: self.settings.modules,
-                        skipped: None,
-                    };
-                    let content = rdb.read_value(&mut sink).map_err(format)?;
-                    let has_metadata = !record.metadata.is_empty();
-                    if has_metadata && self.settings.modules == ModulePolicy::Refused {
-                        return Err(unsupported(KEY_METADATA));
-                    }
-                    let metadata = has_metadata.then_some(KEY_METADATA);
-                    if let Some(what) = sink.skipped.or(metadata) {
-                        self.counts.skipped += 1;
-                        log_skipped(self.counts.skipped, &record.key, what);
-                    }
-                    if sink.skipped.is_none() && content == Content::Some {
-                        let database = self.database(path, database)?;
-                        let value = sink.builder.finish();
-                        let mut value = value.ok_or_else(|| unsupported("a value"))?;
-                        let given = deadlines.give(&mut value, self.settings.encodings.seed);
-                        given.map_err(|refused| unsupported(refused.0))?;
-                        self.add_key(database, record, value, now_ms)?;
-                    }
-                }
-                Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
-                    deadlines.take(value);
-                }
-                // Later commands may extend a TTL, so no key counts as expired yet.
-                Some(Record::Aux { name, value })
-                    if [&b"aof-base"[..], b"aof-preamble"].contains(&&name[..])
-                        && value != b"0" =>
-                {
-                    now_ms = 0;
-                }
-                Some(Record::Function(code)) => self.push(Item::Library(code))?,
-                Some(Record::Aux { name, value }) if name == USER_FIELD => {
-                    let (name, rules) =
-                        split_user(&value).ok_or_else(|| unsupported("a user without rules"))?;
-                    self.push(Item::User(name.to_vec(), rules.to_vec()))?;
-                }
-                Some(Record::Aux { name, value }) => self.add_aux_field(&name, value)?,
-                Some(Record::NotKept(what)) => return Err(unsupported(what)),
-                Some(
-                    Record::ResizeDb { .. } | Record::SlotInfo { .. } | Record::ModuleAux { .. },
-                ) => {}
-            }
-        }
-    }
-
-    /// Handles an auxiliary field that is not about keys. Most such fields can be ignored.
-    fn add_aux_field(&mut self, name: &[u8], value: Vec<u8>) -> Result<(), SourceError> {
-        if name == SCRIPT_FIELD {
-            self.push(Item::Script(value))?;
-        } else if name == b"repl-stream-db" {
-            self.counts.stream_database = holdfast_formats::parse_i64(&value).unwrap_or(0);
-        }
-        Ok(())
-    }
-
-    fn add_key(
-        &mut self,
-        database: u32,
-        record: KeyRecord,
-        mut value: Value,
-        now_ms: i64,
-    ) -> Result<(), SourceError> {
-        let expires_at_ms = record.expires_at_ms;
-        let is_left_empty = match &mut value {
-            Value::Hash(hash) => {
-                hash.take_due(now_ms, usize::MAX);
-                hash.as_ref().is_empty()
-            }
-            _ => false,
-        };
-        if is_left_empty || expires_at_ms.is_some_and(|at| at <= now_ms) {
-            self.counts.expired += 1;
-            return Ok(());
-        }
-        let of_value = digest::of_value(value.as_ref());
-        let index = DatabaseIndex(database);
-        let of_key = digest::of_key(index, &record.key, expires_at_ms, of_value);
-        self.counts.digest = self.counts.digest.plus(of_key);
-        self.counts.keys += 1;
-        let mut writer = DumpWriter::new(Compression::None);
-        saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
-        let field_expires_at_ms = match &value {
-            Value::Hash(hash) => hash.as_ref().first_deadline(),
-            _ => None,
-        };
-        self.push(Item::Key {
-            database,
-            key: record.key,
-            payload: writer.finish(),
-            expires_at_ms,
-            field_expires_at_ms,
-            idle_seconds: record.idle_seconds,
-            frequency: record.frequency,
-            digest: of_key,
-        })
-    }
-
     fn read_commands(
         &mut self,
         path: &Path,
-        commands: &mut AofReader<File>,
+        commands: &mut AofReader<Opened>,
         position: Position,
     ) -> Result<(), SourceError> {
         let mut database = 0;
         // The commands of a transaction whose EXEC has not been read yet.
         let mut transaction: Option<Vec<Item>> = None;
         loop {
-            let step = commands.next_step().map_err(|source| SourceError::Format {
-                path: path.to_owned(),
-                source,
-            })?;
+            let step = commands.next_step().map_err(format_error(path))?;
             match step {
                 AofStep::Timestamp(_) | AofStep::Annotation => {}
                 AofStep::End(AofTail::Clean) => return Ok(()),
@@ -502,4 +471,20 @@ impl Reader<'_> {
         let number = number.and_then(|number| u64::try_from(number).ok());
         self.database(path, number.unwrap_or(u64::MAX))
     }
+}
+
+/// Ignores what follows RDB data, as Redis does, unless there is data in it.
+fn ignore_tail(path: &Path, commands: AofReader<Opened>) -> Result<(), SourceError> {
+    let at = commands.valid_through();
+    match Tail::of(commands.into_rest()).map_err(io_error(path))? {
+        Tail::None | Tail::Padding => {}
+        Tail::Junk => {
+            warn!(path = %path.display(), at, "ignoring the bytes after the end of the RDB data")
+        }
+        Tail::Data => {
+            let what = "damaged commands or a second RDB file follow the RDB data";
+            return Err(format_error(path)(FormatError::Corrupt { at, what }));
+        }
+    }
+    Ok(())
 }

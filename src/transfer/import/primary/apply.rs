@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use holdfast_config::Config;
 use holdfast_engine::command::Flags;
+use holdfast_engine::newer::{Omitted, translate};
 use holdfast_engine::{Caller, Keyspace};
 use tempfile::TempPath;
 use tokio::sync::mpsc;
@@ -23,7 +24,7 @@ use tracing::{info, warn};
 use super::backoff::Backoff;
 use super::link::{self, Event, Position, Settings};
 use super::stream::Block;
-use crate::client::registry::{Found, Registered, Run};
+use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
@@ -32,9 +33,11 @@ use crate::node::transfers::jobs::Present;
 use crate::node::transfers::primary::LinkState;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
+use crate::transfer::import::commands::translated;
+use crate::transfer::import::dry_run::validate;
 use crate::transfer::import::execute::{self, TIME_SLICE_MAX, read_and_execute};
-use crate::transfer::import::online::validate;
-use crate::transfer::import::source::{self, Commands};
+use crate::transfer::import::modules::{ModulePolicy, Omissions};
+use crate::transfer::import::source::{self, Commands, SourceError};
 use crate::transfer::import::{
     self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, scripts, wait_until,
 };
@@ -56,6 +59,7 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         dir: &dir,
         session,
         position: None,
+        omissions: Omissions::default(),
         uncommitted: VecDeque::new(),
         backoff: Backoff::default(),
     };
@@ -105,6 +109,8 @@ struct Replicator<'a> {
     session: Session,
     /// The position after the last executed block.
     position: Option<Position>,
+    /// What the commands of the stream had that this node cannot hold.
+    omissions: Omissions,
     /// Uncommitted batches, each with the offset that its commit makes durable.
     uncommitted: VecDeque<(u64, u64)>,
     backoff: Backoff,
@@ -206,7 +212,8 @@ impl Replicator<'_> {
 
     /// Checks a received RDB file, and replaces the data with it.
     async fn full_sync(&mut self, image: TempPath) -> Result<(), ImportError> {
-        validate(self.settings_for(&image)).await?;
+        let validated = validate(self.shared, self.settings_for(&image)).await;
+        validated.map_err(without_path)?;
         let dir = self.dir;
         // Until it is loaded, this file is the only complete copy. A restart loads it again.
         let kept = image
@@ -279,7 +286,7 @@ impl Replicator<'_> {
                 && began.elapsed() < TIME_SLICE_MAX
                 && let Some(block) = blocks.next()
             {
-                execute_block(core, &mut self.session, block)?;
+                execute_block(core, &mut self.session, &mut self.omissions, block)?;
             }
         }
         Ok(())
@@ -303,40 +310,105 @@ fn can_execute(core: &Core) -> bool {
     core.shard.replication().may_serve() && execute::can_write(core)
 }
 
-fn execute_block(core: &mut Core, session: &mut Session, block: &Block) -> Result<(), ImportError> {
+/// Removes the name of the temporary file from an error about the primary's RDB data.
+fn without_path(error: ImportError) -> ImportError {
+    ImportError::PrimaryData(match error {
+        ImportError::Source(
+            SourceError::Format { source, .. } | SourceError::NewerServer { source, .. },
+        ) => source.to_string(),
+        ImportError::Source(SourceError::Unsupported { source, .. }) => source.to_string(),
+        error => return error,
+    })
+}
+
+fn execute_block(
+    core: &mut Core,
+    session: &mut Session,
+    omissions: &mut Omissions,
+    block: &Block,
+) -> Result<(), ImportError> {
     let registry = Rc::clone(core.execution.registry());
-    let mut commands = Vec::with_capacity(block.len());
-    for command in block {
-        let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-        match registry.find(&arguments) {
-            Found::Command(found)
-                if is_replicated(found) && found.spec.arity.accepts(arguments.len()) =>
-            {
-                commands.push((found, arguments));
+    let policy = ModulePolicy::of(&core.config);
+    let commands: Vec<Vec<&[u8]>> = block
+        .iter()
+        .map(|command| command.iter().map(AsRef::as_ref).collect())
+        .collect();
+    // A transaction with an unsupported command is not begun.
+    for arguments in commands.iter().filter(|_| block.len() > 1) {
+        let keyspace = core.shard.keyspace();
+        match translate(keyspace, session.database, arguments)
+            .map(|translation| translation.omitted)
+        {
+            Some(Some(Omitted::Data(_))) if policy == ModulePolicy::Refused => {
+                translated(keyspace, session.database, arguments, policy, omissions)?;
             }
-            _ => return Err(ImportError::unknown(&arguments)),
+            // The stream of XNACK may be created earlier in the transaction.
+            None if !arguments[0].eq_ignore_ascii_case(b"xnack") => {
+                find(&registry, arguments)?;
+            }
+            _ => {}
         }
     }
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     let nesting = core.execution.enter_command();
-    let executed = commands.iter().try_for_each(|(command, arguments)| {
-        session.out.reply.truncate(0);
-        execute::at_logged_time(core, session.database, arguments, |core| {
-            call::call(core, session, command, arguments, Caller::default())
-        });
-        match session.out.reply.joined() {
-            [b'-', text @ ..] => Err(ImportError::Diverged {
-                name: command.full_name,
-                error: String::from_utf8_lossy(text.trim_ascii_end()).into_owned(),
-            }),
-            _ => Ok(()),
-        }
+    let executed = commands.iter().try_for_each(|arguments| {
+        let selected = session.database;
+        let Some(translation) = translated(
+            core.shard.keyspace(),
+            selected,
+            arguments,
+            policy,
+            omissions,
+        )?
+        else {
+            return execute_command(core, session, find(&registry, arguments)?, arguments);
+        };
+        let executed = translation
+            .commands
+            .iter()
+            .try_for_each(|(database, words)| {
+                let arguments: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                session.database = *database;
+                execute_command(core, session, find(&registry, &arguments)?, &arguments)
+            });
+        session.database = selected;
+        executed
     });
     core.execution.leave_command(nesting);
     completion::propagate(core);
     blocking::serve_touched_keys(core);
     core.clients.wake_pending();
     executed
+}
+
+fn find<'r>(registry: &'r Registry, arguments: &[&[u8]]) -> Result<&'r Registered, ImportError> {
+    match registry.find(arguments) {
+        Found::Command(found)
+            if is_replicated(found) && found.spec.arity.accepts(arguments.len()) =>
+        {
+            Ok(found)
+        }
+        _ => Err(ImportError::unknown(arguments)),
+    }
+}
+
+fn execute_command(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), ImportError> {
+    session.out.reply.truncate(0);
+    execute::at_logged_time(core, session.database, arguments, |core| {
+        call::call(core, session, command, arguments, Caller::default())
+    });
+    match session.out.reply.joined() {
+        [b'-', text @ ..] => Err(ImportError::Diverged {
+            name: command.full_name,
+            error: String::from_utf8_lossy(text.trim_ascii_end()).into_owned(),
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Whether a primary may send this command. It may change data and publish, but not administer this

@@ -87,10 +87,19 @@ impl From<FilesError> for DoctorError {
             FilesError::Io { path, source } => return Self::io("read", &path)(source),
             FilesError::Nothing(path) => (path, "no append-only files found".to_owned()),
             FilesError::Unreadable { path, cause } => (path, cause.to_string()),
-            FilesError::Ambiguous { dir, reason, candidates } => {
-                let lines = candidates.iter().map(|path| format!("\n  {}", shown_path(path)));
+            FilesError::Ambiguous {
+                dir,
+                reason,
+                candidates,
+            } => {
+                let lines = candidates
+                    .iter()
+                    .map(|path| format!("\n  {}", shown_path(path)));
                 let lines: String = lines.collect();
-                (dir, format!("{reason}; give the path of the one that you mean:{lines}"))
+                (
+                    dir,
+                    format!("{reason}; give the path of the one that you mean:{lines}"),
+                )
             }
         };
         Self::Unsupported { path, what }

@@ -43,8 +43,12 @@ pub(crate) fn run(
     let (path, kind) = (&input.path, input.kind);
     let mut report = match input.cause {
         // What a search finds in such a file would only mislead.
-        Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => Report::new(path, "a damaged file"),
-        _ => examine(path, kind, arguments.bound, interrupt).map_err(|error| input.rename(error))?,
+        Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => {
+            Report::new(path, "a damaged file")
+        }
+        _ => {
+            examine(path, kind, arguments.bound, interrupt).map_err(|error| input.rename(error))?
+        }
     };
     input.complete(&mut report);
     if kind == InputKind::AofDirectory {

@@ -56,7 +56,9 @@ impl Input {
                 Ok(opened) if opened.decodings.is_empty() => {}
                 Ok(opened) => input.decode(opened)?,
                 Err(FilesError::Unreadable { .. }) if input.kind == InputKind::Empty => {}
-                Err(FilesError::Unreadable { cause, .. }) if is_damage(cause) => input.cause = Some(cause),
+                Err(FilesError::Unreadable { cause, .. }) if is_damage(cause) => {
+                    input.cause = Some(cause)
+                }
                 Err(error) => return Err(error.into()),
             }
         }
@@ -66,7 +68,8 @@ impl Input {
 
     fn decode(&mut self, mut opened: Opened) -> Result<(), DoctorError> {
         let temporary = std::env::temp_dir();
-        let dir = tempfile::tempdir().map_err(DoctorError::io("create a directory in", &temporary))?;
+        let dir =
+            tempfile::tempdir().map_err(DoctorError::io("create a directory in", &temporary))?;
         let name = match opened.decodings[..] {
             [Decoding::CrlfUndone] => self.shown.file_name(),
             _ => self.shown.file_stem(),
@@ -77,7 +80,9 @@ impl Input {
         loop {
             match opened.read(&mut buffer) {
                 Ok(0) => break,
-                Ok(count) => file.write_all(&buffer[..count]).map_err(DoctorError::io("write to", &path))?,
+                Ok(count) => file
+                    .write_all(&buffer[..count])
+                    .map_err(DoctorError::io("write to", &path))?,
                 Err(error) if error.raw_os_error().is_none() => {
                     self.decoding_error = Some(error.to_string());
                     break;
@@ -105,13 +110,17 @@ impl Input {
         let what = self.cause.map(|cause| cause.to_string());
         match what.or_else(|| self.decoding_error.clone()) {
             None => Ok(()),
-            Some(what) => Err(DoctorError::NothingDone { path: self.shown.clone(), what }),
+            Some(what) => Err(DoctorError::NothingDone {
+                path: self.shown.clone(),
+                what,
+            }),
         }
     }
 
     /// Names the input, not its copy, in an error.
     pub(crate) fn rename(&self, mut error: DoctorError) -> DoctorError {
-        if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } = &mut error
+        if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } =
+            &mut error
             && *path == self.path
         {
             path.clone_from(&self.shown);
@@ -122,12 +131,18 @@ impl Input {
     /// Names the input, not its copy, in a report, and puts what opening it has found first.
     pub(crate) fn complete(&self, report: &mut Report) {
         let files = report.findings.iter_mut().map(|finding| &mut finding.file);
-        for path in files.chain([&mut report.input]).filter(|path| **path == self.path) {
+        for path in files
+            .chain([&mut report.input])
+            .filter(|path| **path == self.path)
+        {
             path.clone_from(&self.shown);
         }
         let decodings = self.decodings.iter().map(|decoding| match decoding {
             Decoding::CrlfUndone => (Severity::Damage, decoding.to_string()),
-            _ => (Severity::Note, format!("{decoding}; decompress it for Redis or Valkey")),
+            _ => (
+                Severity::Note,
+                format!("{decoding}; decompress it for Redis or Valkey"),
+            ),
         });
         let damage = self.cause.map(|cause| cause.to_string());
         let damage = damage.into_iter().chain(self.decoding_error.clone());
@@ -147,5 +162,8 @@ impl Input {
 
 /// Whether a server's file was damaged, as opposed to a file of another kind.
 const fn is_damage(cause: Cause) -> bool {
-    !matches!(cause, Cause::Zip | Cause::Tar | Cause::Compressed(_) | Cause::Page)
+    !matches!(
+        cause,
+        Cause::Zip | Cause::Tar | Cause::Compressed(_) | Cause::Page
+    )
 }

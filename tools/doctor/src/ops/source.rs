@@ -26,9 +26,7 @@ use crate::inputs::aof::replay::Replay;
 use crate::inputs::aof::scan::{Piece, Scan};
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
-use crate::model::{
-    Item, Key, Sink, ValueBuilder, damaged, json_lines, read_image,
-};
+use crate::model::{Item, Key, Sink, ValueBuilder, damaged, json_lines, read_image};
 
 /// The bar moves once in so many records.
 const RECORDS_PER_STEP: u64 = 1024;
@@ -136,7 +134,10 @@ impl Source {
         let behind = size.saturating_sub(reader.position());
         let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
         let tail = file.seek(SeekFrom::Start(reader.position()));
-        match tail.and_then(|_| Tail::of(file)).map_err(DoctorError::io("read", path))? {
+        match tail
+            .and_then(|_| Tail::of(file))
+            .map_err(DoctorError::io("read", path))?
+        {
             Tail::None | Tail::Padding => Ok(()),
             Tail::Junk | Tail::Data => sink(Item::Note(format!(
                 "{behind} bytes after the end of the RDB data"

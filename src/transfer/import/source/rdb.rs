@@ -1,0 +1,210 @@
+//! Turns RDB data into items.
+
+use std::path::Path;
+
+use holdfast_engine::digest;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::newer::Omitted;
+use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::value::Value;
+use holdfast_files::Opened;
+use holdfast_formats::parse_i64;
+use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Record};
+
+use super::{Item, Reader, SourceError, format_error};
+use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
+use crate::transfer::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
+
+/// After a key, KeyDB writes these two fields for each of its members that has a TTL.
+const KEYDB_MEMBER: &[u8] = b"keydb-subexpire-key";
+const KEYDB_MEMBER_TTL: &[u8] = b"keydb-subexpire-when";
+
+/// The last key, which is held back until the fields that follow it have been read.
+struct LastKey {
+    database: u32,
+    record: KeyRecord,
+    value: Value,
+    /// The member that KeyDB's next TTL is for.
+    member: Option<Vec<u8>>,
+}
+
+impl Reader<'_> {
+    /// Keys that have expired by `now_ms` are dropped.
+    pub(super) fn read_rdb(
+        &mut self,
+        path: &Path,
+        rdb: &mut RdbReader<Opened>,
+        mut now_ms: i64,
+    ) -> Result<(), SourceError> {
+        let mut database = 0;
+        let mut deadlines = ArrivingDeadlines::default();
+        let mut last: Option<LastKey> = None;
+        loop {
+            let at = rdb.position();
+            let unsupported = |what| SourceError::NotKept {
+                path: path.to_owned(),
+                at,
+                what,
+            };
+            let record = rdb.next_record().map_err(format_error(path))?;
+            if let (Some(Record::Aux { name, value }), Some(last)) = (&record, &mut last) {
+                if name == KEYDB_MEMBER {
+                    last.member = Some(value.clone());
+                    continue;
+                } else if name == KEYDB_MEMBER_TTL {
+                    self.add_member_ttl(path, last, value)?;
+                    continue;
+                }
+            }
+            if let Some(last) = last.take() {
+                self.add_key(last, now_ms)?;
+            }
+            match record {
+                None => return Ok(()),
+                Some(Record::SelectDb(number)) => database = number,
+                Some(Record::Key(record)) => {
+                    if let Some(mut value) = self.read_value(path, rdb, &record)? {
+                        let given = deadlines.give(&mut value, self.settings.encodings.seed);
+                        given.map_err(|refused| unsupported(refused.0))?;
+                        let database = self.database(path, database)?;
+                        last = Some(LastKey {
+                            database,
+                            record,
+                            value,
+                            member: None,
+                        });
+                    }
+                }
+                Some(Record::Aux { name, value }) => match &name[..] {
+                    name if name == FIELD_DEADLINES => deadlines.take(value),
+                    // Later commands may extend a TTL, so no key counts as expired yet.
+                    b"aof-base" | b"aof-preamble" if value != b"0" => now_ms = 0,
+                    name if name == USER_FIELD => {
+                        let (name, rules) = split_user(&value)
+                            .ok_or_else(|| unsupported("a user without rules"))?;
+                        self.push(Item::User(name.to_vec(), rules.to_vec()))?;
+                    }
+                    name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
+                    b"repl-stream-db" => {
+                        self.counts.stream_database = parse_i64(&value).unwrap_or(0)
+                    }
+                    // The other fields do not affect the data.
+                    _ => {}
+                },
+                Some(Record::Function(code)) => self.push(Item::Library(code))?,
+                Some(Record::NotKept(what)) => return Err(unsupported(what)),
+                Some(
+                    Record::ResizeDb { .. } | Record::SlotInfo { .. } | Record::ModuleAux { .. },
+                ) => {}
+            }
+        }
+    }
+
+    /// The value of a key. `None` if it is empty or skipped.
+    fn read_value(
+        &mut self,
+        path: &Path,
+        rdb: &mut RdbReader<Opened>,
+        record: &KeyRecord,
+    ) -> Result<Option<Value>, SourceError> {
+        let settings = self.settings;
+        let mut sink = ModuleFilter {
+            builder: ValueBuilder::new(&settings.encodings),
+            now_ms: settings.wall_ms,
+            omitted: Vec::new(),
+            is_absent: false,
+        };
+        let at = rdb.position();
+        let content = rdb.read_value(&mut sink).map_err(format_error(path))?;
+        if !record.metadata.is_empty() && !sink.is_absent {
+            sink.omitted.push(Omitted::Data(KEY_METADATA));
+        }
+        for omitted in sink.omitted {
+            self.omit(path, settings.modules, &record.key, omitted)?;
+        }
+        if sink.is_absent || content == Content::Empty {
+            return Ok(None);
+        }
+        let value = sink.builder.finish();
+        value.map(Some).ok_or_else(|| SourceError::NotKept {
+            path: path.to_owned(),
+            at,
+            what: "a value",
+        })
+    }
+
+    fn omit(
+        &mut self,
+        path: &Path,
+        policy: ModulePolicy,
+        key: &[u8],
+        omitted: Omitted,
+    ) -> Result<(), SourceError> {
+        let noted = self.omissions.note(policy, key, omitted);
+        noted.map_err(|source| SourceError::Unsupported {
+            path: path.to_owned(),
+            source,
+        })
+    }
+
+    /// Keeps the TTL of a hash field. That of another member is skipped, as Redis does, and logged.
+    fn add_member_ttl(
+        &mut self,
+        path: &Path,
+        last: &mut LastKey,
+        at_ms: &[u8],
+    ) -> Result<(), SourceError> {
+        if let (Value::Hash(hash), Some(field), Some(at_ms)) =
+            (&mut last.value, last.member.take(), parse_i64(at_ms))
+        {
+            if hash.as_ref().get(&field).is_some() {
+                hash.set_deadline(&field, Some(at_ms.max(1)), self.settings.encodings.seed);
+            }
+            return Ok(());
+        }
+        let omitted = Omitted::Data("KeyDB's TTL of a member; the member is kept without it");
+        self.omit(path, ModulePolicy::Skipped, &last.record.key, omitted)
+    }
+
+    fn add_key(&mut self, key: LastKey, now_ms: i64) -> Result<(), SourceError> {
+        let LastKey {
+            database,
+            record,
+            mut value,
+            ..
+        } = key;
+        let expires_at_ms = record.expires_at_ms;
+        let is_left_empty = match &mut value {
+            Value::Hash(hash) => {
+                hash.take_due(now_ms, usize::MAX);
+                hash.as_ref().is_empty()
+            }
+            _ => false,
+        };
+        if is_left_empty || expires_at_ms.is_some_and(|at| at <= now_ms) {
+            self.counts.expired += 1;
+            return Ok(());
+        }
+        let of_value = digest::of_value(value.as_ref());
+        let index = DatabaseIndex(database);
+        let of_key = digest::of_key(index, &record.key, expires_at_ms, of_value);
+        self.counts.digest = self.counts.digest.plus(of_key);
+        self.counts.keys += 1;
+        let mut writer = DumpWriter::new(Compression::None);
+        saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
+        let field_expires_at_ms = match &value {
+            Value::Hash(hash) => hash.as_ref().first_deadline(),
+            _ => None,
+        };
+        self.push(Item::Key {
+            database,
+            key: record.key,
+            payload: writer.finish(),
+            expires_at_ms,
+            field_expires_at_ms,
+            idle_seconds: record.idle_seconds,
+            frequency: record.frequency,
+            digest: of_key,
+        })
+    }
+}
