@@ -66,11 +66,11 @@ fn choose(dir: &Path, names: &Names, found: &Found) -> Result<Located, FilesErro
         candidates: all().map(DataSet::path).collect(),
     };
     let is_append_only_given = names.append_file.is_some() || names.append_dir.is_some();
-    let has_expected = all().any(|data| is_expected(dir, data, names));
+    let has_original = all().any(|data| is_expected(dir, data, names) || !is_copy(dir, data));
     let narrow = |sets: &'_ [DataSet], is_given: bool| -> Vec<DataSet> {
         let is_decided = is_given && sets.iter().any(|data| is_expected(dir, data, names));
         let is_candidate = |data: &&DataSet| {
-            is_expected(dir, data, names) || !(is_decided || has_expected && is_copy(dir, data))
+            is_expected(dir, data, names) || !(is_decided || has_original && is_copy(dir, data))
         };
         sets.iter().filter(is_candidate).cloned().collect()
     };

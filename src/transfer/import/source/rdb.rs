@@ -4,6 +4,7 @@ use std::path::Path;
 
 use holdfast_engine::digest;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
 use holdfast_engine::value::Value;
@@ -85,6 +86,8 @@ impl Reader<'_> {
                         self.push(Item::User(name.to_vec(), rules.to_vec()))?;
                     }
                     name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
+                    // A compressed snapshot has not been checked for this before.
+                    b"hf-format" => refuse_newer_level(path, &value)?,
                     b"repl-stream-db" => {
                         self.counts.stream_database = parse_i64(&value).unwrap_or(0)
                     }
@@ -206,5 +209,15 @@ impl Reader<'_> {
             frequency: record.frequency,
             digest: of_key,
         })
+    }
+}
+
+fn refuse_newer_level(path: &Path, level: &[u8]) -> Result<(), SourceError> {
+    match FormatLevel::parse(level) {
+        Some(level) if !level.is_supported() => Err(SourceError::Newer {
+            path: path.to_owned(),
+            source: NewerFormat::new("format level", level.0),
+        }),
+        _ => Ok(()),
     }
 }

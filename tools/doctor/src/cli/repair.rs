@@ -228,13 +228,15 @@ fn repair_aof(
     for output in [&paths.output, &paths.suspects].into_iter().flatten() {
         refuse_existing(output)?;
     }
+    // An output beside the input would make the answer ambiguous.
+    let place = aof::place_of(path)?;
     let repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &repair)?;
     }
     print(&repair.to_text())?;
     let next = match &paths.output {
-        Some(output) => next_step::after_repair(&aof::place_of(path)?, output),
+        Some(output) => next_step::after_repair(&place, output),
         None => String::new(),
     };
     Ok((repair.outcome(), next))
