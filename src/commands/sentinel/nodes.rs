@@ -9,6 +9,7 @@ use super::Asker;
 use crate::node::clients::sentinel::{self, run_id};
 use crate::node::core::Core;
 use crate::node::topology;
+use crate::shard::replication::Phase;
 
 /// The name-value pairs that describe a node.
 type Fields = Vec<(&'static str, String)>;
@@ -126,7 +127,9 @@ pub(super) fn check_quorum(
     topology::leader_address(core, asker.port_kind).ok_or(CommandError::NoQuorum)?;
     let status = core.shard.raft().status();
     let is_up = |id: &&u64| !core.process.topology().probes.is_down(core, &status, **id);
-    if status.voters.iter().filter(is_up).count() <= status.voters.len() / 2 {
+    // A leader without a quorum stops serving, but its remaining followers may still hear it.
+    let is_minority = status.voters.iter().filter(is_up).count() <= status.voters.len() / 2;
+    if is_minority && core.shard.phase() != Phase::Leading {
         return Err(CommandError::NoQuorum);
     }
     let members = status.voters.iter().chain(&status.learners);

@@ -89,7 +89,12 @@ pub(crate) fn announce_leader(core: &mut Core) {
 /// Publishes everything that has changed since the last call.
 pub(crate) fn announce_changes(core: &mut Core, status: &Status) {
     announce_leader(core);
-    let is_down = topology::leader_address(core, Port::Plain).is_none();
+    // The moment without a leader in a planned transfer is no failure.
+    let raft = core.shard.raft();
+    let is_silent = raft.leader_silence() >= raft.leader_timeout()
+        && !core.shard.leadership().is_transferring();
+    let is_down = topology::leader_address(core, Port::Plain).is_none()
+        && (is_silent || core.process.topology().events.is_master_down);
     let cache = core.process.topology_mut();
     if cache.announced_leader.is_empty() {
         return;
