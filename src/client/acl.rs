@@ -23,7 +23,7 @@ mod selector;
 pub(crate) mod users;
 
 pub use check::Denied;
-pub(crate) use selector::category;
+pub(crate) use selector::{category, module_category};
 pub use users::{User, Users};
 
 /// The user of a connection that has not authenticated.

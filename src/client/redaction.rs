@@ -5,10 +5,12 @@
 pub const REDACTED: &[u8] = b"(redacted)";
 
 /// The options whose values are secret in `CONFIG SET`.
-const SECRET_OPTIONS: [&[u8]; 7] = [
+const SECRET_OPTIONS: &[&[u8]] = &[
     b"cluster-secret",
     b"masterauth",
     b"masteruser",
+    b"primaryauth",
+    b"primaryuser",
     b"requirepass",
     b"sentinel-requirepass",
     b"tls-client-key-file-pass",

@@ -65,39 +65,70 @@ pub enum FileError {
 /// # Errors
 /// A file cannot be read, or a line is malformed.
 pub fn read(path: &Path) -> Result<Vec<Line>, FileError> {
-    let mut lines = Vec::new();
-    read_into(path, 0, &mut lines)?;
-    Ok(lines)
+    let mut reader = Reader::default();
+    reader.read(path, 0);
+    let first_error = reader.errors.into_iter().next();
+    first_error.map_or(Ok(reader.lines), Err)
 }
 
-fn read_into(path: &Path, depth: usize, into: &mut Vec<Line>) -> Result<(), FileError> {
-    let unreadable = |source| FileError::Io {
-        path: path.to_owned(),
-        source,
-    };
-    let text = text_of(path).map_err(unreadable)?;
-    for (number, line) in lines(&text).map_err(unreadable)?.into_iter().enumerate() {
-        let place = format!("{}:{}", path.display(), number + 1);
-        let Some(words) = split_line(line) else {
-            return Err(FileError::Quotes { place });
-        };
-        match words.as_slice() {
-            [] => {}
-            [name, rest @ ..] if name.eq_ignore_ascii_case(b"include") => {
-                let [file] = rest else {
-                    return Err(FileError::Include { place });
-                };
-                if depth >= INCLUDE_DEPTH_MAX {
-                    return Err(FileError::Depth { place });
-                }
-                for file in included(file).map_err(|source| FileError::Pattern { place, source })? {
-                    read_into(&file, depth + 1, into)?;
-                }
-            }
-            _ => into.push(Line { words, place }),
+/// Collects directives. It continues after an error, so that all errors can be reported at once.
+#[derive(Debug, Default)]
+pub(super) struct Reader {
+    pub(super) lines: Vec<Line>,
+    pub(super) errors: Vec<FileError>,
+}
+
+impl Reader {
+    /// Adds the directives of a file that is `depth` includes deep.
+    pub(super) fn read(&mut self, path: &Path, depth: usize) {
+        if let Err(source) = self.read_lines(path, depth) {
+            let path = path.to_owned();
+            self.errors.push(FileError::Io { path, source });
         }
     }
-    Ok(())
+
+    fn read_lines(&mut self, path: &Path, depth: usize) -> io::Result<()> {
+        let text = text_of(path)?;
+        for (number, line) in (1..).zip(lines(&text)?) {
+            let place = format!("{}:{number}", path.display());
+            match split_line(line) {
+                Some(words) => self.add(Line { words, place }, depth),
+                None => self.errors.push(FileError::Quotes { place }),
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds one directive, or the files that it includes.
+    pub(super) fn add(&mut self, line: Line, depth: usize) {
+        match line.words.split_first() {
+            None => {}
+            Some((name, files)) if name.eq_ignore_ascii_case(b"include") => {
+                if let Err(error) = self.include(files, line.place, depth) {
+                    self.errors.push(error);
+                }
+            }
+            Some(_) => self.lines.push(line),
+        }
+    }
+
+    fn include(&mut self, files: &[Vec<u8>], place: String, depth: usize) -> Result<(), FileError> {
+        let [name] = files else {
+            return Err(FileError::Include { place });
+        };
+        // Following further includes of a cycle would take exponential time.
+        let is_too_deep = |error: &FileError| matches!(error, FileError::Depth { .. });
+        if self.errors.iter().any(is_too_deep) {
+            return Ok(());
+        }
+        if depth >= INCLUDE_DEPTH_MAX {
+            return Err(FileError::Depth { place });
+        }
+        for file in included(name).map_err(|source| FileError::Pattern { place, source })? {
+            self.read(&file, depth + 1);
+        }
+        Ok(())
+    }
 }
 
 /// The files of an `include`: the named one, or all that match the pattern, in alphabetical order. A pattern may match nothing.
@@ -119,24 +150,26 @@ fn text_of(path: &Path) -> io::Result<Vec<u8>> {
     std::fs::read(path)
 }
 
-/// Splits a file into lines, which may end in LF, CRLF or (throughout the file) CR. Skips a UTF-8 byte order mark.
+/// Splits a file into lines, which may end in LF, CRLF or (throughout the file) CR. Skips UTF-8 byte order marks.
 ///
 /// # Errors
 /// The file is UTF-16, or a stray CR would make a directive part of a comment.
-pub(super) fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
+pub fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
     let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..] = text {
         return Err(invalid(
             "it is UTF-16 or binary; save it as UTF-8".to_owned(),
         ));
     }
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let end = match text.trim_ascii_end().contains(&b'\n') {
         false if text.trim_ascii_end().contains(&b'\r') => b'\r',
         _ => b'\n',
     };
     let text = text.strip_suffix(&[end]).unwrap_or(text);
-    let lines: Vec<&[u8]> = text.split(|byte| *byte == end).collect();
+    let lines: Vec<&[u8]> = text
+        .split(|byte| *byte == end)
+        .map(without_byte_order_marks)
+        .collect();
     let is_directive = |part: &[u8]| part.trim_ascii().first().is_some_and(|byte| *byte != b'#');
     let hides_directive = |line: &&[u8]| {
         line.trim_ascii().starts_with(b"#") && line.split(|byte| *byte == b'\r').any(is_directive)
@@ -148,6 +181,14 @@ pub(super) fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
         ))),
         None => Ok(lines),
     }
+}
+
+/// Any line may start with a mark, because files get concatenated.
+fn without_byte_order_marks(mut line: &[u8]) -> &[u8] {
+    while let Some(rest) = line.strip_prefix(b"\xef\xbb\xbf") {
+        line = rest;
+    }
+    line
 }
 
 /// Splits a line into words. A comment or blank line has none. Returns `None` for unbalanced quotes.

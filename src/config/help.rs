@@ -14,7 +14,7 @@ Usage:
     holdfast --version | --help
 
 FILE is a configuration file in the redis.conf syntax; - reads one from standard input.
-Options on the command line override the file.
+Options on the command line override the file. --include PATH reads a further file at its position.
 
 Import and export:
     --import PATH
@@ -51,7 +51,9 @@ pub(super) fn text() -> String {
     let mut text = USAGE.to_owned();
     let is_applied = |definition: &&Definition| matches!(definition.meaning, Meaning::Applied(_));
     for (title, definitions) in options::SECTIONS {
-        text += &format!("\n{title}:\n");
+        if definitions.iter().any(|definition| is_applied(&definition)) {
+            text += &format!("\n{title}:\n");
+        }
         for definition in definitions.iter().filter(is_applied) {
             write_option(&mut text, definition);
         }

@@ -7,11 +7,13 @@
 //! - `kind`, `parsers`    parse and validate values
 //! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
 //! - `start`, `help`      the command line; `--help`
+//! - `directives`         applies the lines of both
 //! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
 pub mod descriptors;
+mod directives;
 mod export;
 pub mod file;
 mod groups;
@@ -91,7 +93,7 @@ pub struct Config {
     /// Every option as text.
     pub settings: Settings,
     /// Ignored options that were set and not yet logged, each with the reason.
-    pending_warnings: Vec<(&'static str, &'static str)>,
+    pending_warnings: Vec<(String, &'static str)>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
     /// Startup is over, so options that are fixed at startup can no longer be set.
@@ -366,9 +368,9 @@ impl Config {
         }
         self.apply(definition, &value).map_err(SetError::Refused)?;
         let name = definition.name;
-        self.pending_warnings.retain(|(known, _)| *known != name);
+        self.pending_warnings.retain(|(known, _)| known != name);
         self.pending_warnings
-            .extend(definition.warning(&value).map(|why| (name, why)));
+            .extend(definition.warning(&value).map(|why| (name.to_owned(), why)));
         self.settings.set(index, value);
         Ok(())
     }

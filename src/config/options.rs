@@ -1,8 +1,8 @@
 //! The option table. Each entry gives an option's name, type, default, mutability, effect and description. The configuration
 //! file, the command line, `CONFIG`, `--help` and `docs/configuration.md` are all driven by it.
 //!
-//! It contains every option of Redis 7.0. Those that apply to Holdfast set a field of [`Config`]. The others are stored and
-//! shown by `CONFIG GET`, and setting one logs a warning.
+//! It contains every option of Redis 7.0 to 8.8 and of Valkey 8 and 9. Those that apply to Holdfast set a field of [`Config`].
+//! The others are stored and shown by `CONFIG GET`, and setting one logs a warning.
 //!
 //! To add an option, add an entry to the submodule of its topic and a field to [`Config`], then regenerate the reference as
 //! `tests/reference.rs` describes.
@@ -11,6 +11,7 @@ mod cluster;
 mod data;
 mod durability;
 mod network;
+mod newer;
 mod process;
 mod tls;
 
@@ -25,6 +26,7 @@ pub const SECTIONS: &[(&str, &[Definition])] = &[
     ("Cluster and replication", cluster::OPTIONS),
     ("TLS", tls::OPTIONS),
     ("Process, scripts and ACL", process::OPTIONS),
+    ("Newer options of Redis and Valkey", newer::OPTIONS),
 ];
 
 /// When an option may change.
@@ -62,7 +64,7 @@ pub type Apply = fn(&mut Config, &Value) -> Result<(), String>;
 pub struct Definition {
     /// Its name.
     pub name: &'static str,
-    /// Its older name.
+    /// Its older name, or the one that a newer server uses.
     pub alias: Option<&'static str>,
     /// The type of its value.
     pub kind: Kind,

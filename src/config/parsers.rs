@@ -180,9 +180,12 @@ pub(super) fn oom_scores(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>
 /// `shutdown-on-sigterm`, `shutdown-on-sigint`.
 pub(super) fn shutdown_flags(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, String> {
     const FLAGS: [&str; 5] = ["default", "save", "nosave", "now", "force"];
+    // Valkey's flags. They change nothing: a leader always transfers leadership before it exits.
+    const NEWER_FLAGS: [&str; 2] = ["safe", "failover"];
     let known = |word: &&[u8]| {
         let flag = FLAGS
             .iter()
+            .chain(&NEWER_FLAGS)
             .find(|flag| word.eq_ignore_ascii_case(flag.as_bytes()));
         flag.map(|flag| flag.as_bytes())
     };

@@ -1,7 +1,6 @@
 //! Parses the command line, `holdfast [file] [--option value]… [-]`. Options have the same names and syntax as in the
 //! configuration file, and `-` reads a file from standard input.
 
-use std::collections::HashSet;
 use std::ffi::OsString;
 use std::iter::Peekable;
 use std::os::unix::ffi::OsStringExt;
@@ -11,7 +10,7 @@ use thiserror::Error;
 
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
-use super::{Config, SetError, help, options};
+use super::{Config, SetError, directives, help};
 use crate::ExportTarget;
 
 /// What the parser needs to know about the server.
@@ -48,7 +47,7 @@ pub enum StartError {
         /// What is wrong.
         source: SetError,
     },
-    /// An argument is missing or misplaced.
+    /// An argument is missing or misplaced, or there are several errors, which the text lists.
     #[error("{0}")]
     Arguments(String),
 }
@@ -60,6 +59,18 @@ pub enum StartError {
 pub fn start(
     arguments: impl IntoIterator<Item = OsString>,
     program: &Program,
+) -> Result<Start, StartError> {
+    start_listing(arguments, program, |_| None)
+}
+
+/// Like [`start`]. If that fails, the error also lists what `later_errors` finds: what the server would refuse next.
+///
+/// # Errors
+/// An argument or a line of the file is invalid.
+pub fn start_listing(
+    arguments: impl IntoIterator<Item = OsString>,
+    program: &Program,
+    later_errors: impl FnOnce(&Config) -> Option<String>,
 ) -> Result<Start, StartError> {
     let arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
     match arguments.first().map(Vec::as_slice) {
@@ -76,19 +87,26 @@ pub fn start(
         _ => (rest, false),
     };
     let mut config = Config::default();
-    let mut lines = Vec::new();
+    let mut reader = file::Reader::default();
     if let Some(name) = file {
         let path = PathBuf::from(OsString::from_vec(name.clone()));
-        lines = file::read(&path)?;
+        reader.read(&path, 0);
         if path != Path::new("-") {
             config.file = Some(std::path::absolute(&path).unwrap_or(path));
         }
     }
     if has_input {
-        lines.extend(file::read(Path::new("-"))?);
+        reader.read(Path::new("-"), 0);
     }
-    lines.extend(option_lines(rest, &mut config)?);
-    set_all(&mut config, &lines, program)?;
+    for line in option_lines(rest, &mut config)? {
+        reader.add(line, 0);
+    }
+    let mut errors: Vec<StartError> = reader.errors.into_iter().map(Into::into).collect();
+    errors.extend(directives::apply_all(&mut config, &reader.lines, program));
+    if !errors.is_empty() {
+        errors.extend(later_errors(&config).map(StartError::Arguments));
+        return Err(combined(errors));
+    }
     if let Some(export) = &config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(
@@ -108,6 +126,18 @@ pub fn start(
     }
     config.is_running = true;
     Ok(Start::Serve(Box::new(config)))
+}
+
+/// The only error, or a list with one error per line.
+fn combined(errors: Vec<StartError>) -> StartError {
+    match <[StartError; 1]>::try_from(errors) {
+        Ok([only]) => only,
+        Err(errors) => {
+            let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            let list = lines.join("\n").replace('\n', "\n  ");
+            StartError::Arguments(format!("the configuration has several errors:\n  {list}"))
+        }
+    }
 }
 
 /// Stores the absolute path, which `CONFIG GET dir` returns.
@@ -202,184 +232,5 @@ fn first_value<'a>(
     arguments.next().cloned()
 }
 
-fn set_all(config: &mut Config, lines: &[Line], program: &Program) -> Result<(), StartError> {
-    let mut seen = HashSet::new();
-    for line in lines {
-        let Some((name, words)) = line.words.split_first() else {
-            continue;
-        };
-        let origin = match options::find(name) {
-            Some((index, _)) if !seen.insert(index) => Origin::Further,
-            _ => Origin::First,
-        };
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let refused = |why: &str| SetError::Refused(why.to_owned());
-        // Some directives are not options, and `CONFIG` does not know them.
-        let lower = name.to_ascii_lowercase();
-        let set = match lower.as_slice() {
-            b"user" => {
-                config.acl.user_lines.push(line.clone());
-                Ok(())
-            }
-            b"loadmodule" => {
-                let why = "Modules are not supported; Bloom filters and time series are built in.";
-                config.pending_warnings.push(("loadmodule", why));
-                Ok(())
-            }
-            // Redis 7.0 accepts and ignores these obsolete options.
-            b"list-max-ziplist-entries" | b"list-max-ziplist-value" | b"lua-replicate-commands" => {
-                Ok(())
-            }
-            b"rename-command" => config
-                .acl
-                .renames
-                .add(&words, &program.commands)
-                .map_err(refused),
-            b"sentinel" => Err(refused(
-                "Sentinel mode is not supported; every node answers SENTINEL queries itself, also on `sentinel-port`",
-            )),
-            _ => config.set(name, &words, origin),
-        };
-        set.map_err(|source| StartError::Option {
-            place: line.place.clone(),
-            name: String::from_utf8_lossy(name).into_owned(),
-            source: with_comment_hint(source, &words),
-        })?;
-    }
-    Ok(())
-}
-
-/// As in Redis, `#` after a directive is part of its value, which surprises people.
-fn with_comment_hint(error: SetError, words: &[&[u8]]) -> SetError {
-    match error {
-        SetError::Refused(reason) if words.iter().skip(1).any(|word| word.starts_with(b"#")) => {
-            SetError::Refused(format!("{reason} (a comment must be on a line of its own)"))
-        }
-        other => other,
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn serve(arguments: &[&str]) -> Result<Config, String> {
-        let program = Program {
-            version: String::new(),
-            commands: vec!["get"],
-        };
-        match start(arguments.iter().map(OsString::from), &program) {
-            Ok(Start::Serve(config)) => Ok(*config),
-            Ok(Start::Print(text)) => Err(text),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
-    fn warned(config: &Config) -> Vec<&str> {
-        config
-            .pending_warnings
-            .iter()
-            .map(|(name, _)| *name)
-            .collect()
-    }
-
-    #[test]
-    fn the_command_line_overrides_the_file() {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let path = dir.path().join("redis.conf");
-        let text = "port 1\nhash-max-ziplist-entries 7\nsave 900 1\nsave 300 10\n\
-                    client-output-buffer-limit pubsub 1mb 0 0\nappendfsync no\nmaxmemory 1gb\n";
-        std::fs::write(&path, text).expect("written");
-        let file = path.to_str().expect("UTF-8");
-        let config = serve(&[
-            file,
-            "--port",
-            "2",
-            "--save",
-            "60",
-            "1",
-            "--bind",
-            "::1",
-            "-127.0.0.1",
-        ])
-        .expect("valid");
-        assert_eq!(config.port, 2);
-        assert_eq!(config.encodings.hash_max_listpack_entries, 7);
-        assert_eq!(config.output_limits.pubsub.hard_bytes, 1 << 20);
-        assert_eq!(config.maxmemory, 1 << 30);
-        assert_eq!(config.bind, ["::1", "-127.0.0.1"]);
-        assert_eq!(
-            config.settings.text("save"),
-            Some(&b"900 1 300 10 60 1"[..])
-        );
-        assert_eq!(warned(&config), ["appendfsync"]);
-    }
-
-    #[test]
-    fn what_is_unknown_or_malformed_is_refused() {
-        for arguments in [
-            &["--no-such-option", "1"][..],
-            &["--port", "abc"],
-            &["--port"],
-            &["--replicaof", "h", "70000"],
-            &["--rename-command", "NOSUCH", ""],
-            &["--export"],
-            &["--export", "x.rdb", "--target", "6"],
-            &["--target", "7.0"],
-        ] {
-            assert!(serve(arguments).is_err(), "{arguments:?}");
-        }
-        assert!(serve(&["--save", ""]).is_ok());
-        assert!(serve(&["--replicaof", "no", "one"]).is_ok());
-        let config = serve(&["--export", "/a/b.rdb", "--target", "stack"]).expect("valid");
-        let export = config.once.export.expect("an export");
-        assert_eq!(
-            (export.path, export.target),
-            ("/a/b.rdb".into(), ExportTarget::Stack)
-        );
-        assert_eq!(config.port, 0);
-        let config = serve(&["--requirepass", "a b\"", "--accept-data-loss"]).expect("valid");
-        assert_eq!(config.passwords, [b"a b\""[..].into()]);
-        assert!(config.once.accept_data_loss);
-        let config = serve(&["--requirepass", "--abc", "--save", "--port", "7"]).expect("valid");
-        assert_eq!(config.passwords, [b"--abc"[..].into()]);
-        assert_eq!(
-            (config.port, config.settings.text("save")),
-            (7, Some(&b""[..]))
-        );
-    }
-
-    #[test]
-    fn ignored_options_cause_warnings() {
-        let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
-        assert_eq!(warned(&config), ["loadmodule", "cluster-enabled"]);
-        for (arguments, count) in [
-            (["--appendonly", "no", "--appendfsync", "everysec"], 2),
-            (["--appendonly", "yes", "--appendfsync", "always"], 0),
-            (["--appendonly", "no", "--appendonly", "yes"], 0),
-            (["--repl-backlog-size", "1mb", "--rdbchecksum", "no"], 2),
-            (["--daemonize", "no", "--lazyfree-lazy-expire", "yes"], 0),
-            (["--lua-replicate-commands", "yes", "--port", "7"], 0),
-        ] {
-            let config = serve(&arguments).expect("valid");
-            assert_eq!(warned(&config).len(), count, "{arguments:?}");
-        }
-    }
-
-    #[test]
-    fn a_comment_after_a_value_is_named_as_the_cause() {
-        let error = serve(&["--maxmemory 1gb # cache"]).expect_err("refused");
-        assert!(
-            error.ends_with("(a comment must be on a line of its own)"),
-            "{error}"
-        );
-    }
-
-    #[test]
-    fn help_names_every_option() {
-        let text = serve(&["--help"]).expect_err("printed");
-        for definition in options::all().filter(|definition| !definition.is_hidden) {
-            assert!(text.contains(definition.name), "{}", definition.name);
-        }
-    }
-}
+mod tests;

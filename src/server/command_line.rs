@@ -5,6 +5,7 @@ use std::ffi::OsString;
 
 use holdfast_config::start::{self, Program, Start, StartError};
 
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::platform::version::REDIS_VERSION;
 
@@ -14,12 +15,13 @@ use crate::platform::version::REDIS_VERSION;
 /// An argument or a line of the file is invalid.
 pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
     let version = env!("CARGO_PKG_VERSION");
+    let registry = Registry::new();
     let program = Program {
         version: format!("holdfast {version} (speaks Redis {REDIS_VERSION})\n"),
-        commands: Registry::new()
-            .iter()
-            .map(|command| command.spec.name)
-            .collect(),
+        commands: registry.iter().map(|command| command.spec.name).collect(),
     };
-    start::start(arguments, &program)
+    start::start_listing(arguments, &program, |config| {
+        let error = ConfiguredUsers::read(config, &registry).err();
+        error.as_ref().map(ToString::to_string)
+    })
 }

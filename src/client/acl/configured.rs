@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_config::file::Line;
+use holdfast_config::file::{self, Line};
 use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::users::UserStore;
 use thiserror::Error;
@@ -48,7 +48,7 @@ pub enum UserConfigError {
         /// What is wrong.
         reason: String,
     },
-    /// `aclfile` is unreadable or invalid.
+    /// `aclfile` is unreadable or invalid, or several `user` lines are invalid.
     #[error("{0}")]
     File(String),
     /// The configuration has both `user` lines and `aclfile`.
@@ -74,18 +74,21 @@ impl ConfiguredUsers {
             }
         };
         let mut lines: Vec<(String, UserDefinition)> = Vec::new();
+        let mut errors = Vec::new();
         for line in &config.acl.user_lines {
-            let definition = parse_user_line(line, registry, config.acl.channel_default)?;
-            if lines.iter().any(|(_, known)| known.name == definition.name) {
-                return Err(line_error(
-                    line,
-                    &definition.name,
-                    &RuleError::DuplicateUser,
-                ));
+            match parse_user_line(line, registry, config.acl.channel_default) {
+                Ok(user) if lines.iter().any(|(_, known)| known.name == user.name) => {
+                    errors.push(line_error(line, &user.name, &RuleError::DuplicateUser));
+                }
+                Ok(user) => lines.push((digest_of(&line.words.join(&b' ')), user)),
+                Err(error) => errors.push(error),
             }
-            lines.push((digest_of(&line.words.join(&b' ')), definition));
         }
-        Ok(Self { file, lines })
+        if errors.len() > 1 {
+            let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            return Err(UserConfigError::File(texts.join("; ")));
+        }
+        errors.pop().map_or(Ok(Self { file, lines }), Err)
     }
 
     /// Overrides the stored rules with the definitions that are not in the Raft log yet.
@@ -126,11 +129,11 @@ pub(crate) fn read_file(
     channels: ChannelDefault,
 ) -> Result<(Vec<u8>, Vec<UserDefinition>), String> {
     let shown = path.display();
-    let text = std::fs::read(path)
-        .map_err(|error| format!("Error loading ACLs, opening file '{shown}': {error}"))?;
+    let unreadable = |error| format!("Error loading ACLs, opening file '{shown}': {error}");
+    let text = std::fs::read(path).map_err(unreadable)?;
     let mut definitions: Vec<UserDefinition> = Vec::new();
     let mut problems = String::new();
-    for (number, line) in (1..).zip(text.split(|&byte| byte == b'\n')) {
+    for (number, line) in (1..).zip(file::lines(&text).map_err(unreadable)?) {
         let line = line.trim_ascii();
         if line.is_empty() || line.starts_with(b"#") {
             continue;
@@ -161,8 +164,9 @@ fn parse_acl_file_line(
     registry: &Registry,
     channels: ChannelDefault,
 ) -> Result<UserDefinition, String> {
+    // Redis splits at spaces only, which makes the rest of `>password<TAB>-@all` part of the password.
     let words: Vec<&[u8]> = line
-        .split(|&byte| byte == b' ')
+        .split(u8::is_ascii_whitespace)
         .filter(|word| !word.is_empty())
         .collect();
     let (Some(b"user"), Some(name)) = (words.first().copied(), words.get(1)) else {

@@ -94,6 +94,9 @@ impl Selector {
             }
             b"allcommands" | b"+@all" => self.reset_commands(registry, true),
             b"nocommands" | b"-@all" => self.reset_commands(registry, false),
+            // Valkey's rules for databases. Ignoring a restriction would grant access.
+            b"alldbs" => {}
+            b"resetdbs" | [b'd', b'b', b'=' | b'+' | b'-', ..] => return Err(RuleError::Databases),
             [b'~', ..] => self.add_keys(&rule[1..], Access::BOTH)?,
             [b'%', ..] => self.add_keys_with_access(&rule[1..])?,
             [b'&', ..] => self.add_channels(&rule[1..])?,
@@ -125,6 +128,14 @@ impl Selector {
         sign: char,
         name: &[u8],
     ) -> Result<(), RuleError> {
+        // Stored as single commands, which a node of release 0.1.0 can parse too.
+        if let Some(commands) = module_category(registry, name) {
+            for command in commands {
+                self.set_with_subcommands(command, sign);
+                self.remember_rule(sign, command.full_name.to_owned());
+            }
+            return Ok(());
+        }
         let category = category(name).ok_or(RuleError::Unknown)?;
         for command in registry.iter() {
             self.set_if_in_category(command, category, sign);
@@ -374,6 +385,24 @@ impl KeyPattern {
         };
         [sign, &self.pattern].concat()
     }
+}
+
+/// The commands of a category that Redis 8 gets from one of its modules, ordered by name.
+pub(crate) fn module_category<'r>(
+    registry: &'r Registry,
+    name: &[u8],
+) -> Option<Vec<&'r Registered>> {
+    let prefix = match name.to_ascii_lowercase().as_slice() {
+        b"bloom" => "bf.",
+        b"timeseries" => "ts.",
+        _ => return None,
+    };
+    let commands = registry.iter();
+    let mut commands: Vec<_> = commands
+        .filter(|command| command.full_name.starts_with(prefix))
+        .collect();
+    commands.sort_unstable_by_key(|command| command.full_name);
+    Some(commands)
 }
 
 /// Finds a command category by name, ignoring case.

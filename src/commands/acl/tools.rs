@@ -7,7 +7,7 @@ use holdfast_engine::command::{Argument, Categories, Command};
 use holdfast_engine::{Args, CommandError};
 
 use super::{READ_FLAGS, command, shown};
-use crate::client::acl::category;
+use crate::client::acl::{category, module_category};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::commands::{ANYTIME, ServerHandler};
@@ -56,6 +56,12 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             reply.array(Categories::NAMES.len());
             for (_, name) in Categories::NAMES {
                 reply.bulk(name.as_bytes());
+            }
+        }
+        [name] if let Some(commands) = module_category(core.execution.registry(), name) => {
+            reply.array(commands.len());
+            for command in commands {
+                reply.bulk(command.full_name.as_bytes());
             }
         }
         [name] => {

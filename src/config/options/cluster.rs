@@ -168,11 +168,11 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    text("masteruser", "").sets("User name for the `replicaof` primary; empty means the default user.", |config, value| {
+    text("masteruser", "").alias("primaryuser").sets("User name for the `replicaof` primary; empty means the default user.", |config, value| {
         config.redis_replication.user = value.text.to_vec();
         Ok(())
     }),
-    text("masterauth", "").sets("Password for the `replicaof` primary.", |config, value| {
+    text("masterauth", "").alias("primaryauth").sets("Password for the `replicaof` primary.", |config, value| {
         config.redis_replication.password = value.text.to_vec();
         Ok(())
     }),
@@ -224,7 +224,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("repl-diskless-sync-max-replicas", 0, INT_MAX, "0").ignored(NO_REPLICAS),
     choice(
         "repl-diskless-load",
-        &["disabled", "on-empty-db", "swapdb"],
+        &["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"],
         "disabled",
     )
     .ignored(NO_REPLICAS),

@@ -148,7 +148,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("io-threads", 1, 128, "1")
+    integer("io-threads", 1, 256, "1")
         .at_start()
         .only_default("One thread runs commands and serves all client sockets."),
     yes_no("io-threads-do-reads", "no")

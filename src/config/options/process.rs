@@ -12,10 +12,10 @@ const CRASHES: &str = "The process always aborts on a failed assertion.";
 pub(super) const OPTIONS: &[Definition] = &[
     choice(
         "loglevel",
-        &["debug", "verbose", "notice", "warning"],
+        &["debug", "verbose", "notice", "warning", "nothing"],
         "notice",
     )
-    .sets("Verbosity of the server log.", |config, value| {
+    .sets("Verbosity of the server log. `nothing` still logs warnings.", |config, value| {
         config.logging.level = match value.number {
             0 => LogLevel::Debug,
             1 => LogLevel::Verbose,
@@ -31,9 +31,9 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    choice("log-format", &["human", "json"], "human")
+    choice("log-format", &["human", "json", "legacy", "logfmt"], "human")
         .at_start_unlike_redis()
-        .sets("Format of the server log: text, or one JSON object per line.", |config, value| {
+        .sets("Format of the server log: text, or one JSON object per line. Valkey's `legacy` and `logfmt` mean `human`.", |config, value| {
             config.logging.format = if value.number == 1 {
                 LogFormat::Json
             } else {
@@ -56,14 +56,14 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     yes_no("dynamic-hz", "yes").ignored("The frequency of background tasks does not depend on the number of clients."),
-    integer("slowlog-log-slower-than", -1, LONG_MAX, "10000").sets(
+    integer("slowlog-log-slower-than", -1, LONG_MAX, "10000").alias("commandlog-execution-slower-than").sets(
         "Commands that take at least this many microseconds enter the slow log; -1 disables it.",
         |config, value| {
             config.slowlog_slower_than_micros = value.number;
             Ok(())
         },
     ),
-    integer("slowlog-max-len", 0, LONG_MAX, "128").sets(
+    integer("slowlog-max-len", 0, LONG_MAX, "128").alias("commandlog-slow-execution-max-len").sets(
         "Maximum number of entries in the slow log.",
         |config, value| {
             config.slowlog_length_max = value.size();
@@ -169,10 +169,10 @@ pub(super) const OPTIONS: &[Definition] = &[
     )
     .only_default("The OOM score of the process is never changed."),
     words("oom-score-adj-values", parsers::oom_scores, "0 200 800").ignored("The OOM score of the process is never changed."),
-    text("server_cpulist", "").at_start().only_default(THREADS),
-    text("bio_cpulist", "").at_start().only_default(THREADS),
-    text("aof_rewrite_cpulist", "").at_start().only_default(THREADS),
-    text("bgsave_cpulist", "").at_start().only_default(THREADS),
+    text("server_cpulist", "").alias("server-cpulist").at_start().only_default(THREADS),
+    text("bio_cpulist", "").alias("bio-cpulist").at_start().only_default(THREADS),
+    text("aof_rewrite_cpulist", "").alias("aof-rewrite-cpulist").at_start().only_default(THREADS),
+    text("bgsave_cpulist", "").alias("bgsave-cpulist").at_start().only_default(THREADS),
     text("ignore-warnings", "").ignored("Warnings cannot be suppressed."),
     integer("busy-reply-threshold", 0, LONG_MAX, "5000")
         .alias("lua-time-limit")

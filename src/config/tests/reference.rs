@@ -36,11 +36,15 @@ fn the_configuration_reference_is_up_to_date() {
 
 fn applied_options() -> String {
     let mut text = String::new();
+    let is_applied = |option: &Definition| matches!(option.meaning, Meaning::Applied(_));
     for (title, definitions) in options::SECTIONS {
+        if !definitions.iter().any(is_applied) {
+            continue;
+        }
         text += &format!("\n## {title}\n\n");
         text += "| Option | Default | Values | CONFIG SET | Description |\n|---|---|---|---|---|\n";
         for option in *definitions {
-            if let Meaning::Applied(_) = option.meaning {
+            if is_applied(option) {
                 let cells = [
                     &*names(option),
                     &default(option),

@@ -178,3 +178,27 @@ fn an_enabled_user_accepts_any_of_its_passwords() {
     assert!(accepts("on >a nopass", b"x") && !accepts("on nopass >a", b"x"));
     assert!(!accepts("on nopass resetpass", b"x"));
 }
+
+#[test]
+fn the_categories_of_filters_and_series_name_their_commands() {
+    let rules = "on ~* +@bloom +@TimeSeries -bf.reserve";
+    for rules in [rules.to_owned(), text(rules)] {
+        assert_eq!(check(&rules, "bf.add k a"), Ok(()));
+        assert_eq!(check(&rules, "ts.get k"), Ok(()));
+        assert_eq!(check(&rules, "bf.reserve k 0.1 9"), Err(Denied::Command));
+        assert_eq!(check(&rules, "get k"), Err(Denied::Command));
+    }
+    assert!(!text(rules).contains("@bloom"));
+    assert_eq!(
+        check("~* +@all -@bloom", "bf.add k a"),
+        Err(Denied::Command)
+    );
+}
+
+#[test]
+fn a_restriction_to_databases_is_refused() {
+    assert_eq!(text("on alldbs (alldbs +get)"), text("on (+get)"));
+    for rules in ["db=0,1", "resetdbs", "(DB=2 +get)"] {
+        assert_eq!(user(rules), Err(RuleError::Databases), "{rules}");
+    }
+}

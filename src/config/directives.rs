@@ -1,0 +1,94 @@
+//! Applies the lines of the configuration files and the command line to a [`Config`], and explains those that are invalid.
+
+use std::collections::HashSet;
+
+use crate::file::Line;
+use crate::kind::Origin;
+use crate::start::{Program, StartError};
+use crate::{Config, SetError, options};
+
+/// How the options of the modules that come with Redis 8 and Valkey begin.
+const MODULE_PREFIXES: [&str; 7] = ["bf-", "cf-", "search-", "ts-", "bf.", "json.", "search."];
+const NO_MODULES: &str = "Modules are not supported; Bloom filters and time series are built in.";
+
+/// Applies the valid lines, and returns an error for each of the others.
+pub(super) fn apply_all(config: &mut Config, lines: &[Line], program: &Program) -> Vec<StartError> {
+    let mut seen = HashSet::new();
+    let mut errors = Vec::new();
+    for line in lines {
+        let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
+        let Some((name, words)) = words.split_first() else {
+            continue;
+        };
+        let origin = match options::find(name) {
+            Some((index, _)) if !seen.insert(index) => Origin::Further,
+            _ => Origin::First,
+        };
+        let name = String::from_utf8_lossy(name);
+        let refused = |why: &str| SetError::Refused(why.to_owned());
+        // Some directives are not options, and `CONFIG` does not know them.
+        let applied = match name.to_ascii_lowercase().as_str() {
+            "user" => {
+                config.acl.user_lines.push(line.clone());
+                Ok(())
+            }
+            lower if is_for_modules(lower) => {
+                config.pending_warnings.retain(|(known, _)| known != lower);
+                config.pending_warnings.push((lower.to_owned(), NO_MODULES));
+                Ok(())
+            }
+            // Redis 7.0 accepts and ignores these obsolete options.
+            "list-max-ziplist-entries" | "list-max-ziplist-value" | "lua-replicate-commands" => {
+                Ok(())
+            }
+            "rename-command" => config
+                .acl
+                .renames
+                .add(words, &program.commands)
+                .map_err(refused),
+            "sentinel" => Err(refused(
+                "Sentinel mode is not supported; every node answers SENTINEL queries itself, also on `sentinel-port`",
+            )),
+            _ => config.set(name.as_bytes(), words, origin),
+        };
+        if let Err(error) = applied {
+            let (name, source) = explained(&name, words, error);
+            let place = line.place.clone();
+            errors.push(StartError::Option {
+                place,
+                name,
+                source,
+            });
+        }
+    }
+    errors
+}
+
+fn is_for_modules(name: &str) -> bool {
+    name == "loadmodule" || MODULE_PREFIXES.iter().any(|it| name.starts_with(it))
+}
+
+/// The name to show, and the error with its likely cause.
+fn explained(name: &str, words: &[&[u8]], error: SetError) -> (String, SetError) {
+    let is_in_names = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+    // The rest of the word is not shown: in `requirepass=…` it is a secret.
+    if let Some((at, separator)) = name.char_indices().find(|(_, it)| !is_in_names(*it))
+        && let Some(option) = name.get(..at)
+        && options::find(option.as_bytes()).is_some()
+    {
+        let mut reason = "put only a space between the name and the value".to_owned();
+        if !separator.is_ascii_graphic() {
+            reason += &format!(", not U+{:04X}", u32::from(separator));
+        }
+        return (option.to_owned(), SetError::Refused(reason));
+    }
+    let error = match error {
+        // As in Redis, `#` after a directive is part of its value, which surprises people.
+        SetError::Refused(reason) if words.iter().skip(1).any(|word| word.starts_with(b"#")) => {
+            SetError::Refused(format!("{reason} (a comment must be on a line of its own)"))
+        }
+        other => other,
+    };
+    // Escapes make invisible characters visible.
+    (name.escape_default().to_string(), error)
+}

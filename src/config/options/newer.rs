@@ -1,0 +1,172 @@
+//! Options that Redis 7.2 to 8.8 and Valkey 8 and 9 added. None has an effect; they are known so that those servers' files
+//! load. All can be set at run time, because tools write back what `CONFIG GET *` returned.
+
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use crate::kind::Origin;
+use crate::parsers;
+
+const ARRAYS: &str = "Arrays and vector sets are not supported.";
+const IDEMPOTENT_XADD: &str = "XADD has no IDMP option.";
+const COMMAND_LOG: &str = "Only slow commands are logged, not large requests or replies.";
+const SLOW_LOG: &str = "A slow log entry keeps at most 32 arguments of 128 bytes.";
+const TUNING: &str = "It tunes internals of Redis or Valkey that Holdfast does not have.";
+const TESTING: &str = "It exists for the tests of Redis or Valkey.";
+const LUA: &str = "Scripts cannot use the deprecated Lua functions.";
+const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
+const FULL_SYNC: &str = "A full sync uses one connection.";
+const NO_SLOTS: &str = "Redis Cluster is not supported.";
+
+pub(super) const OPTIONS: &[Definition] = &[
+    words("tls-auth-clients-user", certificate_user, "off").only_default(
+        "A client certificate never selects an ACL user. Any value but `off` is refused.",
+    ),
+    integer("tls-auto-reload-interval", 0, INT_MAX, "0")
+        .only_default("Certificates are reloaded only when CONFIG SET names a TLS option."),
+    text("unixsocketgroup", "")
+        .only_default("The Unix socket belongs to the group of the server process."),
+    yes_no("hide-user-data-from-log", "no")
+        .only_default("The server log has no values, but errors may name a key or a user."),
+    choice(
+        "log-timestamp-format",
+        &["legacy", "iso8601", "milliseconds"],
+        "legacy",
+    )
+    .only("iso8601", "The server log always has ISO 8601 times."),
+    yes_no("lua-enable-insecure-api", "no")
+        .alias("lua-enable-deprecated-api")
+        .only_default(LUA),
+    choice("rdb-version-check", &["strict", "relaxed"], "strict")
+        .only_default("An RDB file of an unknown version is always refused."),
+    integer("aof-load-corrupt-tail-max-size", 0, LONG_MAX, "0")
+        .only_default("Acknowledged writes are never dropped without `--accept-data-loss`."),
+    yes_no("import-mode", "no")
+        .only_default("Expiry and eviction pause only during an import and under REPLICAOF."),
+    yes_no("extended-redis-compatibility", "no")
+        .only("yes", "The server always identifies itself as Redis."),
+    text("availability-zone", "").only_default("No availability zone is announced."),
+    text("hash-seed", "")
+        .only_default("The hash seed is random, and the same on all nodes of a cluster."),
+    yes_no("lazyexpire-nested-arbitrary-keys", "yes").only_default(
+        "Commands remove the expired keys that they meet, also in transactions and scripts.",
+    ),
+    yes_no("key-memory-histograms", "no").only_default("There are no histograms of key sizes."),
+    integer("array-slice-size", 256, 65_536, "4096").ignored(ARRAYS),
+    integer("array-sparse-kmax", 0, 256, "10").ignored(ARRAYS),
+    integer("array-sparse-kmin", 0, 256, "5").ignored(ARRAYS),
+    yes_no("vset-force-single-threaded-execution", "no").ignored(ARRAYS),
+    integer("stream-idmp-duration", 1, 86_400, "100").ignored(IDEMPOTENT_XADD),
+    integer("stream-idmp-maxsize", 1, 10_000, "100").ignored(IDEMPOTENT_XADD),
+    integer("slowlog-entry-max-argc", 2, INT_MAX, "32").only_default(SLOW_LOG),
+    integer("slowlog-entry-max-string-len", 1, LONG_MAX, "128").only_default(SLOW_LOG),
+    integer("commandlog-request-larger-than", -1, LONG_MAX, "1048576").only("-1", COMMAND_LOG),
+    integer("commandlog-reply-larger-than", -1, LONG_MAX, "1048576").only("-1", COMMAND_LOG),
+    integer("commandlog-large-request-max-len", 0, LONG_MAX, "128").ignored(COMMAND_LOG),
+    integer("commandlog-large-reply-max-len", 0, LONG_MAX, "128").ignored(COMMAND_LOG),
+    integer("active-defrag-cycle-us", 0, 100_000, "500").ignored(TUNING),
+    integer("lookahead", 1, INT_MAX, "16").ignored(TUNING),
+    integer("prefetch-batch-max-size", 0, 128, "16").ignored(TUNING),
+    integer("max-new-connections-per-cycle", 1, 1000, "10").ignored(TUNING),
+    integer("max-new-tls-connections-per-cycle", 1, 1000, "1").ignored(TUNING),
+    integer("events-per-io-thread", 0, INT_MAX, "2")
+        .ignored(TUNING)
+        .hidden(),
+    yes_no("io-threads-always-active", "no")
+        .ignored(TUNING)
+        .hidden(),
+    integer("min-io-threads-avoid-copy-reply", 0, INT_MAX, "7")
+        .ignored(TUNING)
+        .hidden(),
+    integer("min-string-size-avoid-copy-reply", 0, INT_MAX, "16384")
+        .ignored(TUNING)
+        .hidden(),
+    integer(
+        "min-string-size-avoid-copy-reply-threaded",
+        0,
+        INT_MAX,
+        "65536",
+    )
+    .ignored(TUNING)
+    .hidden(),
+    yes_no("use-exit-on-panic", "no").ignored(TESTING).hidden(),
+    yes_no("enable-debug-assert", "no")
+        .ignored(TESTING)
+        .hidden(),
+    text("debug-context", "").ignored(TESTING).hidden(),
+    yes_no("mptcp", "no").only_default(TRANSPORTS),
+    yes_no("repl-mptcp", "no").only_default(TRANSPORTS),
+    integer("rdma-port", 0, 65_535, "0").only_default(TRANSPORTS),
+    words("rdma-bind", parsers::bind, "").only_default(TRANSPORTS),
+    integer("rdma-rx-size", 0, INT_MAX, "1048576").ignored(TRANSPORTS),
+    integer("rdma-completion-vector", -1, INT_MAX, "-1").ignored(TRANSPORTS),
+    yes_no("dual-channel-replication-enabled", "no").only_default(FULL_SYNC),
+    yes_no("repl-rdb-channel", "yes")
+        .only("no", FULL_SYNC)
+        .hidden(),
+    memory("replica-full-sync-buffer-limit", 0, LONG_MAX, "0").ignored(FULL_SYNC),
+    text("cluster-announce-human-nodename", "").ignored(NO_SLOTS),
+    text("cluster-announce-client-ipv4", "").ignored(NO_SLOTS),
+    text("cluster-announce-client-ipv6", "").ignored(NO_SLOTS),
+    integer("cluster-announce-client-port", 0, 65_535, "0").ignored(NO_SLOTS),
+    integer("cluster-announce-client-tls-port", 0, 65_535, "0").ignored(NO_SLOTS),
+    integer("cluster-blacklist-ttl", 0, LONG_MAX, "60").ignored(NO_SLOTS),
+    integer("cluster-compatibility-sample-ratio", 0, 100, "0").ignored(NO_SLOTS),
+    choice(
+        "cluster-config-save-behavior",
+        &["sync", "best-effort"],
+        "sync",
+    )
+    .ignored(NO_SLOTS),
+    integer("cluster-databases", 1, INT_MAX, "1").ignored(NO_SLOTS),
+    integer("cluster-manual-failover-timeout", 1, INT_MAX, "5000").ignored(NO_SLOTS),
+    integer("cluster-message-gossip-perc", 1, 100, "10")
+        .ignored(NO_SLOTS)
+        .hidden(),
+    integer("cluster-ping-interval", 0, LONG_MAX, "0")
+        .ignored(NO_SLOTS)
+        .hidden(),
+    words("cluster-slot-stats-enabled", parsers::plain, "no").ignored(NO_SLOTS),
+    integer("cluster-slot-migration-log-max-len", 0, LONG_MAX, "1000").ignored(NO_SLOTS),
+    memory(
+        "cluster-slot-migration-handoff-max-lag-bytes",
+        0,
+        LONG_MAX,
+        "1mb",
+    )
+    .ignored(NO_SLOTS),
+    integer(
+        "cluster-slot-migration-write-pause-timeout",
+        0,
+        LONG_MAX,
+        "10000",
+    )
+    .ignored(NO_SLOTS),
+    integer(
+        "cluster-slot-migration-max-archived-tasks",
+        1,
+        INT_MAX,
+        "32",
+    )
+    .ignored(NO_SLOTS)
+    .hidden(),
+    integer(
+        "cluster-slot-migration-sync-buffer-drain-timeout",
+        0,
+        LONG_MAX,
+        "60000",
+    )
+    .ignored(NO_SLOTS)
+    .hidden(),
+    // A size with a unit, or -1.
+    text("slot-migration-max-failover-repl-bytes", "0").ignored(NO_SLOTS),
+];
+
+/// `tls-auth-clients-user`. Ignoring it would give clients the permissions of the default user instead of their own.
+fn certificate_user(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, String> {
+    match words {
+        [word] if word.eq_ignore_ascii_case(b"off") => Ok(b"off".to_vec()),
+        _ => Err(
+            "only 'off' is supported: a certificate does not select an ACL user, so clients must send AUTH"
+                .to_owned(),
+        ),
+    }
+}
