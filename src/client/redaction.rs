@@ -31,7 +31,7 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
         let hides_all = is(1, b"setuser") || is(1, b"deluser");
         return at >= 2 && (hides_all || is(1, b"getuser") && at == 2);
     }
-    if is(0, b"config") && is(1, b"set") {
+    if is(0, b"config") && (is(1, b"set") || is(1, b"set-local")) {
         // Names and values alternate, starting with the third argument.
         let is_value = at >= 3 && at % 2 == 1;
         return is_value

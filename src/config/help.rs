@@ -43,7 +43,8 @@ Commands:
             disables it.
 
 The options follow with their defaults. Each can be set in the file or on the command line, and
-with CONFIG SET unless it is marked *. Sizes accept the units k, kb, m, mb, g and gb.
+with CONFIG SET unless it is marked *. In a cluster, CONFIG SET replicates those marked +.
+Sizes accept the units k, kb, m, mb, g and gb.
 ";
 
 /// The whole text.
@@ -67,6 +68,7 @@ pub(super) fn text() -> String {
 
 fn write_option(text: &mut String, definition: &Definition) {
     let mark = match definition.changes {
+        Changes::AtRunTime if definition.is_replicated() => " +",
         Changes::AtRunTime => "",
         Changes::AtStart | Changes::AtStartUnlikeRedis | Changes::Protected => " *",
     };

@@ -8,6 +8,7 @@
 //! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
 //! - `start`, `help`      the command line; `--help`
 //! - `directives`         applies the lines of both
+//! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `descriptors`        fits `maxclients` to the limit on open files
@@ -19,6 +20,7 @@ pub mod file;
 mod groups;
 mod help;
 pub mod kind;
+pub mod layers;
 mod limits;
 mod logging;
 pub mod nodes;

@@ -5,7 +5,7 @@
 //! The others are stored and shown by `CONFIG GET`, and setting one logs a warning.
 //!
 //! To add an option, add an entry to the submodule of its topic and a field to [`Config`], then regenerate the reference as
-//! `tests/reference.rs` describes.
+//! `tests/reference.rs` describes. If it decides what a command does on the leader, list it in `replicated` too.
 
 mod cluster;
 mod data;
@@ -13,6 +13,7 @@ mod durability;
 mod network;
 mod newer;
 mod process;
+mod replicated;
 mod tls;
 
 use super::Config;
@@ -158,6 +159,11 @@ impl Definition {
     pub fn is_called(&self, name: &[u8]) -> bool {
         let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
         is(self.name) || self.alias.is_some_and(is)
+    }
+
+    /// Whether `CONFIG SET` changes it on all nodes of a cluster.
+    pub fn is_replicated(&self) -> bool {
+        replicated::NAMES.contains(&self.name)
     }
 
     /// Its names, the current one first.

@@ -8,6 +8,7 @@ use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
+use crate::settings::Change;
 
 /// Raises the format level. Its argument is the new level.
 pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
@@ -15,8 +16,10 @@ pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
 pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
 /// Ends the receipts of a forwarding connection. It changes no data. Since format level 2.
 pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
+/// Changes the replicated settings. Since format level 2.
+pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
 
-const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED];
+const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, CONFIG];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
 #[must_use]
@@ -37,6 +40,7 @@ pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLe
 pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
     match words {
         [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
+        [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -50,9 +54,16 @@ pub(crate) fn apply(
     match words {
         [comparison::EFFECT, ..] => comparison::check(keyspace, database, words)?,
         [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
+        [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
         _ => {}
     }
     Ok(())
+}
+
+fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {
+    Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(CONFIG).into_owned(),
+    })
 }
 
 fn level_of(arguments: &[&[u8]]) -> Result<FormatLevel, ReplayError> {

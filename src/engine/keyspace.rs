@@ -53,6 +53,7 @@ use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
 use crate::number;
 use crate::scripts::ScriptStore;
+use crate::settings::SettingStore;
 use crate::users::UserStore;
 use crate::value::{Value, ValueRef};
 use crate::values::encodings::Encodings;
@@ -160,6 +161,8 @@ pub struct Keyspace {
     pub scripts: ScriptStore,
     /// ACL users.
     pub users: UserStore,
+    /// The replicated settings.
+    pub settings: SettingStore,
     /// How often a key, or a database as a whole, was changed by commands.
     pub changes_count: u64,
     /// Counters for INFO.
@@ -202,6 +205,7 @@ impl Keyspace {
             stats: KeyspaceStats::default(),
             scripts: ScriptStore::default(),
             users: UserStore::default(),
+            settings: SettingStore::default(),
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
             capture: None,
@@ -704,6 +708,7 @@ impl Keyspace {
         self.scripts.clear_scripts();
         self.scripts.clear_libraries();
         self.users.replace_by(UserStore::default());
+        self.settings = SettingStore::default();
         self.format_level = FormatLevel::ONE;
         self.dirty.clear();
         self.notices.clear();

@@ -9,6 +9,7 @@
 //! | `context`, `execute` | the interface that handlers use, and the code that runs one |
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
+//! | `settings` | the option values that are replicated |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
 //! | `value`, `values/` | the data types |
@@ -43,6 +44,7 @@ pub mod pattern;
 pub mod replay;
 pub mod saved;
 pub mod scripts;
+pub mod settings;
 pub mod table;
 pub mod users;
 pub mod value;

@@ -13,6 +13,7 @@
 //! - `admission`: local replies that the leader may replace with an error.
 //! - `read_index`: linearizable reads on a follower.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
+//! - `settings`: splits CONFIG SET between this node and the leader.
 //! - `counts`: fetches the leader's counters for INFO.
 //! - `host`: what a link to the leader needs from this node.
 //! - `accept`, `reply`: the leader's side.
@@ -34,5 +35,6 @@ pub(crate) mod reply;
 pub(crate) mod retry;
 pub(crate) mod route;
 pub(crate) mod send;
+pub(crate) mod settings;
 pub(crate) mod step_down;
 pub(crate) mod trunk;

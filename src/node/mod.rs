@@ -9,7 +9,7 @@
 //! | `forward` | routes a follower's commands to the leader |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
-//! | `listeners`, `reconfigure` | what CONFIG SET changes in a running node |
+//! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
 //!
 //! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
 
@@ -22,6 +22,7 @@ pub(crate) mod listeners;
 pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod reconfigure;
+pub(crate) mod settings;
 pub mod tasks;
 pub(crate) mod topology;
 pub mod transfers;

@@ -4,6 +4,7 @@ use holdfast_config::{Config, LastSnapshot};
 
 use crate::client::stats::Stats;
 use crate::node::listeners::Listening;
+use crate::node::settings::Settings;
 use crate::node::tasks::eviction::Eviction;
 use crate::node::tasks::expiry::Expiry;
 use crate::node::topology::TopologyCache;
@@ -25,6 +26,7 @@ pub(crate) struct Process {
     expiry: Expiry,
     debug: DebugSwitches,
     topology: TopologyCache,
+    settings: Settings,
     /// The client sockets, once the node listens.
     listening: Option<Listening>,
     shutdown: Option<Shutdown>,
@@ -61,6 +63,7 @@ impl Process {
             expiry: Expiry::default(),
             debug: DebugSwitches::default(),
             topology: TopologyCache::default(),
+            settings: Settings::new(config),
             listening: None,
             shutdown: None,
             saves_at_exit: false,
@@ -68,6 +71,14 @@ impl Process {
             is_draining: false,
             startup_bytes: allocator::used_bytes(),
         }
+    }
+
+    pub(crate) const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(crate) const fn settings_mut(&mut self) -> &mut Settings {
+        &mut self.settings
     }
 
     pub(crate) fn run_id(&self) -> &str {

@@ -123,7 +123,9 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
         .snapshots_mut()
         .set_log_bytes_at_start(segments as u64 * config.log_files.segment_bytes);
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
-    core.clients.users_mut().configured = ConfiguredUsers::read(config, core.execution.registry())?;
+    let configured = ConfiguredUsers::read(config, core.execution.registry())?;
+    configured.warn_if_open(config, core.execution.registry());
+    core.clients.users_mut().configured = configured;
     reconfigure::apply(&mut core);
     Ok(core)
 }

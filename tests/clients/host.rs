@@ -24,7 +24,7 @@ use crate::node::{Client, eventually};
 const NOBODY: u32 = 65534;
 
 /// A folder and a server in it, started from a shell that first runs `prelude`. If the tests run as root, the server does not.
-struct Host {
+pub(crate) struct Host {
     folder: TempDir,
     prelude: &'static str,
     user: Option<u32>,
@@ -39,7 +39,7 @@ impl Drop for Host {
 }
 
 impl Host {
-    fn new(prelude: &'static str) -> Self {
+    pub(crate) fn new(prelude: &'static str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let is_given_away = chown(folder.path(), Some(NOBODY), Some(NOBODY)).is_ok();
         let options = "--port 0 --unixsocket socket --dir data --wal-segment-bytes 1mb";
@@ -53,7 +53,7 @@ impl Host {
     }
 
     /// Three started members of a new cluster, the leader first.
-    fn cluster(prelude: &'static str, options: &[&str]) -> [Self; 3] {
+    pub(crate) fn cluster(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
         let ports = sockets.map(|socket| socket.local_addr().expect("bound").port());
         let member = |id: usize| format!("{id}=127.0.0.1:{id}:{}", ports[id - 1]);
@@ -83,12 +83,12 @@ impl Host {
         hosts
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// Writes a file that the server's user owns, as are the folders above it.
-    fn put(&self, name: &str, text: &str) {
+    pub(crate) fn put(&self, name: &str, text: &str) {
         let path = self.path(name);
         fs::create_dir_all(path.parent().expect("a parent")).expect("created");
         fs::write(&path, text).expect("written");
@@ -117,14 +117,14 @@ impl Host {
         command
     }
 
-    fn spawn(&mut self, before: &[&str]) {
+    pub(crate) fn spawn(&mut self, before: &[&str]) {
         self.kill();
         let process = self.command(before).stderr(Stdio::null()).spawn();
         self.process = Some(process.expect("the server starts"));
     }
 
     /// Starts the server and returns its only client once it has loaded its data.
-    fn start(&mut self, before: &[&str]) -> Client {
+    pub(crate) fn start(&mut self, before: &[&str]) -> Client {
         self.spawn(before);
         let mut client = self.client();
         eventually("the node serves", || client.ask("PING") == "PONG");
@@ -132,14 +132,14 @@ impl Host {
     }
 
     /// Runs the server, which must refuse to start. Returns its log.
-    fn refusal(&mut self, before: &[&str]) -> String {
+    pub(crate) fn refusal(&mut self, before: &[&str]) -> String {
         self.kill();
         let output = self.command(before).output().expect("the server starts");
         assert!(!output.status.success());
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
-    fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         let mut client = None;
         eventually("the node listens", || {
             client = Client::connect(&self.path("socket"));
@@ -148,7 +148,7 @@ impl Host {
         client.expect("connected")
     }
 
-    fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             // It may have ended by itself.
             drop(process.kill());
@@ -168,7 +168,7 @@ fn names_in(folder: &Path) -> Vec<String> {
 }
 
 /// Writes about `count` MB to the log.
-fn write_megabytes(client: &mut Client, count: usize) {
+pub(crate) fn write_megabytes(client: &mut Client, count: usize) {
     let line = format!("SET filler {}", "x".repeat(50_000));
     for _ in 0..count * 20 {
         assert_eq!(client.ask(&line), "OK");

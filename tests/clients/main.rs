@@ -13,6 +13,7 @@ mod once;
 mod removal;
 mod scripts;
 mod sentinel;
+mod settings;
 
 use std::os::unix::process::ExitStatusExt as _;
 

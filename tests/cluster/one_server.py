@@ -135,7 +135,7 @@ def a_follower_evicts_nothing(cluster):
     with cluster.client(cluster.follower()) as client:
         client.set("kept", 1)
         before = client.info("stats")["evicted_keys"]
-        client.config_set("maxmemory-policy", "allkeys-random", "maxmemory", 1)
+        client.execute_command("CONFIG", "SET-LOCAL", "maxmemory-policy", "allkeys-random", "maxmemory", 1)
         evicted = client.info("stats")["evicted_keys"] - before
         client.config_set("maxmemory-policy", "noeviction", "maxmemory", 0)
         assert evicted == 0, evicted

@@ -13,7 +13,9 @@ use holdfast_config::file::{self, Line};
 use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::users::UserStore;
 use thiserror::Error;
+use tracing::warn;
 
+use super::DEFAULT_USER;
 use super::permissions::{Permissions, merge_selectors};
 use super::rule::{RuleError, digest_of, is_one_word};
 use super::users::Users;
@@ -91,6 +93,27 @@ impl ConfiguredUsers {
         errors.pop().map_or(Ok(Self { file, lines }), Err)
     }
 
+    /// Warns if the definitions leave the default user without a password, which the configuration
+    /// probably does not intend. As in Redis, they win over `requirepass`.
+    pub(crate) fn warn_if_open(&self, config: &Config, registry: &Registry) {
+        let in_file = self.file.iter().flat_map(|(_, users)| users);
+        let mut all = in_file.chain(self.lines.iter().map(|(_, user)| user));
+        let has_password = !config.passwords.is_empty();
+        match all.find(|user| *user.name == *DEFAULT_USER) {
+            None if self.file.is_some() => warn!(
+                "`aclfile` does not define the default user, so that user needs no password, whatever `requirepass` says"
+            ),
+            Some(user)
+                if has_password
+                    && Permissions::parse(registry, &user.rules)
+                        .is_ok_and(|it| it.is_enabled && it.is_nopass) =>
+            {
+                warn!("the default user is defined with `nopass`, so `requirepass` has no effect");
+            }
+            _ => {}
+        }
+    }
+
     /// Overrides the stored rules with the definitions that are not in the Raft log yet.
     pub(super) fn apply(
         &self,
@@ -148,7 +171,9 @@ pub(crate) fn read_file(
                 problems += &format!("WARNING: Duplicate user '{name}' found on line {number}. ");
             }
             Ok(definition) => definitions.push(definition),
-            Err(problem) => problems += &format!("{shown}:{number}{problem}. "),
+            Err(problem) => {
+                problems += &format!("{shown}:{number}{problem}{}. ", invisible_hint(line));
+            }
         }
     }
     if problems.is_empty() {
@@ -157,6 +182,23 @@ pub(crate) fn read_file(
     Err(format!(
         "{problems}WARNING: ACL errors detected, no change to the previously active ACL rules was performed"
     ))
+}
+
+/// Names a character of an invalid line that an editor does not show, such as a no-break space.
+fn invisible_hint(line: &[u8]) -> String {
+    let is_invisible = |it: &char| {
+        !it.is_ascii_whitespace()
+            && (it.is_control()
+                || it.is_whitespace()
+                || matches!(it, '\u{200b}'..='\u{200f}' | '\u{feff}'))
+    };
+    let found = shown(line).chars().find(is_invisible);
+    found.map_or_else(String::new, |it| {
+        format!(
+            " (the line contains the invisible character U+{:04X})",
+            u32::from(it)
+        )
+    })
 }
 
 fn parse_acl_file_line(

@@ -6,6 +6,7 @@ use holdfast_net::Port;
 use super::sections::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::settings;
 use crate::node::topology;
 use crate::node::transfers::primary::LinkState;
 use crate::shard::format_level;
@@ -126,6 +127,13 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line(
         "raft_uncommitted_bytes",
         core.shard.replication().uncommitted_bytes(),
+    );
+    let layers = &core.process.settings().layers;
+    text.line("config_replicated", layers.replicated().join(","));
+    text.line("config_local", layers.local().join(","));
+    text.line(
+        "config_differs_from_leader",
+        settings::differing(core).join(","),
     );
     for peer in &status.peers {
         let silence_ms = peer.silence.map_or(-1, |silence| {

@@ -97,8 +97,9 @@ fn default(option: &Definition) -> String {
     code(option.default)
 }
 
-const fn mutability(option: &Definition) -> &'static str {
+fn mutability(option: &Definition) -> &'static str {
     match option.changes {
+        Changes::AtRunTime if option.is_replicated() => "replicated",
         Changes::AtRunTime => "yes",
         Changes::AtStart | Changes::AtStartUnlikeRedis => "no",
         Changes::Protected => "protected",

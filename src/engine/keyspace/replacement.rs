@@ -9,6 +9,7 @@ use super::{DatabaseIndex, Entry, Keyspace, Mode};
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
+use crate::settings::SettingStore;
 use crate::users::UserStore;
 use crate::value::Value;
 
@@ -89,6 +90,11 @@ impl Replacement {
         self.0.format_level = level;
     }
 
+    /// Puts the replicated settings that belong to the data.
+    pub fn put_settings(&mut self, settings: SettingStore) {
+        self.0.settings = settings;
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)
@@ -114,6 +120,7 @@ impl Keyspace {
         self.format_level = fresh.format_level;
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
+        self.settings = fresh.settings;
         for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {
             self.let_go(index, database);
         }

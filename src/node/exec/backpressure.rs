@@ -9,6 +9,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::clients::pause;
 use crate::node::core::Core;
+use crate::node::forward::settings;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::expiry;
 
@@ -41,7 +42,7 @@ pub(super) fn holds_before_execution(
     arguments: &[&[u8]],
 ) -> bool {
     // A command that cannot run twice must not start without the lease.
-    if !command.has(Flags::LOCAL)
+    if needs_leader(core, session, command, arguments)
         && !dispatch::is_repeatable(&core.shard, command)
         && core.shard.replication().awaits_lease()
     {
@@ -49,6 +50,11 @@ pub(super) fn holds_before_execution(
         return true;
     }
     expiry::holds(core, session, command, arguments)
+}
+
+#[inline]
+fn needs_leader(core: &Core, session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
+    !command.has(Flags::LOCAL) || settings::needs_leader(core, session, command, arguments)
 }
 
 /// Whether the command may change a key that MIGRATE is sending.
@@ -90,7 +96,7 @@ fn lacks_capacity(
     arguments: &[&[u8]],
 ) -> bool {
     let leadership = core.shard.leadership();
-    if leadership.holds_commands() && !command.has(Flags::LOCAL) {
+    if leadership.holds_commands() && needs_leader(core, session, command, arguments) {
         return true;
     }
     if core.process.eviction().headroom() == Headroom::Coming

@@ -11,7 +11,7 @@ use super::read_index::{
     depends_on_time, has_written, needs_read_index, read_at_index, read_own_writes,
 };
 use super::send::forward;
-use super::{retry, step_down};
+use super::{retry, settings, step_down};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
@@ -20,7 +20,7 @@ use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
-use crate::shard::{Shard, read_index, watch};
+use crate::shard::{read_index, watch};
 
 /// Whether a command must wait for the reply to an earlier one that may change the session. Only
 /// subscription commands mean the same either way.
@@ -53,8 +53,7 @@ pub(crate) fn route(
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
-    let is_local =
-        command.has(Flags::LOCAL) && !overrides_local(&core.shard, session, command, arguments);
+    let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
     if !session.is_forwarded() {
         // A transaction is queued on this node until EXEC.
         match command.full_name {
@@ -73,6 +72,9 @@ pub(crate) fn route(
     if let Some(flow) = consult_leader(core, session, command, arguments, has_pending) {
         return Some(flow);
     }
+    if let Some(flow) = settings::route(core, session, command, arguments, has_pending) {
+        return Some(flow);
+    }
     if is_local {
         return (has_pending && !session.is_retrying).then_some(Flow::Park);
     }
@@ -86,6 +88,7 @@ pub(crate) fn route(
             watch::clear(&mut core.shard, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
+        "exec" => settings::apply_local_parts(core, session),
         // The handler names the leader, which would only reject the subcommand as unknown.
         "raft|upgrade" if crate::shard::format_level::is_leader_at_level_one(&core.shard) => {
             return has_pending.then_some(Flow::Park);
@@ -205,7 +208,7 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
 
 /// Whether a command must be forwarded although it has the `LOCAL` flag.
 fn overrides_local(
-    shard: &Shard,
+    core: &Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
@@ -213,11 +216,12 @@ fn overrides_local(
     if command.has(Flags::PREFERS_LEADER) {
         // MONITOR and CLIENT PAUSE apply to the data, so they go to the leader. Without one, they
         // still apply to what runs on this node.
-        return shard.replication().live_leader().is_some();
+        return core.shard.replication().live_leader().is_some();
     }
     match command.full_name {
         // The leader feeds a Redis replica, so it needs its options and acknowledgements.
-        "replconf" => session.is_replica() || shard.replication().live_leader().is_some(),
+        "replconf" => session.is_replica() || core.shard.replication().live_leader().is_some(),
+        "config|set" | "config|unset" => settings::needs_leader(core, session, command, arguments),
         // These subcommands change the data, which only the leader may do.
         "debug" => {
             let subcommand = arguments.get(1).copied().unwrap_or_default();
@@ -239,7 +243,7 @@ fn must_forward_exec(core: &Core, session: &Session) -> bool {
         let Found::Command(command) = core.execution.registry().find(&arguments) else {
             return false;
         };
-        command.has(Flags::LOCAL) && !overrides_local(&core.shard, session, command, &arguments)
+        command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
     };
     let watches = session.upstream.as_deref().is_some_and(Upstream::watches);
     let runs_locally =

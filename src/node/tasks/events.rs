@@ -15,6 +15,7 @@ use crate::node::exec::scripts::suspended;
 use crate::node::forward::step_down;
 use crate::node::forward::trunk::resolve;
 use crate::node::process::Process;
+use crate::node::settings;
 use crate::shard::leadership::TransferStage;
 use crate::shard::replication::{Change, ReplicationError};
 use crate::shard::snapshots::capture;
@@ -80,6 +81,7 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
     resolve::take_logged(&mut core.shard, core.clients.trunks());
     resolve::announce_receipts_if_due(core);
     acl::sync_users(core);
+    settings::sync(core);
     read_index::wake_caught_up(&mut core.shard, |id| core.clients.wake(id));
     completion::release_committed(core);
     if !core.shard.keyspace().discarded.is_empty() {
@@ -131,6 +133,7 @@ fn on_leader_known(core: &mut Core) {
 }
 
 fn start_leading(core: &mut Core) {
+    settings::sync(core);
     core.shard.keyspace_mut().hides_only = core.has_primary();
     sentinel::announce_leader(core);
     core.clients.wake_parked_and_forwarding();

@@ -14,6 +14,7 @@ use tracing::{error, info};
 use crate::node::clients::acl;
 use crate::node::core::Shared;
 use crate::node::exec::completion;
+use crate::node::settings;
 use crate::platform::thread;
 use crate::shard::loading;
 use crate::storage::snapshot::InstallError;
@@ -29,6 +30,7 @@ pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool 
         Ok((data, position)) => {
             loading::install(&mut core.shard, data, &position, generation);
             acl::sync_users(core);
+            settings::sync(core);
             true
         }
         Err(error) => {
@@ -58,6 +60,7 @@ pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, tick
         Ok((data, position, generation)) => {
             loading::install(&mut core.shard, data, &position, generation);
             acl::sync_users(core);
+            settings::sync(core);
             core.shard.replication_mut().end_install();
             ticket.done(Ok(()));
         }

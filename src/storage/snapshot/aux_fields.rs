@@ -1,5 +1,5 @@
-//! The contents of a snapshot other than keys: scripts, function libraries and ACL users. Redis
-//! reads the first two, and skips the auxiliary fields that hold users.
+//! The contents of a snapshot other than keys: scripts, function libraries, ACL users and
+//! replicated settings. Redis reads the first two, and skips the fields that hold the others.
 
 use std::io::{self, Write};
 
@@ -7,6 +7,7 @@ use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
+use holdfast_engine::settings::SettingStore;
 use holdfast_engine::users::UserStore;
 use holdfast_formats::rdb::{RdbWriter, Record};
 
@@ -24,6 +25,7 @@ const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
 pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
     pub(crate) users: UserStore,
+    pub(crate) settings: SettingStore,
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
 }
@@ -34,6 +36,7 @@ impl AuxFields {
         Self {
             scripts: keyspace.scripts.clone(),
             users: keyspace.users.clone(),
+            settings: keyspace.settings.clone(),
             format_level: keyspace.format_level(),
         }
     }
@@ -54,6 +57,9 @@ impl AuxFields {
         }
         for digest in self.users.seeded() {
             writer.aux(SEEDED_FIELD, digest)?;
+        }
+        for (name, value) in self.settings.fields() {
+            writer.aux(name, &value)?;
         }
         Ok(())
     }
@@ -79,6 +85,10 @@ impl AuxFields {
             Record::Aux { name, value } if name == SEEDED_FIELD => {
                 self.users.note_seeded(&value);
             }
+            Record::Aux { name, value } if SettingStore::is_field(&name) => {
+                let put = self.settings.put_field(&name, &value);
+                put.ok_or(InstallError::Field("hf-config"))?;
+            }
             other => return Ok(Some(other)),
         }
         Ok(None)
@@ -95,6 +105,9 @@ impl AuxFields {
         if !self.users.holds_the_same(&other.users) {
             return Err(InstallError::Field("hf-acl-user"));
         }
+        if self.settings != other.settings {
+            return Err(InstallError::Field("hf-config"));
+        }
         Ok(())
     }
 
@@ -102,6 +115,7 @@ impl AuxFields {
     pub(crate) fn put(self, into: &mut Replacement) {
         into.put_scripts(self.scripts);
         into.put_users(self.users);
+        into.put_settings(self.settings);
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 
+use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{ArrivingKey, DatabaseIndex, Replacement};
 use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
@@ -269,6 +270,7 @@ pub(crate) fn read_all<R: Read>(
     let mut blocks = BlockChecker::default();
     let mut aux = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
+    let mut encodings = *encodings;
     let (mut database, mut keys_count, mut time_ms) = (0, 0, 0);
     loop {
         let before = reader.position();
@@ -287,7 +289,10 @@ pub(crate) fn read_all<R: Read>(
             Record::Aux { name, value } if name == FIELD_DEADLINES => deadlines.take(value),
             Record::Aux { name, value } => fields.take(name, value),
             Record::Key(record) => {
-                let mut builder = ValueBuilder::new(encodings);
+                if keys_count == 0 {
+                    encodings = replicated_encodings(&aux.settings, encodings);
+                }
+                let mut builder = ValueBuilder::new(&encodings);
                 let name = || InstallError::NoValue(String::from_utf8_lossy(&record.key).into());
                 if reader.read_value(&mut builder)? != Content::Some {
                     return Err(name());

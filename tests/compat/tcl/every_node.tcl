@@ -1,9 +1,8 @@
 # Settings for every node of a cluster. `three.py` adds this to the suite's client, in the working copy.
 #
-# Each node has settings of its own, by design: CONFIG SET and the switches of DEBUG change the node that is asked, and no
-# other. Commands run at the leader, by the leader's settings. So whoever wants another behaviour of the cluster, as the suite
-# does, says so to all nodes, as the tips of CONFIG SET tell clients (request_policy:all_nodes); here the others hear of it
-# first, and the suite's own node then answers. What names a place of one node, such as its port, is said to that node alone.
+# CONFIG SET replicates only some options; the others, and the switches of DEBUG, change the node that is asked. The suite
+# means the whole cluster, so the other nodes are told first, with CONFIG SET-LOCAL, and the suite's own node then answers.
+# What names a place of one node, such as its port, is said to that node alone. Two options differ between the nodes:
 # Nodes use memory differently, and the suite reckons `maxmemory` from what its own node uses: others are left as much room.
 # Other nodes count as replicas, of which the suite thinks that it has none: it means so many beside them.
 # Directories are each node's own, too: a file that the suite puts in place to have it loaded is put there for all.
@@ -94,7 +93,14 @@ proc ::redis::__dispatch__raw__ {id method arguments} {
     if {[every_node::concerns_all $method $arguments]} {
         set words [list $method {*}$arguments]
         set own [lindex $::redis::addr($id) 1]
-        foreach port $::every_node::others { every_node::tell $port [every_node::translated $port $own $words] }
+        foreach port $::every_node::others {
+            set told [every_node::translated $port $own $words]
+            if {[string tolower $method] eq "config"} { set told [lreplace $told 1 1 set-local] }
+            every_node::tell $port $told
+        }
+        if {[string tolower $method] eq "config" && [string tolower [lindex $arguments 1]] in {maxmemory min-replicas-to-write}} {
+            set arguments [lreplace $arguments 0 0 set-local]
+        }
     }
     if {$method eq "debug" && $arguments eq {reload nosave}} { every_node::share_dump [lindex $::redis::addr($id) 1] }
     tailcall ::redis::__dispatch_to_one__ $id $method $arguments

@@ -1,0 +1,52 @@
+//! The options that `CONFIG SET` replicates in a cluster: those that decide what a command does on the leader.
+//!
+//! Their values are written to the Raft log and to snapshots, so none may be a secret, a path or an address.
+
+pub(super) const NAMES: &[&str] = &[
+    "acl-pubsub-default",
+    "busy-reply-threshold",
+    "hash-max-listpack-entries",
+    "hash-max-listpack-value",
+    "hll-sparse-max-bytes",
+    "holdfast-command-output-max",
+    "holdfast-function-load-timeout",
+    "holdfast-migrations-max",
+    "holdfast-once-reply-bytes-max",
+    "holdfast-script-effects-max",
+    "holdfast-script-growth-max",
+    "holdfast-script-memory-max",
+    "holdfast-script-steps-max",
+    "holdfast-transaction-bytes-max",
+    "holdfast-transaction-effects-max",
+    "lfu-decay-time",
+    "lfu-log-factor",
+    "list-max-listpack-size",
+    "maxmemory",
+    "maxmemory-policy",
+    "maxmemory-samples",
+    "min-replicas-max-lag",
+    "min-replicas-to-write",
+    "notify-keyspace-events",
+    "proto-max-bulk-len",
+    "set-max-intset-entries",
+    "stream-node-max-bytes",
+    "stream-node-max-entries",
+    "tracking-table-max-keys",
+    "zset-max-listpack-entries",
+    "zset-max-listpack-value",
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{Changes, Meaning, find};
+
+    #[test]
+    fn each_is_the_main_name_of_an_option_that_applies_at_run_time() {
+        for name in NAMES {
+            let (_, option) = find(name.as_bytes()).expect(name);
+            assert_eq!((option.name, option.changes), (*name, Changes::AtRunTime));
+            assert!(matches!(option.meaning, Meaning::Applied(_)), "{name}");
+        }
+    }
+}

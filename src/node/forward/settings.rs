@@ -1,0 +1,161 @@
+//! Routes CONFIG SET, SET-LOCAL and UNSET on a node that does not lead. This node applies the
+//! node-local options, and forwards the replicated ones as an ordinary write.
+//!
+//! An election only delays the command. Once this node has been without a leader for longer than
+//! commands wait, it runs the command itself, so that an operator can always change a stuck node.
+
+use std::time::Duration;
+
+use holdfast_engine::CommandError;
+
+use super::read_index::read_own_writes;
+use super::send::{forward, park};
+use crate::client::registry::{Found, Registered};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::dispatch::{self, Flow};
+use crate::node::settings::are_replicated;
+use crate::node::settings::change::{self, Pair};
+use crate::shard::replication::Phase;
+
+/// How often a command that waits for a leader checks its timeout.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Whether a command with the `LOCAL` flag must run on the leader, because it logs settings.
+pub(crate) fn needs_leader(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    command.full_name != "config|set-local"
+        && option_names(command, arguments).any(|name| change::is_logged(core, name))
+        && (session.is_forwarded() || expects_leader(core))
+}
+
+/// The options that a command changes.
+fn option_names<'a>(
+    command: &Registered,
+    arguments: &'a [&'a [u8]],
+) -> impl Iterator<Item = &'a [u8]> {
+    let (words, step) = match command.full_name {
+        "config|set" | "config|set-local" => (arguments, 2),
+        "config|unset" => (arguments, 1),
+        _ => (&[][..], 1),
+    };
+    words.iter().copied().skip(2).step_by(step)
+}
+
+fn expects_leader(core: &Core) -> bool {
+    let replication = core.shard.replication();
+    core.shard.phase() == Phase::Leading
+        || replication.live_leader().is_some()
+        || !core.config.cluster.is_empty()
+            && !core
+                .shard
+                .has_lacked_leader_for(core.config.forwarding.leader_wait)
+}
+
+/// Handles a client's command that changes settings. Returns `None` for any other command, and for
+/// one that runs on this node now.
+pub(super) fn route(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
+    if session.is_forwarded() || !option_names(command, arguments).any(change::may_be_logged) {
+        return None;
+    }
+    if has_pending && !session.is_retrying {
+        return Some(Flow::Park);
+    }
+    let is_write = needs_leader(core, session, command, arguments);
+    let Some(&(leader, _)) = core.shard.replication().live_leader() else {
+        // While the node is loading, it does not know the format level yet.
+        let may_be_write = core.shard.phase() == Phase::Loading
+            && command.full_name != "config|set-local"
+            && expects_leader(core);
+        return (is_write || may_be_write).then(|| {
+            park(core, session, Some(RECHECK_INTERVAL));
+            Flow::Park
+        });
+    };
+    if !is_write {
+        // Entries that are already committed may raise the format level or define the default user,
+        // or would replace a local value.
+        let can_catch_up = core.shard.phase() == Phase::Following
+            && !session.is_retrying
+            && core.clients.trunks().route_to(leader).is_some();
+        return can_catch_up.then(|| read_own_writes(core, session, has_pending))?;
+    }
+    if command.full_name != "config|set" {
+        return Some(forward(core, session, command, arguments));
+    }
+    Some(match split_off_local_part(core, session, arguments) {
+        Ok(rest) => forward(core, session, command, &rest),
+        Err(error) => {
+            let (reply_start, text) = (session.out.reply.len(), error.to_string());
+            core.process.stats_mut().count_error_for(session, &text);
+            session.out.reply.error(&text);
+            dispatch::finish(core, session, reply_start, 0)
+        }
+    })
+}
+
+/// Validates a CONFIG SET and applies its node-local options. Returns the command for the leader.
+/// Repeating it changes nothing, so the command may still be parked.
+fn split_off_local_part<'a>(
+    core: &mut Core,
+    session: &Session,
+    arguments: &'a [&'a [u8]],
+) -> Result<Vec<&'a [u8]>, CommandError> {
+    let (head, words) = arguments.split_at_checked(2).ok_or(CommandError::Syntax)?;
+    let pairs = change::pairs(words)?;
+    let changed = change::validate(core, session, pairs)?;
+    change::install(core, &local_part(core, pairs), changed)?;
+    let logged = pairs
+        .iter()
+        .filter(|[name, _]| change::is_logged(core, name));
+    Ok(head.iter().chain(logged.flatten()).copied().collect())
+}
+
+fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
+    let local = pairs
+        .iter()
+        .filter(|[name, _]| !change::is_logged(core, name));
+    local.copied().collect()
+}
+
+/// Applies the node-local options of a transaction that is about to be forwarded. The leader skips
+/// them, and reports invalid values. If a valid one cannot be applied, EXEC fails.
+pub(super) fn apply_local_parts(core: &mut Core, session: &mut Session) {
+    let Some(mut transaction) = session.transaction.take() else {
+        return;
+    };
+    let registry = std::rc::Rc::clone(core.execution.registry());
+    let is_config = |name: &[u8]| name.eq_ignore_ascii_case(b"config");
+    for queued in &transaction.commands {
+        if transaction.is_broken || !queued.first().is_some_and(|name| is_config(name)) {
+            continue;
+        }
+        let arguments: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
+        let pairs = change::pairs(arguments.get(2..).unwrap_or_default());
+        let (Found::Command(command), Ok(pairs)) = (registry.find(&arguments), pairs) else {
+            continue;
+        };
+        let (changed, local) = match command.full_name {
+            "config|set-local" => (change::validate_local(core, session, pairs), pairs.to_vec()),
+            "config|set" if are_replicated(core) => (
+                change::validate(core, session, pairs),
+                local_part(core, pairs),
+            ),
+            _ => continue,
+        };
+        if let Ok(changed) = changed {
+            transaction.is_broken = change::install(core, &local, changed).is_err();
+        }
+    }
+    session.transaction = Some(transaction);
+}

@@ -1,0 +1,146 @@
+//! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
+//! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
+//! `change` implements CONFIG SET.
+//!
+//! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
+//! line decide at each start.
+
+pub(crate) mod change;
+
+use std::time::{Duration, Instant};
+
+use holdfast_config::Config;
+use holdfast_config::layers::{Layers, Replay};
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::settings::{self, Change, Values};
+use tracing::{info, warn};
+
+use crate::node::clients::tracking;
+use crate::node::core::Core;
+use crate::node::exec::completion;
+use crate::node::reconfigure;
+use crate::node::tasks::eviction;
+use crate::platform::clock;
+use crate::shard::replication::Phase;
+
+/// How long a difference lasts before it is logged. A new leader announces its values sooner.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
+
+/// The sources of the replicated options, and what follows from them.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    pub(crate) layers: Layers,
+    replay: Replay,
+    /// What this node announces while it leads.
+    leader_values: Values,
+    differing: Vec<&'static str>,
+    differing_since: Instant,
+    /// The differences that the server log last named.
+    reported: Vec<&'static str>,
+}
+
+impl Settings {
+    pub(crate) fn new(config: &Config) -> Self {
+        let layers = Layers::new(config);
+        Self {
+            replay: Replay::Running,
+            leader_values: layers.leader_values(),
+            differing: layers.differing_from_leader(),
+            differing_since: clock::now(),
+            reported: Vec::new(),
+            layers,
+        }
+    }
+}
+
+/// Whether CONFIG SET replicates options, given a quorum.
+pub(crate) fn are_replicated(core: &Core) -> bool {
+    !core.config.cluster.is_empty() && core.shard.keyspace().format_level() >= FormatLevel::TWO
+}
+
+/// The options whose values differ from the leader's.
+pub(crate) fn differing(core: &Core) -> &[&'static str] {
+    if are_replicated(core) && core.shard.phase() != Phase::Leading {
+        &core.process.settings().differing
+    } else {
+        &[]
+    }
+}
+
+/// Applies the replicated settings if they have changed: by a log entry, a rollback or a snapshot.
+pub(crate) fn sync(core: &mut Core) {
+    if core.config.cluster.is_empty() {
+        return;
+    }
+    let replay = match core.shard.phase() {
+        Phase::Leading => Replay::Done,
+        _ if core.shard.replication().has_replayed_log() => Replay::Done,
+        _ => core.process.settings().replay,
+    };
+    let (store, own) = (&core.shard.keyspace().settings, core.process.settings_mut());
+    if own.replay != replay || own.layers.store() != store {
+        own.replay = replay;
+        own.layers.follow(store, replay);
+        refresh(core, core.config.maxmemory);
+    }
+}
+
+/// Makes the running node use the values that win now. `maxmemory_before` is the limit that
+/// eviction knows.
+fn refresh(core: &mut Core, maxmemory_before: usize) {
+    let own = core.process.settings_mut();
+    own.layers.resolve(&mut core.config);
+    own.leader_values = own.layers.leader_values();
+    let differing = own.layers.differing_from_leader();
+    if own.differing != differing {
+        (own.differing, own.differing_since) = (differing, clock::now());
+    }
+    reconfigure::apply(core);
+    if core.config.maxmemory != maxmemory_before {
+        eviction::on_limit_changed(core);
+    }
+    tracking::limit_tracking(core);
+}
+
+/// On the leader, logs a change and applies it.
+fn log(core: &mut Core, change: Change) {
+    let engine = core.shard.engine();
+    settings::log(engine.keyspace, engine.effects, change);
+    sync(core);
+}
+
+/// On the leader, logs its own values unless the log has them. Returns whether it did.
+fn announce(core: &mut Core) -> bool {
+    let values = &core.process.settings().leader_values;
+    let is_due = values != core.shard.keyspace().settings.leader_values();
+    if is_due {
+        let change = Change::Leader(values.clone());
+        log(core, change);
+    }
+    is_due
+}
+
+/// Announces the leader's values, or reports a follower's differences. Called on each cron tick.
+pub(crate) fn compare_with_leader(core: &mut Core) {
+    // The keyspace is empty while a snapshot is being installed.
+    if core.shard.phase() == Phase::Loading {
+        return;
+    }
+    sync(core);
+    if are_replicated(core) && core.may_write_in_background() && announce(core) {
+        completion::propagate(core);
+    }
+    let (differing, own) = (differing(core), core.process.settings());
+    if own.reported == differing || clock::elapsed(own.differing_since) < REPORT_DELAY {
+        return;
+    }
+    if differing.is_empty() {
+        info!("this node's settings no longer differ from the leader's");
+    } else {
+        warn!(
+            options = differing.join(" "),
+            "this node's settings differ from the leader's, so a failover would change how commands behave; CONFIG SET sets them on all nodes"
+        );
+    }
+    core.process.settings_mut().reported = differing.to_vec();
+}

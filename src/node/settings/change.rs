@@ -1,0 +1,415 @@
+//! What CONFIG SET, SET-LOCAL and UNSET do.
+//!
+//! A change has two parts. The node that the client is connected to applies the node-local options,
+//! and the leader logs the replicated ones. All values are validated before either part applies.
+
+use std::collections::HashSet;
+
+use holdfast_config::kind::Origin;
+use holdfast_config::options::{self, Changes};
+use holdfast_config::{Config, SetError, descriptors};
+use holdfast_engine::CommandError;
+use holdfast_engine::settings::{Change, Values};
+use holdfast_net::bind::BindError;
+use holdfast_net::tls::TlsContext;
+use tracing::warn;
+
+use super::{announce, are_replicated, log, refresh};
+use crate::client::acl::DEFAULT_USER;
+use crate::client::acl::permissions::Permissions;
+use crate::client::session::Session;
+use crate::node::clients::acl;
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+
+/// An option's name and value.
+pub(crate) type Pair<'a> = [&'a [u8]; 2];
+
+const PASSWORD: &[u8] = b"requirepass";
+
+/// Splits the arguments of CONFIG SET.
+///
+/// # Errors
+/// The last name has no value.
+pub(crate) const fn pairs<'a>(words: &'a [&'a [u8]]) -> Result<&'a [Pair<'a>], CommandError> {
+    match words.as_chunks() {
+        (pairs, []) => Ok(pairs),
+        _ => Err(CommandError::Syntax),
+    }
+}
+
+/// Whether this is the name of a replicated option.
+fn is_replicated(name: &[u8]) -> bool {
+    options::find(name).is_some_and(|(_, option)| option.is_replicated())
+}
+
+/// Whether [`is_logged`] can hold for this option.
+pub(crate) fn may_be_logged(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(PASSWORD) || is_replicated(name)
+}
+
+/// Whether setting this option is a write, which only the leader can make.
+pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
+    is_logged_password(core, name) || are_replicated(core) && is_replicated(name)
+}
+
+/// Once the Raft log holds the default user, `requirepass` is that user's password there.
+fn is_logged_password(core: &Core, name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(PASSWORD) && core.shard.keyspace().users.rules(DEFAULT_USER).is_some()
+}
+
+/// CONFIG SET. If the replicated options cannot be logged, they change on this node only.
+///
+/// # Errors
+/// An option or a value is refused. Nothing has changed.
+pub(crate) fn set(
+    core: &mut Core,
+    session: &mut Session,
+    pairs: &[Pair<'_>],
+) -> Result<(), CommandError> {
+    let changed = validate(core, session, pairs)?;
+    let values = replicated_values(pairs, &changed);
+    let password = new_password(core, pairs, &changed)?;
+    let names = || pairs.iter().map(|[name, _]| *name);
+    let is_for_all = applies_to_all_nodes(core, session, names())?;
+    // The follower has applied the node-local options of a forwarded command.
+    if !(session.is_forwarded() && are_replicated(core)) {
+        install(core, pairs, changed)?;
+    } else if password.is_some() {
+        let own = pairs
+            .iter()
+            .filter(|[name, _]| is_logged_password(core, name));
+        let own: Vec<_> = own.copied().collect();
+        let changed = validate(core, session, &own)?;
+        install(core, &own, changed)?;
+    }
+    if is_for_all {
+        log_for_all_nodes(core, names(), Change::Set(values));
+    } else {
+        warn_of_missing_quorum(core, names());
+    }
+    if let Some(permissions) = password {
+        acl::record_user(core, DEFAULT_USER, &permissions.text())?;
+    }
+    acl::refresh_users(core, Some(session));
+    Ok(())
+}
+
+/// CONFIG SET-LOCAL.
+///
+/// # Errors
+/// An option or a value is refused. Nothing has changed.
+pub(crate) fn set_local(
+    core: &mut Core,
+    session: &mut Session,
+    pairs: &[Pair<'_>],
+) -> Result<(), CommandError> {
+    let changed = validate_local(core, session, pairs)?;
+    // In a forwarded transaction, the follower has applied it.
+    if !session.is_forwarded() {
+        install(core, pairs, changed)?;
+        acl::refresh_users(core, Some(session));
+    }
+    Ok(())
+}
+
+/// CONFIG UNSET. If it cannot be logged, only this node returns to its configured values.
+///
+/// # Errors
+/// An option is not replicated. Nothing has changed.
+pub(crate) fn unset(
+    core: &mut Core,
+    session: &Session,
+    names: &[&[u8]],
+) -> Result<(), CommandError> {
+    let main_name = |name: &&[u8]| match options::find(name) {
+        Some((_, option)) if option.is_replicated() => Ok(option.name.as_bytes().into()),
+        Some(_) => Err(refused(name, "only replicated options can be unset")),
+        None => Err(failed(name, SetError::Unknown)),
+    };
+    let main_names = names.iter().map(main_name).collect::<Result<_, _>>()?;
+    let names = || names.iter().copied();
+    check_may_set(core, session, names())?;
+    if applies_to_all_nodes(core, session, names())? {
+        log_for_all_nodes(core, names(), Change::Unset(main_names));
+        return Ok(());
+    }
+    for name in names() {
+        core.process.settings_mut().layers.keep_configured(name);
+    }
+    refresh(core, core.config.maxmemory);
+    warn_of_missing_quorum(core, names());
+    Ok(())
+}
+
+/// Why this node cannot write to the Raft log, if it cannot.
+fn log_obstacle(core: &Core) -> Option<&'static str> {
+    let replication = core.shard.replication();
+    if core.shard.phase() == Phase::Loading && replication.live_leader().is_some() {
+        Some("this node is loading its data")
+    } else if core.shard.phase() != Phase::Leading {
+        Some("there is no quorum")
+    } else if replication.is_log_full() || replication.is_quorum_out_of_space() {
+        Some("there is no disk space for the Raft log")
+    } else {
+        None
+    }
+}
+
+/// Whether a change of these options is logged. A forwarded command cannot fall back to one node,
+/// because its client is connected to another.
+fn applies_to_all_nodes<'a>(
+    core: &Core,
+    session: &Session,
+    mut names: impl Iterator<Item = &'a [u8]>,
+) -> Result<bool, CommandError> {
+    let name = names.find(|name| is_replicated(name));
+    match (name.filter(|_| are_replicated(core)), log_obstacle(core)) {
+        (None, _) => Ok(false),
+        (Some(name), Some(obstacle)) if session.is_forwarded() => Err(refused(
+            name,
+            &format!("{obstacle}; use CONFIG SET-LOCAL on each node"),
+        )),
+        (Some(_), obstacle) => Ok(obstacle.is_none()),
+    }
+}
+
+fn log_for_all_nodes<'a>(core: &mut Core, names: impl Iterator<Item = &'a [u8]>, change: Change) {
+    for name in names {
+        core.process.settings_mut().layers.remove_local(name);
+    }
+    log(core, change);
+    announce(core);
+}
+
+fn warn_of_missing_quorum<'a>(core: &Core, names: impl Iterator<Item = &'a [u8]>) {
+    let names = names.filter(|name| is_replicated(name));
+    let names: Vec<_> = names.map(String::from_utf8_lossy).collect();
+    // At format level 1, a follower always changes only itself.
+    let is_usual = core.config.cluster.is_empty()
+        || !are_replicated(core)
+            && core.shard.phase() == Phase::Following
+            && core.shard.replication().live_leader().is_some();
+    if let Some(reason) = log_obstacle(core)
+        && !names.is_empty()
+        && !is_usual
+    {
+        warn!(
+            options = names.join(" "),
+            reason,
+            "CONFIG changed these options on this node only; repeat it when the cluster accepts writes"
+        );
+    }
+}
+
+/// The replicated options among `pairs`, in canonical form.
+fn replicated_values(pairs: &[Pair<'_>], changed: &Config) -> Values {
+    let found = pairs.iter().filter_map(|[name, _]| options::find(name));
+    found
+        .filter(|(_, option)| option.is_replicated())
+        .map(|(index, option)| {
+            (
+                option.name.as_bytes().into(),
+                changed.settings.at(index).text.clone(),
+            )
+        })
+        .collect()
+}
+
+/// The default user with the new `requirepass`, if that has to be logged.
+fn new_password(
+    core: &Core,
+    pairs: &[Pair<'_>],
+    changed: &Config,
+) -> Result<Option<Permissions>, CommandError> {
+    let Some([name, _]) = pairs
+        .iter()
+        .find(|[name, _]| is_logged_password(core, name))
+    else {
+        return Ok(None);
+    };
+    if changed.passwords == core.config.passwords {
+        return Ok(None);
+    }
+    if core.shard.phase() != Phase::Leading {
+        return Err(refused(
+            name,
+            "the default user is in the Raft log, and there is no leader",
+        ));
+    }
+    let mut permissions = Permissions::clone(&core.clients.users().default_user().permissions());
+    permissions.set_only_password(changed.passwords.first().map(AsRef::as_ref));
+    Ok(Some(permissions))
+}
+
+/// Like [`validate`], for CONFIG SET-LOCAL.
+///
+/// # Errors
+/// An option or a value is refused.
+pub(crate) fn validate_local(
+    core: &Core,
+    session: &Session,
+    pairs: &[Pair<'_>],
+) -> Result<Config, CommandError> {
+    check_may_set(core, session, pairs.iter().map(|[name, _]| *name))?;
+    match pairs
+        .iter()
+        .find(|[name, _]| is_logged_password(core, name))
+    {
+        Some([name, _]) => Err(refused(
+            name,
+            "the default user is in the Raft log; use CONFIG SET",
+        )),
+        None => validate(core, session, pairs),
+    }
+}
+
+/// A rule such as `+@all -config|set` must not leave other ways to change options.
+fn check_may_set<'a>(
+    core: &Core,
+    session: &Session,
+    mut names: impl Iterator<Item = &'a [u8]>,
+) -> Result<(), CommandError> {
+    let set = core.execution.registry().named(b"config|set");
+    if set.is_some_and(|set| session.user.check(set, &[b"config", b"set"]).is_ok()) {
+        return Ok(());
+    }
+    Err(refused(
+        names.next().unwrap_or_default(),
+        "this user may not run CONFIG SET",
+    ))
+}
+
+/// Returns a copy of the configuration with the new values.
+///
+/// # Errors
+/// An option or a value is refused.
+pub(crate) fn validate(
+    core: &Core,
+    session: &Session,
+    pairs: &[Pair<'_>],
+) -> Result<Config, CommandError> {
+    check_names(&core.config, session, pairs)?;
+    let mut changed = core.config.clone();
+    for [name, value] in pairs {
+        set_one(&mut changed, core.config.clients_max, name, value)
+            .map_err(|error| failed(name, error))?;
+    }
+    Ok(changed)
+}
+
+/// Runs the checks that depend only on the option names, in Redis's order.
+fn check_names(config: &Config, session: &Session, pairs: &[Pair<'_>]) -> Result<(), CommandError> {
+    let mut seen = HashSet::new();
+    for [name, _] in pairs {
+        let (_, option) = options::find(name).ok_or_else(|| failed(name, SetError::Unknown))?;
+        if option.changes == Changes::Protected && !config.protected_configs.allows(&session.stream)
+        {
+            return Err(failed(name, SetError::Protected));
+        }
+        if option.changes == Changes::AtStart {
+            return Err(failed(name, SetError::Immutable));
+        }
+        // Compare names, not options: an option may appear under both its old and its new name.
+        if !seen.insert(name.to_ascii_lowercase()) {
+            return Err(refused(name, "duplicate parameter"));
+        }
+    }
+    Ok(())
+}
+
+fn set_one(
+    config: &mut Config,
+    clients_max: usize,
+    name: &[u8],
+    value: &[u8],
+) -> Result<(), SetError> {
+    config.set(name, &[value], Origin::Command)?;
+    let wanted = config.clients_max;
+    if wanted > clients_max {
+        let room = descriptors::make_room_for(config);
+        if room < wanted {
+            return Err(SetError::Refused(format!(
+                "The operating system is not able to handle the specified number of clients, try with {room}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Gives this node the values that `changed` has for the options in `pairs`. Other replicated
+/// options keep their values.
+///
+/// # Errors
+/// The certificates cannot be loaded, or an address cannot be bound. Nothing has changed.
+pub(crate) fn install(
+    core: &mut Core,
+    pairs: &[Pair<'_>],
+    changed: Config,
+) -> Result<(), CommandError> {
+    let loaded = reload_certificates(pairs, &changed)?;
+    rebind(core, &changed)?;
+    if let Some(loaded) = loaded {
+        changed.tls.credentials.replace(loaded);
+    }
+    for [name, _] in pairs {
+        core.process
+            .settings_mut()
+            .layers
+            .keep_local(name, &changed);
+    }
+    let before = std::mem::replace(&mut core.config, changed);
+    core.config.warn_of_unfollowed();
+    refresh(core, before.maxmemory);
+    Ok(())
+}
+
+/// Reloads the certificates if any TLS option is named, even with an unchanged value, because the
+/// files may have changed. Only new connections use them.
+fn reload_certificates(
+    pairs: &[Pair<'_>],
+    changed: &Config,
+) -> Result<Option<TlsContext>, CommandError> {
+    let is_tls_option = |name: &[u8]| name.to_ascii_lowercase().starts_with(b"tls-");
+    let Some([name, _]) = pairs.iter().find(|[name, _]| is_tls_option(name)) else {
+        return Ok(None);
+    };
+    changed.tls.load().map_err(|error| {
+        warn!(%error, "cannot load the new TLS configuration; keeping the old one");
+        refused(
+            name,
+            "Unable to update TLS configuration. Check server logs.",
+        )
+    })
+}
+
+/// Rebinds the client listeners if their addresses or ports have changed.
+fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
+    let Some(listening) = core.process.listening_mut() else {
+        return Ok(());
+    };
+    let moved = listening.rebind(changed, &core.config);
+    moved.map_err(|(option, BindError { address, source })| {
+        warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
+        let reason = match option {
+            "bind" => "Failed to bind to specified addresses.",
+            _ => "Unable to listen on this port. Check server logs.",
+        };
+        refused(option.as_bytes(), reason)
+    })
+}
+
+fn refused(name: &[u8], reason: &str) -> CommandError {
+    failed(name, SetError::Refused(reason.to_owned()))
+}
+
+fn failed(name: &[u8], error: SetError) -> CommandError {
+    let name = String::from_utf8_lossy(name).into();
+    match error {
+        SetError::Unknown => CommandError::ConfigUnknown(name),
+        error => CommandError::ConfigSet {
+            name,
+            reason: error.to_string().into(),
+        },
+    }
+}
