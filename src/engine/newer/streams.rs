@@ -107,6 +107,10 @@ pub(super) fn add_or_trim(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     }
     let mut added = None;
     if is(words[0], "XADD") {
+        // Redis logs a duplicate, which added nothing, with `*` in place of an id.
+        if options.is_idempotent && *options.entry.first()? == b"*" {
+            return out.value(key).map(|_| out.omit(IDEMPOTENCE_SETTINGS));
+        }
         let id = ids::parse(options.entry.first()?, 0).ok()?;
         if options.is_idempotent {
             omit_idempotent_id(out, id);

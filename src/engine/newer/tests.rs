@@ -115,6 +115,7 @@ fn streams_end_as_on_the_server() {
             ":0",
         ),
         ("xtrim s MAXLEN 0 ACKED", "1-0 3-0", ":1 1-0 1-0 c 1"),
+        ("xadd s IDMP p i * f v", "1-0 2-0 3-0", ":1 1-0 1-0 c 1"),
         ("xdelex s IDS 1 1-0", "2-0 3-0", ":1 1-0 1-0 c 1"),
         (
             "xdelex s ACKED IDS 3 1-0 2-0 3-0",
