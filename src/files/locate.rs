@@ -227,7 +227,7 @@ impl Beginning {
                 while let Some(record) = rdb.next_record().ok()? {
                     match record {
                         Record::Aux { name, value } if name == b"ctime" => {
-                            self.created = parse_i64(&value)
+                            self.created = parse_i64(&value);
                         }
                         Record::Key(_) | Record::Function(_) => {
                             self.has_keys = true;

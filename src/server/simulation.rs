@@ -164,7 +164,6 @@ impl Node {
     }
 
     /// Makes this node's clocks the thread's, until the guard is dropped.
-    #[must_use]
     pub fn enter(&self) -> EnterGuard<'_> {
         self.wall_clock.select();
         self.runtime.enter()

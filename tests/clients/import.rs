@@ -266,7 +266,7 @@ fn a_directory_is_imported_by_the_configured_names_or_refused() {
         match (importer.import_path("d"), want) {
             (Ok(()), Some(want)) => expect(&mut importer.client, &[("GET k", want)]),
             (Err(error), None) => {
-                assert!(error.contains("d/aof/appendonly.aof.manifest, "), "{error}")
+                assert!(error.contains("d/aof/appendonly.aof.manifest, "), "{error}");
             }
             other => panic!("{other:?}"),
         }

@@ -145,7 +145,12 @@ fn the_sentinel_port_is_a_sentinel_and_nothing_else() {
             "{line}"
         );
     }
+}
 
+#[test]
+fn the_sentinel_port_publishes_only_sentinel_events() {
+    let member = start_alone(&[]);
+    let mut client = member.sentinel();
     expect(&mut client, &[("PSUBSCRIBE *", "[psubscribe * 1]")]);
     assert!(client.ask("ROLE").starts_with("ERR Can't execute 'role'"));
     let publish = [("PUBLISH news x", "0"), ("PUBLISH +switch-master x", "0")];

@@ -123,21 +123,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     }
     while let Some(control) = parts.control.recv().await {
         match control {
-            Control::Change(change, done) => {
-                let changing = membership::change(
-                    raft.clone(),
-                    Arc::clone(&parts.leadership),
-                    parts.local.clone(),
-                    Arc::clone(&parts.change_lock),
-                    change,
-                );
-                let pause = parts.outbox.pause(&raft);
-                let leadership = Arc::clone(&parts.leadership);
-                tokio::spawn(async move {
-                    membership::run_to_completion(changing, &leadership, done).await;
-                    drop(pause);
-                });
-            }
+            Control::Change(change, done) => start_change(&raft, &parts, change, done),
             Control::Connect(request, done) => {
                 let (raft, local) = (raft.clone(), parts.local.clone());
                 tokio::spawn(async move {
@@ -180,6 +166,23 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
         tracing::error!("openraft did not shut down cleanly: {error}");
     }
     watching.abort();
+}
+
+/// Starts a cluster change. Early appends pause until it has ended.
+fn start_change(raft: &OpenRaft, parts: &Parts, change: Change, done: Done) {
+    let changing = membership::change(
+        raft.clone(),
+        Arc::clone(&parts.leadership),
+        parts.local.clone(),
+        Arc::clone(&parts.change_lock),
+        change,
+    );
+    let pause = parts.outbox.pause(raft);
+    let leadership = Arc::clone(&parts.leadership);
+    tokio::spawn(async move {
+        membership::run_to_completion(changing, &leadership, done).await;
+        drop(pause);
+    });
 }
 
 fn timers(raft: &OpenRaft, parts: &Parts) -> Option<Timers> {

@@ -157,7 +157,7 @@ impl SentinelClient {
         };
         match name {
             "subscribe" | "psubscribe" => {
-                self.subscriptions.add(topic, name, args.take_rest(), reply)
+                self.subscriptions.add(topic, name, args.take_rest(), reply);
             }
             "unsubscribe" | "punsubscribe" => {
                 self.subscriptions
@@ -179,7 +179,7 @@ impl SentinelClient {
             }
             "client|id" => reply.integer(i64::try_from(self.id.0).unwrap_or(i64::MAX)),
             "client|getname" => {
-                reply.bulk_or_null(Some(&*self.name).filter(|name| !name.is_empty()))
+                reply.bulk_or_null(Some(&*self.name).filter(|name| !name.is_empty()));
             }
             "client|setname" => {
                 self.name = checked_name(args.next()?)?.into();

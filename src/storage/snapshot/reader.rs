@@ -323,10 +323,19 @@ pub(crate) fn read_all<R: Read>(
             size,
         });
     }
+    metadata(&fields, aux, keys_count)
+}
+
+/// The metadata of a snapshot in which `keys_count` keys were found.
+fn metadata(
+    fields: &Fields,
+    mut aux: AuxFields,
+    keys_count: u64,
+) -> Result<Metadata, InstallError> {
     aux.format_level = fields.format_level()?;
     let read = Metadata {
-        position: LogPosition::of(&fields)?,
-        summary: Summary::of(&fields)?,
+        position: LogPosition::of(fields)?,
+        summary: Summary::of(fields)?,
         aux,
     };
     if read.summary.keys_count != keys_count {

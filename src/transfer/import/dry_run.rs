@@ -206,7 +206,7 @@ impl<'a> DryRun<'a> {
                 }
             }
             Item::Library(code) => {
-                self.replay(DatabaseIndex(0), &[b"FUNCTION", b"LOAD", b"REPLACE", code])?
+                self.replay(DatabaseIndex(0), &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
             }
             Item::Script(body) => {
                 self.keyspace.scripts.put_script(body);

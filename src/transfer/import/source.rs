@@ -479,7 +479,7 @@ fn ignore_tail(path: &Path, commands: AofReader<Opened>) -> Result<(), SourceErr
     match Tail::of(commands.into_rest()).map_err(io_error(path))? {
         Tail::None | Tail::Padding => {}
         Tail::Junk => {
-            warn!(path = %path.display(), at, "ignoring the bytes after the end of the RDB data")
+            warn!(path = %path.display(), at, "ignoring the bytes after the end of the RDB data");
         }
         Tail::Data => {
             let what = "damaged commands or a second RDB file follow the RDB data";

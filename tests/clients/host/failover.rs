@@ -1,6 +1,7 @@
 //! What the clients of surviving nodes see when the leader dies or hands over: only a delay.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::ScopedJoinHandle;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -74,7 +75,8 @@ fn count_through(disturb: impl FnOnce(&mut Host)) {
         let await_rounds = || {
             let goal = rounds.load(Ordering::Relaxed) + 100;
             eventually("the clients count", || {
-                rounds.load(Ordering::Relaxed) >= goal || clients.iter().any(|it| it.is_finished())
+                rounds.load(Ordering::Relaxed) >= goal
+                    || clients.iter().any(ScopedJoinHandle::is_finished)
             });
         };
         await_rounds();

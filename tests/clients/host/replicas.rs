@@ -101,13 +101,8 @@ fn run(client: &mut Client, lines: &[&str]) {
 fn each_replica_is_sent_what_its_format_can_load() {
     let mut host = Host::new("true");
     let mut client = host.start(&["--logfile", "server.log"]);
-    run(
-        &mut client,
-        &[
-            &format!("HSETEX hash PXAT {FAR} FIELDS 1 f v"),
-            "BF.ADD bloom x",
-        ],
-    );
+    let hash = format!("HSETEX hash PXAT {FAR} FIELDS 1 f v");
+    run(&mut client, &[&hash, "BF.ADD bloom x"]);
     let (timed, kept) = (
         format!("HSETEX h PXAT {FAR} FIELDS 1 f v"),
         "HSETEX h KEEPTTL FIELDS 1 f w",

@@ -36,7 +36,7 @@ fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
     let snapshot = "node-1/snapshot-00000000000000000277.rdb";
     let cases: [(&str, Raise); 3] = [
         ("node-1/identity", |file: &mut [u8]| {
-            file["holdfast-identity ".len()] = b'3'
+            file["holdfast-identity ".len()] = b'3';
         }),
         ("node-1/wal/0000000000000003.seg", raise_segment),
         (snapshot, raise_snapshot),

@@ -32,7 +32,7 @@ impl Service {
         };
         if let Err(reason) = allowed {
             return link.push(kind::UNAVAILABLE, frame.seq, |out| {
-                out.put_slice(reason.as_bytes())
+                out.put_slice(reason.as_bytes());
             });
         }
         let response = match frame.kind {

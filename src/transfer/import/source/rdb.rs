@@ -89,7 +89,7 @@ impl Reader<'_> {
                     // A compressed snapshot has not been checked for this before.
                     b"hf-format" => refuse_newer_level(path, &value)?,
                     b"repl-stream-db" => {
-                        self.counts.stream_database = parse_i64(&value).unwrap_or(0)
+                        self.counts.stream_database = parse_i64(&value).unwrap_or(0);
                     }
                     // The other fields do not affect the data.
                     _ => {}

@@ -14,7 +14,8 @@ pub(super) fn check(operations: &[Operation], oracle: &Oracle, wrong: &mut Vec<S
     for operation in operations.iter().filter(is_pop) {
         match &operation.answer {
             Answer::Values(values) if let [Some(job)] = values.as_slice() => {
-                if !delivered.insert(job.as_slice()) {
+                let is_first = delivered.insert(job.as_slice());
+                if !is_first {
                     wrong.push(format!("{operation:?} got a job that was delivered before"));
                 }
             }

@@ -57,7 +57,7 @@ impl Input {
                 Ok(opened) => input.decode(opened)?,
                 Err(FilesError::Unreadable { .. }) if input.kind == InputKind::Empty => {}
                 Err(FilesError::Unreadable { cause, .. }) if is_damage(cause) => {
-                    input.cause = Some(cause)
+                    input.cause = Some(cause);
                 }
                 Err(error) => return Err(error.into()),
             }
