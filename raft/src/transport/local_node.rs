@@ -67,7 +67,7 @@ impl LocalNode {
         }
     }
 
-    pub(super) fn info(&self, expected_dir_id: Option<[u8; 16]>) -> NodeInfo {
+    pub(crate) fn info(&self, expected_dir_id: Option<[u8; 16]>) -> NodeInfo {
         let own = self.listed(self.id);
         NodeInfo {
             dir_id: self.dir_id,

@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::transport::address_book::AddressBook;
+use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
 use crate::transport::vote_gate::VoteGate;
-use crate::transport::{LocalNode, MembershipStatus, Purpose};
+use crate::transport::{LocalNode, MembershipStatus, Purpose, handshake};
 use crate::types::ElectionTimeout;
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
@@ -52,6 +53,23 @@ impl FakePeer {
         expected: [u8; 16],
         purpose: Purpose,
     ) -> io::Result<Link> {
+        let local = self.local_node(cluster);
+        let address = &local.listed(called).expect("a listed node").peer_address;
+        let connecting = local.connect(to, address, Some(expected), purpose);
+        connecting.await.map(|(link, _)| link)
+    }
+
+    /// Connects to node 1 with the announcement of release 0.1.0.
+    pub(super) async fn connect_as_first_release(&self, cluster: &Cluster) -> Link {
+        let stream = TcpStream::connect(&cluster.list[0].peer_address).await;
+        let mut link = Link::new(Box::new(stream.expect("the node is there")));
+        let own = (Announced::default(), self.local_node(cluster).info(None));
+        let calling = handshake::call(&mut link, self.secret, (self.id, 1), Purpose::Append, own);
+        calling.await.expect("welcome");
+        link
+    }
+
+    fn local_node(&self, cluster: &Cluster) -> LocalNode {
         let own = cluster.disks[&1].dir.path().to_owned();
         let options = PeerOptions {
             list: cluster.list.clone(),
@@ -68,7 +86,7 @@ impl FakePeer {
             clocks: PeerClocks::new(|| 0),
         };
         let (queue, _events) = queue::events(1 << 20);
-        let local = LocalNode {
+        LocalNode {
             id: self.id,
             dir_id: self.dir_id,
             options,
@@ -80,10 +98,7 @@ impl FakePeer {
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),
-        };
-        let address = &local.listed(called).expect("a listed node").peer_address;
-        let connecting = local.connect(to, address, Some(expected), purpose);
-        connecting.await.map(|(link, _)| link)
+        }
     }
 }
 
