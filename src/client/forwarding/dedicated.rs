@@ -70,7 +70,7 @@ impl Dedicated {
             return Ok(());
         };
         let result = result.unwrap_or_else(|_| Err(io::ErrorKind::ConnectionAborted.into()));
-        match result.and_then(Stream::of_peer) {
+        match result.and_then(|stream| Stream::of_peer(stream)?.allow_backpressure()) {
             Ok(stream) => {
                 self.socket = Socket::Open(stream);
                 Ok(())

@@ -84,6 +84,7 @@ fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
             tokio::task::spawn_local(leader::serve(Rc::clone(shared), link.from, trunk, driver));
         }
         Introduction::Dedicated(identity) => {
+            let stream = stream.allow_backpressure()?;
             close_earlier_session(&mut shared.borrow_mut(), &identity);
             let refusal = refusal(&mut shared.borrow_mut(), &identity);
             match refusal {

@@ -122,7 +122,12 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
         }
         // While Raft hears the leader, silence here only means that a command is slow.
         let is_superseded = !leads || !trunk.is_usable();
-        if is_superseded && driver.silence() >= FORMER_LEADER_SILENCE_MAX {
+        let silence_max = shared
+            .borrow()
+            .shard
+            .raft()
+            .scale_timeout(FORMER_LEADER_SILENCE_MAX);
+        if is_superseded && driver.silence() >= silence_max {
             break "the node is silent".to_owned();
         }
     };
