@@ -9,6 +9,7 @@
 //! - `check`: checks a command against a selector
 //! - `users`: the user table that sessions share
 //! - `configured`: users defined in configuration files
+//! - `level`: the rules that older nodes do not understand
 //! - `log`: the ACL LOG
 //!
 //! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only
@@ -16,6 +17,7 @@
 
 pub(crate) mod check;
 pub(crate) mod configured;
+pub(crate) mod level;
 pub(crate) mod log;
 pub(crate) mod permissions;
 pub(crate) mod rule;

@@ -65,6 +65,8 @@ pub struct Session {
     pub no_touch: bool,
     /// Whether this session runs the commands of a script instead of a connection's.
     pub is_script: bool,
+    /// Whether the server itself sends the commands, so that `rename-command` does not apply.
+    pub(crate) is_internal: bool,
     /// Whether the client is in MONITOR mode.
     pub is_monitor: bool,
     /// Set if the client is a Redis replica.
@@ -154,6 +156,7 @@ impl Session {
             no_evict: false,
             no_touch: false,
             is_script: false,
+            is_internal: false,
             is_monitor: false,
             replica: None,
             replica_options: None,

@@ -140,7 +140,9 @@ fn set_user(
                 reason: reason.to_string().into(),
             })?;
     }
-    acl::record_user(core, name, &permissions.text())?;
+    let rules = permissions.text();
+    acl::check_format_level(core.shard.keyspace(), &rules)?;
+    acl::record_user(core, name, &rules)?;
     acl::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
@@ -180,6 +182,9 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         core.config.acl.channel_default,
     )
     .map_err(|problems| CommandError::AclFile(problems.into()))?;
+    for definition in &definitions {
+        acl::check_format_level(core.shard.keyspace(), &definition.rules)?;
+    }
     acl::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
     acl::refresh_users(core, Some(session));
     session.out.reply.ok();

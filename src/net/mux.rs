@@ -90,10 +90,10 @@ impl Multiplexer {
     }
 
     /// Sends a message, which is not subject to flow control. An empty one is a keep-alive: the
-    /// other end notes its arrival and gets no event.
+    /// other end notes its arrival and gets no event. One that no frame can hold is dropped.
     pub fn send(&self, message: &[u8]) {
         let mut state = self.lock();
-        if !state.is_broken {
+        if !state.is_broken && u32::try_from(message.len()).is_ok() {
             state.output.push(Header::new(Kind::Message, 0), message);
         }
     }

@@ -225,7 +225,8 @@ async fn request_failover(shared: &Shared) -> io::Result<Vec<u8>> {
         user.name = DEFAULT_USER.into();
         let stream = Rc::new(Stream::Unix(far));
         let id = core.clients.sessions_mut().next_id();
-        let session = Session::new(id, Rc::clone(&stream), Rc::new(user));
+        let mut session = Session::new(id, Rc::clone(&stream), Rc::new(user));
+        session.is_internal = true;
         core.clients.sessions_mut().add(session);
         tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
     }

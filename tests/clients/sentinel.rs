@@ -170,6 +170,13 @@ fn the_sentinel_port_publishes_only_sentinel_events() {
 }
 
 #[test]
+fn rename_command_does_not_apply_to_the_sentinel_port() {
+    let member = start_alone(&["--rename-command", "SENTINEL", "XS"]);
+    let reply = member.sentinel().ask("SENTINEL FAILOVER mymaster");
+    assert!(reply.starts_with("NOGOODSLAVE"), "{reply}");
+}
+
+#[test]
 fn the_sentinel_port_has_its_own_password() {
     let member = start_alone(&["--sentinel-requirepass", "watch"]);
     let mut admin = member.node.client();

@@ -104,6 +104,23 @@ fn node_local_options_stay_on_the_node_of_the_client() {
 }
 
 #[test]
+fn a_transaction_that_does_not_run_changes_no_option_of_its_follower() {
+    let [leader, follower, _other] = cluster(&[]);
+    let mut client = follower.client();
+    expect(&mut client, &[("WATCH w", "OK")]);
+    expect(&mut leader.client(), &[("SET w 1", "OK")]);
+    let queue = |client: &mut Client, setting| {
+        let lines = [("MULTI", "OK"), (setting, "QUEUED"), ("SET w 2", "QUEUED")];
+        expect(client, &lines);
+    };
+    queue(&mut client, "CONFIG SET timeout 77");
+    expect(&mut client, &[("EXEC", "nil")]);
+    queue(&mut client, "CONFIG SET-LOCAL timeout 77");
+    assert!(client.ask("EXEC").starts_with("EXECABORT"));
+    assert_eq!(value(&mut client, "timeout"), "0");
+}
+
+#[test]
 fn the_log_overrides_the_command_line_until_unset() {
     let mut hosts = cluster(&["--maxmemory-samples", "6"]);
     expect(

@@ -26,6 +26,30 @@ fn every_command_and_subcommand_exists() {
 }
 
 #[test]
+fn acl_rules_name_newer_commands_only_after_the_upgrade() {
+    let mut nodes = Nodes::single();
+    let client = &mut nodes.clients()[0];
+    let (released, list) = (lines("commands.txt"), client.ask(&["COMMAND", "LIST"]));
+    let mut newer = words(&list);
+    newer.retain(|name| !released.iter().any(|known| known == name));
+    assert!(newer.contains(&"once"), "{newer:?}");
+    let mut rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
+    rules.extend(["-ONCE", "+once|key", "(~k +get +once)"].map(String::from));
+    for rule in &rules {
+        let reply = client.ask(&["ACL", "SETUSER", "new", rule]).to_string();
+        assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
+    }
+    assert_eq!(
+        client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),
+        "OK"
+    );
+    assert_eq!(client.ask(&["RAFT", "UPGRADE"]), "OK");
+    for rule in &rules {
+        assert_eq!(client.ask(&["ACL", "SETUSER", "new", rule]), "OK", "{rule}");
+    }
+}
+
+#[test]
 fn config_get_answers_every_option() {
     let mut nodes = Nodes::single();
     let client = &mut nodes.clients()[0];
@@ -74,12 +98,13 @@ fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
     assert!(missing.is_empty(), "missing from {list}: {missing:?}");
 }
 
-/// Arguments are checked in order, so an error about an added last one shows that the others were
-/// accepted. No server starts.
+/// Adds an unknown option, so that no server starts. If that is the only error, the other arguments
+/// were accepted.
 fn accepts(arguments: &[&str]) -> bool {
     let unknown = format!("--{UNKNOWN_OPTION}");
     let output = run_server(&[arguments, &[&unknown, "1"]].concat());
-    String::from_utf8_lossy(&output.stderr).contains(UNKNOWN_OPTION)
+    let errors = String::from_utf8_lossy(&output.stderr);
+    errors.contains(UNKNOWN_OPTION) && errors.lines().count() == 1
 }
 
 fn run_server(arguments: &[&str]) -> Output {

@@ -13,6 +13,8 @@ pub(crate) struct SessionChanges {
     database: Option<DatabaseIndex>,
     /// The commands that change subscriptions, each with its full name.
     subscriptions: Vec<(&'static str, OwnedCommand)>,
+    /// The CONFIG SET commands, whose node-local options are the follower's to apply.
+    pub(super) config_sets: Vec<OwnedCommand>,
 }
 
 impl SessionChanges {
@@ -20,8 +22,8 @@ impl SessionChanges {
     pub(crate) fn of_subscription(name: &'static str, arguments: &[&[u8]]) -> Self {
         let owned = arguments.iter().map(|&argument| argument.into()).collect();
         Self {
-            database: None,
             subscriptions: vec![(name, owned)],
+            ..Self::default()
         }
     }
 
@@ -49,10 +51,14 @@ impl SessionChanges {
             } else if subscribes && is_allowed() {
                 let change = (command.full_name, owned.clone());
                 session_changes.subscriptions.push(change);
+            } else if command.full_name == "config|set" && is_allowed() {
+                session_changes.config_sets.push(owned.clone());
             }
         }
-        (session_changes.database.is_some() || session_changes.changes_subscriptions())
-            .then_some(session_changes)
+        (session_changes.database.is_some()
+            || session_changes.changes_subscriptions()
+            || !session_changes.config_sets.is_empty())
+        .then_some(session_changes)
     }
 
     /// The database that is selected afterwards, if that changes.

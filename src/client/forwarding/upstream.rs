@@ -50,6 +50,9 @@ pub(crate) trait Host {
     /// Asks the leader for the end marks that clients have begun to wait for.
     fn request_end_marks(&mut self);
 
+    /// Applies the node-local options of a CONFIG SET that has run at the leader.
+    fn apply_local_options(&mut self, session: &Session, config_set: &OwnedCommand);
+
     /// Counts an error reply for INFO.
     fn count_error(&mut self, text: &str);
 

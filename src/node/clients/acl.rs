@@ -1,12 +1,14 @@
 //! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
-use holdfast_engine::CommandError;
-use tracing::error;
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::{CommandError, Keyspace};
+use tracing::{error, warn};
 
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
+use crate::client::acl::level::first_newer_rule;
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::users::must_close;
@@ -179,11 +181,30 @@ pub(crate) fn replace_all(
     record_config_digest(core, digest)
 }
 
+/// Checks that every member of the cluster would understand a user's rules.
+///
+/// # Errors
+/// A rule names a command that needs a higher format level.
+pub(crate) fn check_format_level(keyspace: &Keyspace, rules: &[u8]) -> Result<(), CommandError> {
+    match first_newer_rule(rules).filter(|_| keyspace.format_level() < FormatLevel::TWO) {
+        None => Ok(()),
+        Some(rule) => Err(CommandError::UserRule {
+            rule: rule.into(),
+            reason: "release 0.1.0 would turn this user off; run RAFT UPGRADE first".into(),
+        }),
+    }
+}
+
 /// Replaces a user's rules and records the change in the Raft log.
 ///
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
+    // Commands refuse such rules. A file is applied at startup regardless: skipping it could leave
+    // the node without a password.
+    if let Err(error) = check_format_level(core.shard.keyspace(), rules) {
+        warn!(user = ?String::from_utf8_lossy(name), "{error}");
+    }
     let rules = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(rules.iter().map(Vec::as_slice));

@@ -36,7 +36,7 @@ pub(crate) fn dispatch_renamed(
     arguments: &[&[u8]],
 ) -> Flow {
     // Nodes use the original names with each other.
-    if core.config.acl.renames.is_empty() || session.is_forwarded() {
+    if core.config.acl.renames.is_empty() || session.is_forwarded() || session.is_internal {
         return dispatch(core, session, arguments);
     }
     let mut original = SmallVec::<[&[u8]; 8]>::from_slice(arguments);

@@ -23,6 +23,9 @@ use crate::node::clients::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::shard::replication::Phase;
 
+/// The leader only displays a client's name and library, so it gets no more of each than this.
+const LABEL_BYTES_MAX: usize = 1 << 10;
+
 /// What a follower's connection is for, sent as JSON when it opens.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
@@ -51,12 +54,13 @@ pub(super) struct ClientIdentity {
 impl ClientIdentity {
     /// Encodes the identity of a session.
     pub(super) fn of(session: &Session) -> Bytes {
+        let label = |text: &[u8]| text.get(..LABEL_BYTES_MAX).unwrap_or(text).to_vec();
         to_json(&Self {
             id: session.id.0,
             address: session.address(),
             user: session.user.name.to_vec(),
-            name: session.name.to_vec(),
-            library: (session.library.0.to_vec(), session.library.1.to_vec()),
+            name: label(&session.name),
+            library: (label(&session.library.0), label(&session.library.1)),
         })
     }
 }

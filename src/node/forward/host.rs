@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::settings;
 use super::trunk::resolve;
 use crate::client::forwarding::report;
 use crate::client::forwarding::upstream::{Host, KnownLeader};
@@ -34,6 +35,10 @@ impl Host for Core {
 
     fn request_end_marks(&mut self) {
         resolve::advance(self);
+    }
+
+    fn apply_local_options(&mut self, session: &Session, config_set: &OwnedCommand) {
+        settings::apply_local_part(self, session, config_set);
     }
 
     fn count_error(&mut self, text: &str) {

@@ -83,12 +83,11 @@ pub(crate) fn route(
     }
     match command.full_name {
         "exec" if !must_forward_exec(core, session) => return None,
-        "exec" if let Some(name) = connection_command_in_transaction(core, session) => {
+        "exec" if let Some(name) = unforwardable_in_transaction(core, session) => {
             session.transaction = None;
             watch::clear(&mut core.shard, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
-        "exec" => settings::apply_local_parts(core, session),
         // The handler names the leader, which would only reject the subcommand as unknown.
         "raft|upgrade" if crate::shard::format_level::is_leader_at_level_one(&core.shard) => {
             return has_pending.then_some(Flow::Park);
@@ -252,12 +251,14 @@ fn must_forward_exec(core: &Core, session: &Session) -> bool {
     !runs_locally && !core.shard.watches().has_failed(session.id)
 }
 
-/// The first queued command that changes the client's connection. The leader cannot run such a
-/// command, because the connection belongs to this node.
-fn connection_command_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
+/// The first queued command that changes the client's connection or only this node. The leader
+/// cannot run such a command.
+fn unforwardable_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
     let mut queued = queued_in(core.execution.registry(), session.transaction.as_ref()?);
     queued
-        .find(|command| command.has(Flags::CHANGES_CONNECTION))
+        .find(|command| {
+            command.has(Flags::CHANGES_CONNECTION) || command.full_name == "config|set-local"
+        })
         .map(|command| command.full_name)
 }
 

@@ -7,11 +7,12 @@
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use tracing::warn;
 
 use super::read_index::read_own_writes;
 use super::send::{forward, park};
-use crate::client::registry::{Found, Registered};
-use crate::client::session::Session;
+use crate::client::registry::Registered;
+use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings::are_replicated;
@@ -128,34 +129,15 @@ fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
     local.copied().collect()
 }
 
-/// Applies the node-local options of a transaction that is about to be forwarded. The leader skips
-/// them, and reports invalid values. If a valid one cannot be applied, EXEC fails.
-pub(super) fn apply_local_parts(core: &mut Core, session: &mut Session) {
-    let Some(mut transaction) = session.transaction.take() else {
-        return;
-    };
-    let registry = std::rc::Rc::clone(core.execution.registry());
-    let is_config = |name: &[u8]| name.eq_ignore_ascii_case(b"config");
-    for queued in &transaction.commands {
-        if transaction.is_broken || !queued.first().is_some_and(|name| is_config(name)) {
-            continue;
-        }
-        let arguments: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-        let pairs = change::pairs(arguments.get(2..).unwrap_or_default());
-        let (Found::Command(command), Ok(pairs)) = (registry.find(&arguments), pairs) else {
-            continue;
-        };
-        let (changed, local) = match command.full_name {
-            "config|set-local" => (change::validate_local(core, session, pairs), pairs.to_vec()),
-            "config|set" if are_replicated(core) => (
-                change::validate(core, session, pairs),
-                local_part(core, pairs),
-            ),
-            _ => continue,
-        };
-        if let Ok(changed) = changed {
-            transaction.is_broken = change::install(core, &local, changed).is_err();
-        }
+/// Applies the node-local options of a CONFIG SET whose transaction has run at the leader. The
+/// leader skips them, and has reported any invalid value.
+pub(super) fn apply_local_part(core: &mut Core, session: &Session, command: &OwnedCommand) {
+    let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+    if are_replicated(core)
+        && let Ok(pairs) = change::pairs(arguments.get(2..).unwrap_or_default())
+        && let Ok(changed) = change::validate(core, session, pairs)
+        && let Err(error) = change::install(core, &local_part(core, pairs), changed)
+    {
+        warn!(%error, "cannot apply the node-local options of a transaction");
     }
-    session.transaction = Some(transaction);
 }

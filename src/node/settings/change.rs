@@ -72,7 +72,7 @@ pub(crate) fn set(
     let password = new_password(core, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
-    // The follower has applied the node-local options of a forwarded command.
+    // The follower applies the node-local options of a forwarded command.
     if !(session.is_forwarded() && are_replicated(core)) {
         install(core, pairs, changed)?;
     } else if password.is_some() {
@@ -105,11 +105,8 @@ pub(crate) fn set_local(
     pairs: &[Pair<'_>],
 ) -> Result<(), CommandError> {
     let changed = validate_local(core, session, pairs)?;
-    // In a forwarded transaction, the follower has applied it.
-    if !session.is_forwarded() {
-        install(core, pairs, changed)?;
-        acl::refresh_users(core, Some(session));
-    }
+    install(core, pairs, changed)?;
+    acl::refresh_users(core, Some(session));
     Ok(())
 }
 

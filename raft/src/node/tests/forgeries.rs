@@ -244,7 +244,7 @@ fn a_leader_that_announces_no_timeout_is_promised_the_default() {
     let request = VoteRequest::new(Vote::new(term + 1, 2), append.leader_commit);
     let mut is_granted = || {
         let answer = forger.say(&cluster, kind::VOTE, |out| {
-            message::put_vote_request(out, &request)
+            message::put_vote_request(out, &request);
         });
         let voted = answer.filter(|frame| frame.kind == kind::VOTED);
         voted.is_some_and(|frame| {

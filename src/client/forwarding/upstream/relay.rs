@@ -163,7 +163,7 @@ impl Upstream {
         session: &mut Session,
     ) -> Result<(), Disconnect> {
         match kind {
-            FrameKind::Reply => return self.on_reply(payload, session),
+            FrameKind::Reply => return self.on_reply(payload, host, session),
             FrameKind::Report => self.on_report(payload, host, session),
             FrameKind::Push => {
                 self.replica = self.replica.map(|_| "online");
@@ -218,7 +218,12 @@ impl Upstream {
         }
     }
 
-    fn on_reply(&mut self, reply: &[u8], session: &mut Session) -> Result<(), Disconnect> {
+    fn on_reply(
+        &mut self,
+        reply: &[u8],
+        host: &mut impl Host,
+        session: &mut Session,
+    ) -> Result<(), Disconnect> {
         (self.blocked_since, self.rewritten) = (None, None);
         let pending = self.pending.front_mut().ok_or(Disconnect::Closed)?;
         if pending.state_replies > 0 {
@@ -240,7 +245,7 @@ impl Upstream {
             if self.commands.is_empty() && answered.bytes > IDLE_BUFFER_BYTES_MAX {
                 self.commands = BytesMut::new();
             }
-            self.complete(answered.request, reply, session);
+            self.complete(answered.request, reply, host, session);
         }
         while let Some(Pending {
             request: Request::Local(reply),
@@ -255,7 +260,13 @@ impl Upstream {
     }
 
     /// Acts on the final reply to a request.
-    fn complete(&mut self, request: Request, reply: &[u8], session: &mut Session) {
+    fn complete(
+        &mut self,
+        request: Request,
+        reply: &[u8],
+        host: &mut impl Host,
+        session: &mut Session,
+    ) {
         match request {
             Request::Command(command) => {
                 if let Some(changes) = &command.session_changes {
@@ -263,6 +274,9 @@ impl Upstream {
                     if has_run(reply) {
                         self.is_subscribed |= changes.changes_subscriptions();
                         changes.mirror(session);
+                        for config_set in &changes.config_sets {
+                            host.apply_local_options(session, config_set);
+                        }
                         self.state.database = changes.database().unwrap_or(self.state.database);
                     }
                 }

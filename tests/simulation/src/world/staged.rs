@@ -9,6 +9,9 @@ const LEASE_OVER_MS: u64 = 650;
 const CAMPAIGN_MS: u64 = 1200;
 /// For how long the founders listen before they form a cluster.
 const FORMATION_MS: u64 = 1400;
+/// Earlier moments cut a leadership transfer off after a fixed time. Later ones cut it off when the successor campaigns: that
+/// lasts a tick or two, which fixed times can miss.
+const TIMED_MOMENTS_MS: u64 = 260;
 /// Whatever is still under way has come to its end.
 const REST_MS: u64 = 1500;
 
@@ -133,11 +136,28 @@ impl World {
             return;
         };
         self.change(leader, Change::Transfer { to });
-        self.pass(late_ms / 10);
+        if late_ms < TIMED_MOMENTS_MS {
+            self.pass(late_ms / 5);
+        } else {
+            self.lose_first_vote_request(to, leader);
+        }
         self.isolate(leader);
         self.write_then_read(to, leader);
         self.pass(REST_MS);
         self.heal();
+    }
+
+    /// Waits until a node campaigns, and drops what it has on its way to the leader.
+    fn lose_first_vote_request(&mut self, candidate: u64, leader: u64) {
+        let term = |world: &Self| {
+            let raft = world.machines.get(&candidate).and_then(Machine::raft);
+            raft.map(|raft| raft.status().term)
+        };
+        let (before, until_ms) = (term(self), self.now_ms + REST_MS);
+        while term(self) == before && self.now_ms < until_ms {
+            self.tick();
+        }
+        self.network.reset(candidate, leader);
     }
 
     fn reads_after_pause(&mut self, leader: u64, late_ms: u64) {
