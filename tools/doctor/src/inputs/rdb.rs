@@ -8,7 +8,7 @@
 //! | `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
 //! | `collect`, `walk`, `findings` | find the intact records of a damaged file |
 //! | `resync`, `key_profile` | find the next record after damage |
-//! | `partial_record`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
+//! | `partial_record`, `oddity`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
 //! | `contents`, `digest`, `duplicates`, `name_hashes` | hash values, and detect duplicate members and keys |
 //! | `header`, `stream` | the file header, and patched or checksummed readers |
 
@@ -25,6 +25,7 @@ mod inspect;
 mod key_names;
 mod key_profile;
 mod name_hashes;
+mod oddity;
 mod partial_record;
 mod repair;
 mod resync;

@@ -22,6 +22,8 @@ pub(crate) struct Collector<'c> {
     pub(crate) is_as_written: bool,
     /// Only its checksum tells that something is wrong.
     pub(crate) is_sum_wrong: bool,
+    /// The strict reader found no fault but the end of the file.
+    pub(crate) is_short: bool,
     /// It has marks, which tell where something is wrong.
     pub(crate) has_marks: bool,
     pub(crate) progress: &'c Progress,
@@ -106,12 +108,28 @@ impl Collector<'_> {
             Ok::<_, DoctorError>(findings)
         };
         let walk = || self.walk(known, database, others);
-        let mut findings = run(walk()?.knowing(profile.clone()))?;
+        let first_walk = || run(walk()?.knowing(profile.clone()));
         if self.is_as_written {
-            return Ok((findings, None));
+            return Ok((first_walk()?, None));
         }
-        if findings.asks_for_a_closer_look() {
-            let profile = std::mem::take(&mut findings.profile);
+        // A cut changes no byte before it. But a changed length runs past the end of the file too.
+        let cut = match self.is_short && known.part.end == self.size {
+            true => Some(run(walk()?.up_to_cut())?),
+            false => None,
+        };
+        let mut findings = match cut {
+            Some(cut) if cut.damages.is_empty() => return Ok((cut, None)),
+            Some(cut) => match first_walk()? {
+                findings if findings.reaches_the_end(self.size) => findings,
+                _ => return Ok((cut, None)),
+            },
+            None => first_walk()?,
+        };
+        let profile = std::mem::take(&mut findings.profile).completed();
+        if findings.asks_for_a_second_walk() {
+            findings = run(walk()?.knowing(profile.clone()))?;
+        }
+        if findings.may_hide_keys() {
             let closer = run(walk()?.knowing(profile).looking_inside())?;
             if closer.is_better_than(&findings) {
                 findings = closer;
@@ -121,7 +139,7 @@ impl Collector<'_> {
             let doubt = suspect_keys::spread(&mut findings, self.is_sum_wrong);
             return Ok((findings, doubt));
         }
-        // A cut changes no byte before it. Other damage may reach further than it shows, in any key of its block.
+        // Unlike a cut, other damage may reach further than it shows, in any key of its block.
         let is_cut = known.part.end == self.size && !findings.has_end_mark;
         if is_cut {
             suspect_keys::spread(&mut findings, false);

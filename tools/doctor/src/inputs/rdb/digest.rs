@@ -11,10 +11,10 @@ use foldhash::quality::FixedState;
 use holdfast_formats::rdb::{Part, Refused, ValueSink};
 use holdfast_formats::{DecimalBuffer, Listpack};
 
+use super::oddity::Oddity;
+
 /// A member that comes twice is noticed within so many first members of one value.
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
-/// Shorter texts are too short to tell whether a byte fits into them.
-const TEXT_BYTES_MIN: usize = 6;
 
 pub(super) const TWICE: Refused = Refused("a duplicate member");
 
@@ -59,8 +59,8 @@ pub(crate) struct Digest {
     /// How many elements were fed.
     elements: u64,
     members: Hashes,
-    /// Whether a text has a byte in it that texts do not have.
-    pub(crate) is_odd: bool,
+    /// The most telling oddity of its texts.
+    pub(crate) oddity: Option<Oddity>,
 }
 
 impl Digest {
@@ -92,7 +92,7 @@ impl Digest {
     }
 
     fn text(&mut self, text: &[u8]) {
-        self.is_odd |= is_odd_text(text);
+        self.oddity = self.oddity.max(Oddity::of(text));
     }
 
     fn packed(
@@ -156,19 +156,6 @@ fn score_of(text: &[u8]) -> u64 {
         .ok()
         .and_then(|text| text.parse().ok());
     (score.unwrap_or(f64::NAN) + 0.0).to_bits()
-}
-
-/// Whether almost all of a text is printable ASCII, and the rest is not what text has.
-fn is_odd_text(text: &[u8]) -> bool {
-    if text.len() < TEXT_BYTES_MIN {
-        return false;
-    }
-    let is_other_script = std::str::from_utf8(text).is_ok_and(|text| !text.is_ascii());
-    // Counted in bytes, many at once: damaged files have long texts begin at every place.
-    let is_odd = |byte: &u8| u8::from(!matches!(byte, b' '..=b'~' | b'\t' | b'\n' | b'\r'));
-    let odd_in = |chunk: &[u8]| usize::from(chunk.iter().map(is_odd).sum::<u8>());
-    let odd: usize = text.chunks(usize::from(u8::MAX)).map(odd_in).sum();
-    !is_other_script && odd > 0 && odd * 5 <= text.len()
 }
 
 impl ValueSink for Digest {
@@ -275,19 +262,5 @@ mod tests {
     fn a_member_that_comes_twice_is_refused() {
         let twice = [field("a", "1"), field("a", "2")];
         assert_eq!(digest_of(&twice), Err(TWICE));
-    }
-
-    #[test]
-    fn a_byte_that_does_not_fit_into_a_text_is_noticed() {
-        for (text, want) in [
-            (&b"plain text, with a \ttab"[..], false),
-            (b"plain te\xf8t", true),
-            (b"plain te\x08t", true),
-            ("schöner Text".as_bytes(), false),
-            (b"\x00\x01\x02\x03\xff\xfe\x00\x00", false),
-            (b"ab\xff", false),
-        ] {
-            assert_eq!(is_odd_text(text), want, "{text:?}");
-        }
     }
 }

@@ -10,10 +10,13 @@ use holdfast_formats::rdb::Dialect;
 use super::digest::Hashes;
 use super::header::Header;
 use super::key_profile::Profile;
+use super::oddity::Oddity;
 use crate::base::report::{KeyName, Trust};
 
 /// Files up to this size are walked twice if anything is wrong with them.
 const CHEAP_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The end mark and the checksum.
+const END_BYTES: u64 = 9;
 
 /// Some adjacent records of one database, or one that was made anew.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +57,7 @@ pub(crate) struct Findings {
     pub(crate) pieces: Vec<Piece>,
     pub(crate) damages: Vec<Damage>,
     /// Values in which a byte does not look as if it belonged there; not yet called suspect.
-    pub(crate) odd: Vec<Piece>,
+    pub(crate) odd: Vec<(Piece, Oddity)>,
     /// How many keys each database's RESIZEDB announced, and how many were found.
     pub(crate) announced: u64,
     pub(crate) found: u64,
@@ -75,15 +78,20 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    /// Whether a closer look may find more: it is cheap, or the damage came before it was known what
-    /// keys look like, or there are more keys than were announced, as where a selection was lost, or
-    /// so many fewer that the damaged bytes cannot have held them: then a value whose length or
-    /// type was changed may have taken them for its own.
-    pub(crate) fn asks_for_a_closer_look(&self) -> bool {
-        if self.damages.is_empty() && self.found == self.announced {
-            return false;
+    /// Whether a walk that knows the keys of the whole file may do better: it is cheap, or the
+    /// damage came before it was known what keys look like, or there are more keys than announced.
+    pub(crate) fn asks_for_a_second_walk(&self) -> bool {
+        let is_worth = self.end <= CHEAP_BYTES_MAX || self.is_damaged_early;
+        !self.damages.is_empty() && (is_worth || self.found > self.announced)
+    }
+
+    /// Whether keys may hide inside a value whose length or type was changed: more are missing than
+    /// the damaged bytes can have held. Without key counts, any damage but one range suggests it.
+    pub(crate) fn may_hide_keys(&self) -> bool {
+        if self.found >= self.announced {
+            return self.found > self.announced && self.damages.len() != 1;
         }
-        if self.end <= CHEAP_BYTES_MAX || self.is_damaged_early || self.found > self.announced {
+        if self.end <= CHEAP_BYTES_MAX && self.damages.len() > 1 {
             return true;
         }
         let missing = self.announced - self.found;
@@ -91,6 +99,14 @@ impl Findings {
         let bytes_per_key = held / self.found.max(1);
         let damaged: u64 = self.damages.iter().map(Damage::size).sum();
         damaged < missing.saturating_mul(bytes_per_key / 2)
+    }
+
+    /// Whether the end mark is the file's own, not one inside a value that the file ends in.
+    pub(crate) fn reaches_the_end(&self, file_bytes: u64) -> bool {
+        let missing = self.announced.checked_sub(self.found);
+        let has_all_keys = missing.is_some_and(|missing| missing <= self.damages.len() as u64);
+        let is_last = file_bytes.saturating_sub(self.end) <= END_BYTES;
+        self.has_end_mark && (is_last || has_all_keys)
     }
 
     /// Whether there is nothing but the end of a file.

@@ -31,19 +31,49 @@ pub(crate) struct Profile {
     printable: u64,
     length_max: usize,
     shapes: Hashes,
+    /// How many keys had a shape of their own.
+    novel: u64,
+    alphabets: Hashes,
+    /// It has seen the whole file, so a second walk teaches it nothing.
+    is_complete: bool,
     types: HashSet<u8>,
 }
 
 impl Profile {
     /// Learns from a key that is good.
     pub(crate) fn learn(&mut self, key: &KeyRecord) {
+        if self.is_complete {
+            return;
+        }
         self.keys += 1;
         self.printable += u64::from(is_printable(&key.key));
         self.length_max = self.length_max.max(key.key.len());
         self.types.insert(key.type_code);
-        if self.shapes.len() < SHAPES_MAX {
-            self.shapes.insert(shape(&key.key));
+        let shape = shape(&key.key);
+        if self.shapes.contains(&shape) {
+            return;
         }
+        self.novel += 1;
+        if self.shapes.len() < SHAPES_MAX {
+            self.shapes.insert(shape);
+            self.alphabets.insert(alphabet(&key.key));
+        }
+    }
+
+    /// The same profile, which learns nothing more.
+    pub(crate) fn completed(self) -> Self {
+        Self {
+            is_complete: self.knows_keys(),
+            ..self
+        }
+    }
+
+    /// Whether a name is like those of the file. UUIDs, digests and words share no prefix, so only
+    /// their characters and lengths can be compared.
+    fn is_familiar(&self, name: &[u8]) -> bool {
+        let share_no_prefix = self.novel * 4 > self.keys * 3;
+        self.shapes.contains(&shape(name))
+            || (share_no_prefix && is_printable(name) && self.alphabets.contains(&alphabet(name)))
     }
 
     /// Whether enough keys were seen to compare others with them.
@@ -68,7 +98,7 @@ impl Profile {
         }
         let known = self.knows_keys();
         let name = match (self.keys_are_text(), is_printable(&key.key)) {
-            _ if known && self.shapes.contains(&shape(&key.key)) => 6,
+            _ if known && self.is_familiar(&key.key) => 6,
             (true, false) => -8,
             (_, true) if key.key.len() >= 3 => 3,
             (false, false) if key.key.len() <= self.length_max => 1,
@@ -113,6 +143,18 @@ fn shape(key: &[u8]) -> u64 {
         }
     }
     hash_of(&(text, mark))
+}
+
+/// The kinds of characters in a key, and its length to within a factor of two.
+fn alphabet(key: &[u8]) -> u64 {
+    let bit = |byte: &u8| match byte {
+        b'a'..=b'z' | b'0'..=b'9' => 1,
+        b'A'..=b'Z' => 2,
+        128.. => 4,
+        other => 1u128 << other,
+    };
+    let kinds = key.iter().map(bit).fold(0, |kinds, bit| kinds | bit);
+    hash_of(&(kinds, key.len().checked_ilog2()))
 }
 
 #[cfg(test)]

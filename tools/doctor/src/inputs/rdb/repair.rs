@@ -409,6 +409,7 @@ fn collect(
         header: guessed,
         is_as_written: damage.is_as_written,
         is_sum_wrong: sum_error.is_some(),
+        is_short: matches!(damage.error, Some(FormatError::Truncated { .. })),
         has_marks: !blocks.is_empty(),
         progress,
     };

@@ -25,6 +25,8 @@ pub(crate) const BACK_BYTES_MAX: u64 = 1024 * 1024;
 const WINDOW_BYTES: usize = 64 * 1024;
 /// So many records are read to judge a place.
 const PROBED_RECORDS: usize = 4;
+/// So many records must follow from an unfamiliar key, unless a familiar one comes sooner.
+const CHAIN_RECORDS: usize = 32;
 /// So many bytes are read to judge a place, and a little more. A length that came about by chance may
 /// reach to the end of the file, and there is a place to judge for every few bytes of it. What is longer is
 /// judged by what was read: whoever goes on there reads all of it.
@@ -185,7 +187,11 @@ impl<R: Read + Seek> Scanner<R> {
             let probe = self.probe(at, database, profile, known)?;
             let is_apart =
                 at >= search.read_until || probe.first >= PLAUSIBLE_MIN || probe.total >= APART_MIN;
-            if probe.is_plausible() && is_apart && self.reaches(at, search.failed_at, &probe)? {
+            if probe.is_plausible()
+                && is_apart
+                && self.reaches(at, search.failed_at, &probe)?
+                && (probe.first >= PLAUSIBLE_MIN || self.leads_to_familiar_keys(at, profile)?)
+            {
                 return self.best_of(at, &probe, database, profile, known).map(Some);
             }
         }
@@ -247,6 +253,32 @@ impl<R: Read + Seek> Scanner<R> {
                 return Ok(false);
             }
             end = self.reader.position();
+        }
+        Ok(true)
+    }
+
+    /// Whether the records from `at` on lead to a familiar key or the end of the file without a
+    /// fault. Those that chance forms in garbage or inside a value soon break off.
+    fn leads_to_familiar_keys(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
+        if !profile.knows_keys() {
+            return Ok(true);
+        }
+        self.bound.set(at.saturating_add(self.probed_bytes_max()));
+        self.reader.seek(at).map_err(stream_error)?;
+        for _ in 0..CHAIN_RECORDS {
+            let is_read = match self.reader.next_record() {
+                Ok(Some(Record::Key(key))) if profile.plausibility(&key) >= PLAUSIBLE_MIN => break,
+                Ok(Some(Record::Key(_))) => self.reader.read_value(&mut Digest::default()).is_ok(),
+                Ok(Some(_)) => true,
+                Ok(None) => return Ok(self.end_points() > 0),
+                Err(_) => false,
+            };
+            if self.bound.is_met.get() || (is_read && self.reader.position() == self.size) {
+                break;
+            }
+            if !is_read {
+                return Ok(false);
+            }
         }
         Ok(true)
     }
@@ -443,7 +475,9 @@ fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
     match rest.first() {
         Some(1..=63) => is_text(rest.get(1)),
         Some(64..=127) => is_text(rest.get(2)),
-        Some(128 | 192..=195) => true,
+        // Writers use the 32-bit form only for lengths that need it.
+        Some(128) => !matches!(rest, [_, 0, 0, 0..64, ..]),
+        Some(192..=195) => true,
         _ => false,
     }
 }

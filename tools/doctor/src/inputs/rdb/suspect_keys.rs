@@ -4,55 +4,110 @@
 //! others. Several distant ones suggest random corruption, with about as many undetected hits. If
 //! that makes a wrong key likely enough, all keys are suspect.
 
+use std::ops::Range;
+
 use super::findings::{Findings, Piece};
-use super::walk::KEY_TWICE;
+use super::oddity::Oddity;
+use super::walk::{KEY_TWICE, ODD_VALUES_MAX};
 use crate::base::report::Trust;
 
 /// One key in so many may be wrong and still be called good.
 const KEYS_PER_WRONG_KEY_MIN: u64 = 2000;
 /// So many places make it a pattern.
 const PLACES_MIN: u64 = 2;
+/// Damage with at most so many good keys in between is one range: the search for records stumbles
+/// more than once in garbage, and in the rest of a damaged value.
+const KEYS_BETWEEN_MAX: u64 = 2;
+/// A flipped bit costs fewer keys than this.
+const WIDE_KEYS_MIN: u64 = 3;
 
 /// Makes suspect what is to be; the reason, if that is everything.
 ///
 /// `is_sum_wrong` says that all records can be read, and only the checksum tells that bytes were changed.
 pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<String> {
+    let ranges = join_damage(findings);
     let odd = std::mem::take(&mut findings.odd);
-    let damaged = findings
-        .damages
-        .iter()
-        .filter(|damage| damage.found != KEY_TWICE)
-        .count();
-    let is_apart = |piece: &&Piece| {
-        let damages = &findings.damages;
-        !damages
-            .iter()
-            .any(|damage| damage.start <= piece.end && piece.start <= damage.end)
+    if is_sum_wrong && ranges.is_empty() {
+        return locate_by_oddity(findings, &odd);
+    }
+    let touches = |piece: &Piece| {
+        let is_adjacent = |range: &Range<u64>| range.start <= piece.end && piece.start <= range.end;
+        ranges.iter().any(is_adjacent)
     };
-    let places = (damaged + odd.iter().filter(is_apart).count()) as u64;
+    let (adjacent, apart): (Vec<_>, Vec<_>) = odd.iter().partition(|(piece, _)| touches(piece));
+    // A cut changes no byte, so it is no sign of other changes.
+    let is_cut = |range: &&Range<u64>| !findings.has_end_mark && range.end == findings.end;
+    let damaged = ranges.iter().filter(|range| !is_cut(range)).count();
+    let is_wide = findings.announced.saturating_sub(findings.found) >= WIDE_KEYS_MIN;
+    let is_explained = damaged == 0 || (damaged == 1 && is_wide);
+    let strays = match is_explained || odd.len() == ODD_VALUES_MAX {
+        true => Vec::new(),
+        false => strays(&apart),
+    };
+    let places = (damaged + strays.len()) as u64;
     let keys: u64 = findings.pieces.iter().map(|piece| piece.keys).sum();
-    let is_unseen = is_sum_wrong && places == 0;
-    if is_unseen || places >= PLACES_MIN && places.saturating_mul(KEYS_PER_WRONG_KEY_MIN) > keys {
+    if places >= PLACES_MIN && places.saturating_mul(KEYS_PER_WRONG_KEY_MIN) > keys {
         suspect_all(findings);
-        if is_unseen {
-            return Some(
-                "the checksum is wrong and the damage cannot be located, so any value may be wrong"
-                    .into(),
-            );
-        }
         return Some(format!(
             "{places} damaged ranges among {keys} keys, so more damage may be undetected"
         ));
     }
-    for piece in &odd {
+    for piece in adjacent.into_iter().map(|(piece, _)| piece).chain(strays) {
         make_suspect(&mut findings.pieces, piece);
     }
     None
 }
 
+/// The damaged ranges, with those joined that lie close together. The keys inside become suspect.
+fn join_damage(findings: &mut Findings) -> Vec<Range<u64>> {
+    let pieces = &mut findings.pieces;
+    let mut ranges: Vec<Range<u64>> = Vec::new();
+    let damages = findings.damages.iter();
+    for damage in damages.filter(|damage| damage.found != KEY_TWICE) {
+        if let Some(last) = ranges.last_mut() {
+            let first = pieces.partition_point(|piece| piece.start < last.end);
+            let end = pieces.partition_point(|piece| piece.start < damage.start);
+            let between = pieces.get_mut(first..end).unwrap_or_default();
+            let good = between.iter().filter(|piece| piece.trust == Trust::Good);
+            if good.map(|piece| piece.keys).sum::<u64>() <= KEYS_BETWEEN_MAX {
+                suspect(between);
+                last.end = last.end.max(damage.end);
+                continue;
+            }
+        }
+        ranges.push(damage.start..damage.end);
+    }
+    ranges
+}
+
+/// Only the checksum shows damage. It would have located a change of a few bytes, so the one value
+/// with an overwritten range explains it, and a stray byte does not.
+fn locate_by_oddity(findings: &mut Findings, odd: &[(Piece, Oddity)]) -> Option<String> {
+    if let [(piece, Oddity::Run)] = odd {
+        make_suspect(&mut findings.pieces, piece);
+        return None;
+    }
+    suspect_all(findings);
+    Some("the checksum is wrong and the damage cannot be located, so any value may be wrong".into())
+}
+
+/// The values that look like text with a flipped bit. An application's separator or type tag is the
+/// same byte in many values, whereas flipped bits give all sorts.
+fn strays<'o>(odd: &[&'o (Piece, Oddity)]) -> Vec<&'o Piece> {
+    let is_alone = |oddity: &Oddity| odd.iter().filter(|(_, other)| other == oddity).count() == 1;
+    odd.iter()
+        .filter(|(_, oddity)| matches!(oddity, Oddity::Stray(_)) && is_alone(oddity))
+        .map(|(piece, _)| piece)
+        .collect()
+}
+
 /// Makes every key suspect.
 pub(crate) fn suspect_all(findings: &mut Findings) {
-    for piece in findings.pieces.iter_mut().filter(|piece| piece.keys > 0) {
+    suspect(&mut findings.pieces);
+}
+
+fn suspect(pieces: &mut [Piece]) {
+    for piece in pieces.iter_mut().filter(|piece| piece.keys > 0) {
         piece.trust = Trust::Suspect;
     }
 }

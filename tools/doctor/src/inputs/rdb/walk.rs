@@ -1,9 +1,9 @@
 //! `Walk`: one pass over a range of a damaged file that sorts it into intact records, rebuilt
 //! records and damage. Called by `collect`.
 //!
-//! Pieces are in file order and do not overlap. The record directly before damage is never called
-//! good, because a changed length may be why it ends there. Memory is bounded: adjacent pieces are
-//! merged, and values are streamed.
+//! Pieces are in file order and do not overlap. The record directly before damage other than a cut
+//! is never called good, because a changed length may be why it ends there. Memory is bounded:
+//! adjacent pieces are merged, and values are streamed.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
@@ -19,6 +19,7 @@ use super::digest::{Digest, Hashes, hash_of};
 use super::findings::{Findings, Piece};
 use super::header::Header;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::oddity::Oddity;
 use super::resync::{Scanner, Search};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
@@ -28,6 +29,12 @@ use crate::base::report::Trust;
 const ZEROS_MIN: usize = 6;
 /// Keys that come twice are noticed among the first so many keys of a file.
 const KEYS_TOLD_APART_MAX: usize = 7_000_000;
+/// So many odd values are remembered. Where there are more, that is what the data looks like.
+pub(super) const ODD_VALUES_MAX: usize = 1000;
+/// After so many unfamiliar keys in a row, reading is taken to be in step with the records again.
+const UNLIKE_KEYS_MAX: u32 = 8;
+/// The type code of Redis's large hashes with field TTLs.
+const TYPE_HASH_WITH_TTLS: u8 = 24;
 /// The bar moves, and signals are looked at, once in so many records.
 const RECORDS_PER_STEP: u64 = 4096;
 
@@ -44,7 +51,7 @@ struct Pending {
     hash: u64,
     /// The database before it, if it selected another one.
     database_before: u64,
-    is_odd: bool,
+    oddity: Option<Oddity>,
 }
 
 /// What is known of the database that is being read.
@@ -65,11 +72,14 @@ struct Failure {
 }
 
 impl Failure {
-    /// Up to where the bytes of the record at `at` made sense.
+    /// Up to where the bytes from `at` on belong to this record, unless familiar keys begin there.
     fn read_until(&self, at: u64, profile: &Profile) -> u64 {
-        match (self.is_of_a_likely_key(profile), &self.error) {
+        let is_real = |key: &&KeyRecord| profile.knows_keys() && profile.plausibility(key) > 0;
+        match (self.key.as_ref().filter(is_real), &self.error) {
+            // A field without a TTL is a zero byte and two strings, exactly like a string key.
+            (Some(key), _) if key.type_code == TYPE_HASH_WITH_TTLS => u64::MAX,
             (
-                true,
+                Some(_),
                 FormatError::Truncated { at }
                 | FormatError::Corrupt { at, .. }
                 | FormatError::Refused { at, .. },
@@ -162,8 +172,8 @@ pub(crate) struct Walk<'a, R> {
     deadlines_at: Option<u64>,
     /// The next record stands behind damage that may have been part of it.
     doubts_next: bool,
-    /// No key like those before the damage has been met behind it.
-    doubts_unlike: bool,
+    /// How many more unfamiliar keys are suspect. Damage sets it, and a familiar key clears it.
+    doubted_keys: u32,
     /// The databases that were selected, whether this one was before, and whether its number is in doubt.
     selected: BTreeSet<u64>,
     is_selected_again: bool,
@@ -172,6 +182,8 @@ pub(crate) struct Walk<'a, R> {
     looks_inside: bool,
     /// The checksum is right: what is read was written so, however odd it is.
     is_as_written: bool,
+    /// The file is cut short: no record follows the first one that cannot be read.
+    is_cut: bool,
     has_sizes: bool,
     sized: DatabaseSize,
     findings: Findings,
@@ -201,12 +213,13 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             pending: None,
             deadlines_at: None,
             doubts_next: false,
-            doubts_unlike: false,
+            doubted_keys: 0,
             selected: stretch.others.databases.clone(),
             is_selected_again: false,
             doubts_database: false,
             looks_inside: false,
             is_as_written: false,
+            is_cut: false,
             has_sizes: stretch.has_sizes,
             sized: DatabaseSize::default(),
             findings: Findings::default(),
@@ -232,6 +245,14 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Self {
             is_as_written: true,
             ..self
+        }
+    }
+
+    /// Takes the file for one that is only cut short, so nothing is searched for.
+    pub(crate) fn up_to_cut(self) -> Self {
+        Self {
+            is_cut: true,
+            ..self.trusting()
         }
     }
 
@@ -332,7 +353,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             deadlines_at: None,
             hash: 0,
             database_before: self.database,
-            is_odd: false,
+            oddity: None,
         }
     }
 
@@ -348,9 +369,11 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             Ok(content) => content,
             Err(error) => return failed(error, Some(key)),
         };
-        let is_likely = self.is_as_written || self.profile.plausibility(&key) >= PLAUSIBLE_MIN;
+        let plausibility = self.profile.plausibility(&key);
+        let is_likely = self.is_as_written || plausibility >= PLAUSIBLE_MIN;
+        let is_unusual = digest.oddity.is_some() || !is_likely;
         if !self.is_as_written
-            && (digest.is_odd || !is_likely || self.looks_inside)
+            && (self.looks_inside || (is_unusual && !self.is_in_step(plausibility)?))
             && let Some(next) = self.record_within(at, self.reader.position(), &key)?
         {
             let what = "a record that overlaps intact ones";
@@ -381,12 +404,13 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
         self.needs(key.type_code);
         if is_likely {
-            self.doubts_unlike = false;
-        } else if self.doubts_unlike {
+            self.doubted_keys = 0;
+        } else if self.doubted_keys > 0 {
+            self.doubted_keys -= u32::from(plausibility > 0);
             pending.piece.trust = Trust::Suspect;
         }
         pending.piece.keys = u64::from(content == Content::Some);
-        pending.is_odd = digest.is_odd;
+        pending.oddity = digest.oddity;
         pending.key = Some(key);
         Ok(Ok(()))
     }
@@ -520,7 +544,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             key,
             deadlines_at,
             hash,
-            is_odd,
+            oddity,
             ..
         }) = self.pending.take()
         else {
@@ -540,8 +564,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.sized.found += piece.keys;
         piece.trust = trust;
         piece.start = deadlines_at.unwrap_or(piece.start);
-        if is_odd {
-            self.findings.odd.push(piece.clone());
+        if let Some(oddity) = oddity.filter(|_| self.findings.odd.len() < ODD_VALUES_MAX) {
+            self.findings.odd.push((piece.clone(), oddity));
         }
         self.push(piece);
     }

@@ -6,7 +6,7 @@ use std::io::{Read, Seek};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Completeness, KeyRecord, Record};
 
-use super::{Failure, KEY_TWICE, Walk, stream_error};
+use super::{Failure, KEY_TWICE, UNLIKE_KEYS_MAX, Walk, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 use crate::inputs::rdb::digest::hash_of;
@@ -16,6 +16,8 @@ use crate::inputs::rdb::resync::{BACK_BYTES_MAX, Search};
 
 /// Elements of one damaged value are kept up to this size.
 const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// A file that ends so few bytes into a record may end inside the name of its key.
+const NAME_BYTES_MAX: u64 = 256;
 
 impl<R: Read + Seek> Walk<'_, R> {
     /// Finds where reading goes on after the record at `at` could not be read.
@@ -32,6 +34,10 @@ impl<R: Read + Seek> Walk<'_, R> {
         }
         // Without their key, deadlines would be taken for those of the next one.
         self.deadlines_at = None;
+        if self.is_cut {
+            self.end_at_cut(at, failure)?;
+            return Ok(None);
+        }
         if let Some((end, certainty)) = self.end_without_search(at, &failure)? {
             if certainty == Certainty::EndKnown || failure.is_of_a_likely_key(&self.profile) {
                 self.settle(Trust::Good);
@@ -39,7 +45,9 @@ impl<R: Read + Seek> Walk<'_, R> {
                 self.settle_before_damage(at);
             }
             self.keep_damaged(at, end, failure, certainty)?;
-            self.doubts_unlike |= certainty == Certainty::EndGuessed;
+            if certainty == Certainty::EndGuessed {
+                self.doubted_keys = UNLIKE_KEYS_MAX;
+            }
             self.reader.seek(end).map_err(stream_error)?;
             return Ok(Some(end));
         }
@@ -83,11 +91,36 @@ impl<R: Read + Seek> Walk<'_, R> {
             if let Some(database) = self.scanner.database_of_size(next)? {
                 self.database = database;
             }
-            self.doubts_unlike = true;
+            self.doubted_keys = UNLIKE_KEYS_MAX;
             self.doubts_next = self.is_behind_deadline(at, next)?;
             self.reader.seek(next).map_err(stream_error)?;
         }
         Ok(found)
+    }
+
+    /// The file ends inside the record at `at`. If that begins like a record, the one before is whole.
+    fn end_at_cut(&mut self, at: u64, failure: Failure) -> Result<(), DoctorError> {
+        let is_record = match &failure.key {
+            Some(key) => self.profile.plausibility(key) >= 0,
+            None => self.size - at <= NAME_BYTES_MAX,
+        };
+        match is_record {
+            true => self.settle(Trust::Good),
+            false => self.settle_before_damage(at),
+        }
+        self.keep_damaged(at, self.size, failure, Certainty::EndGuessed)
+    }
+
+    /// Whether the key that was just read stands between other records, as those of a healthy range
+    /// do. Its value is not searched then, whatever it looks like.
+    pub(super) fn is_in_step(&mut self, plausibility: i32) -> Result<bool, DoctorError> {
+        if plausibility < 0 || self.doubted_keys > 0 {
+            return Ok(false);
+        }
+        let (keys, end) = (&self.keys, self.reader.position());
+        let known = |database: u64, key: &[u8]| keys.contains(&hash_of(&(database, key)));
+        self.scanner
+            .goes_on_at(end, self.database, &self.profile, &known)
     }
 
     /// Where reading goes on if the damaged record itself says so: behind it or within it.

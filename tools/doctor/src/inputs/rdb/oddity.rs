@@ -1,0 +1,87 @@
+//! `Oddity`: bytes that do not fit the text around them, the only trace of damage inside a string.
+//!
+//! Healthy values have such bytes too (MessagePack, Latin-1), so an oddity is a hint for
+//! `suspect_keys` to weigh, never damage by itself.
+
+/// Shorter texts are too short to tell whether a byte fits into them.
+const TEXT_BYTES_MIN: usize = 6;
+/// So many bytes must be left around an overwritten range to show that it was text.
+const AROUND_BYTES_MIN: usize = 8;
+/// Shorter ranges count as single bytes.
+const RUN_BYTES_MIN: usize = 4;
+
+/// How a text differs from plain text. Later variants say more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Oddity {
+    /// A few different bytes here and there, as in binary formats.
+    Scattered,
+    /// This one byte, as a flipped bit leaves it. Decompression may have repeated it.
+    Stray(u8),
+    /// One range of such bytes, as an overwrite leaves it.
+    Run,
+}
+
+impl Oddity {
+    /// `None` for plain text in any script, and for binary data.
+    pub(crate) fn of(text: &[u8]) -> Option<Self> {
+        if text.len() < TEXT_BYTES_MIN {
+            return None;
+        }
+        let odd = count(text, is_odd);
+        let is_other_script = || std::str::from_utf8(text).is_ok_and(|text| !text.is_ascii());
+        if odd == 0 || is_other_script() {
+            return None;
+        }
+        let first = text.iter().position(|byte| is_odd(*byte))?;
+        let range = text.iter().rposition(|byte| is_odd(*byte))? + 1 - first;
+        if range >= RUN_BYTES_MIN && odd * 3 >= range && text.len() - range >= AROUND_BYTES_MIN {
+            return Some(Self::Run);
+        }
+        if odd * 5 > text.len() {
+            return None;
+        }
+        let stray = text[first];
+        // Short random values are printable by chance, but rarely words.
+        let wordy = count(text, |byte| byte.is_ascii_alphanumeric() || byte == b' ');
+        let is_stray = count(text, |byte| byte == stray) == odd && wordy * 3 >= text.len() * 2;
+        Some(match is_stray {
+            true => Self::Stray(stray),
+            false => Self::Scattered,
+        })
+    }
+}
+
+const fn is_odd(byte: u8) -> bool {
+    !matches!(byte, b' '..=b'~' | b'\t' | b'\n' | b'\r')
+}
+
+/// Counts in bytes, which vectorizes: in a damaged file, a long text begins at every offset.
+fn count(text: &[u8], is_counted: impl Fn(u8) -> bool) -> usize {
+    let in_chunk = |chunk: &[u8]| {
+        let counted = chunk.iter().map(|byte| u8::from(is_counted(*byte)));
+        usize::from(counted.sum::<u8>())
+    };
+    text.chunks(usize::from(u8::MAX)).map(in_chunk).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_that_do_not_fit_into_a_text_are_noticed() {
+        for (text, want) in [
+            (&b"plain text, with a \ttab"[..], None),
+            (b"plain te\xf8t", Some(Oddity::Stray(0xf8))),
+            (b"plain te\x08t", Some(Oddity::Stray(8))),
+            (b"plain \0\0\0\0\0\0 text", Some(Oddity::Run)),
+            (b"\x82\xa4name\xa5Alice Smith Jr", Some(Oddity::Run)),
+            (b"\x81name and value\xa5", Some(Oddity::Scattered)),
+            ("schöner Text".as_bytes(), None),
+            (b"\x00\x01\x02\x03\xff\xfe\x00\x00", None),
+            (b"ab\xff", None),
+        ] {
+            assert_eq!(Oddity::of(text), want, "{text:?}");
+        }
+    }
+}
