@@ -20,3 +20,4 @@ pub mod progress;
 pub mod report;
 pub mod stdio;
 pub mod target;
+pub mod text_options;

@@ -6,6 +6,7 @@
 //! | `value`, `kind`, `stream` | a decoded value, its type, and the entries of a stream |
 //! | `aux_fields` | scripts, users and hash field TTLs, which RDB files keep in auxiliary fields |
 //! | `image`, `json_lines` | decode items from an intact RDB image, and keys from JSON |
+//! | `json_text` | JSON lines as UTF-8 text |
 //! | `digest` | a hash that is equal for equal contents |
 //! | `key_stats`, `memory_estimate` | key listings and statistics, and a key's memory use in Redis |
 
@@ -14,6 +15,7 @@ mod digest;
 mod image;
 mod item;
 pub(crate) mod json_lines;
+pub(crate) mod json_text;
 pub mod key_stats;
 pub(crate) mod kind;
 pub mod memory_estimate;
@@ -22,9 +24,7 @@ mod value;
 
 pub use aux_fields::AuxField;
 pub use digest::{digest, name_digest};
-pub(crate) use image::{
-    ImageError, damaged, has_commands_behind, read_image, read_image_and_fields,
-};
+pub(crate) use image::{ImageError, has_commands_behind, read_image, read_image_and_fields};
 pub use item::Item;
 pub(crate) use item::Sink;
 pub use kind::Kind;

@@ -167,6 +167,7 @@ fn check_says_what_each_server_would_do() {
             loads("redis-8"),
             loads("valkey-8"),
             loads("valkey-9"),
+            loads("holdfast"),
         ]
     );
 }

@@ -105,6 +105,26 @@ fn expect_newer(folder: &Path, input: &str) {
 }
 
 #[test]
+fn the_archive_is_intact_and_its_commands_can_be_selected() {
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    unpack("archive", scratch.path());
+    let said = |line: &[&str]| {
+        let output = doctor(line, scratch.path());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    let checked = said(&["check", "log"]);
+    assert!(checked.starts_with("log is intact\n"), "{checked}");
+    assert!(
+        !checked.contains("damage") && !checked.contains("lost"),
+        "{checked}"
+    );
+    let all = said(&["inspect", "log", "--commands"]);
+    let none = said(&["inspect", "log", "--commands", "--pattern", "no such key"]);
+    assert!(all.contains(": SET ") && !none.contains(": SET "), "{none}");
+}
+
+#[test]
 fn every_subcommand_flag_and_value_is_accepted() {
     // Arguments before `--help` are checked, and nothing runs.
     let accepts = |line: &[&str]| {

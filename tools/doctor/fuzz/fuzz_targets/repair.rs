@@ -54,7 +54,14 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     match repaired {
         Ok(()) if output.exists() => {
             let report = check(&output).expect("the file can be read");
-            assert_eq!(report.outcome(), Outcome::Good, "{}", report.to_text());
+            // Commands of an unknown name stay, unless the repair went past damage.
+            let may_be_unknown = is_aof && !bytes.len().is_multiple_of(2);
+            let is_kept = may_be_unknown && report.outcome() == Outcome::Unsupported;
+            assert!(
+                is_kept || report.outcome() == Outcome::Good,
+                "{}",
+                report.to_text()
+            );
         }
         Ok(()) => {}
         Err(DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }) => {

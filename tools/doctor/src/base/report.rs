@@ -26,6 +26,8 @@ pub enum Severity {
     Warning,
     /// Something is damaged.
     Damage,
+    /// The doctor does not understand it. A newer server may have written it.
+    Unsupported,
 }
 
 /// What is known of a key.
@@ -60,7 +62,13 @@ fn bytes_as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::
     serializer.serialize_str(&characters(bytes))
 }
 
-/// Bytes for people: printable ASCII as it is, all else as `\x00`.
+/// The bytes that `characters` made a text of.
+pub(crate) fn bytes_of(text: &str) -> Vec<u8> {
+    let byte = |character| u8::try_from(character).unwrap_or(b'?');
+    text.chars().map(byte).collect()
+}
+
+/// Bytes for people: visible UTF-8 text as it is, all else as `\x00`.
 #[must_use]
 pub fn printable(bytes: &[u8]) -> String {
     Printable(bytes).to_string()
@@ -72,16 +80,39 @@ pub struct Printable<'b>(pub &'b [u8]);
 
 impl fmt::Display for Printable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && *byte != b'\\';
-        for piece in self.0.chunk_by(|one, next| is_plain(one) && is_plain(next)) {
-            match piece {
-                b"\\" => f.write_str("\\\\")?,
-                [byte] if !is_plain(byte) => write!(f, "\\x{byte:02x}")?,
-                plain => f.write_str(std::str::from_utf8(plain).unwrap_or_default())?,
+        let escape = |f: &mut fmt::Formatter<'_>, bytes: &[u8]| {
+            bytes.iter().try_for_each(|byte| match byte {
+                b'\\' => f.write_str("\\\\"),
+                _ => write!(f, "\\x{byte:02x}"),
+            })
+        };
+        for chunk in self.0.utf8_chunks() {
+            let mut rest = chunk.valid();
+            while let Some((at, special)) = rest.match_indices(needs_escape).next() {
+                f.write_str(&rest[..at])?;
+                escape(f, special.as_bytes())?;
+                rest = &rest[at + special.len()..];
             }
+            f.write_str(rest)?;
+            escape(f, chunk.invalid())?;
         }
         Ok(())
     }
+}
+
+/// Whether a character is the escape itself, is invisible, or makes a terminal break or reorder a line.
+fn needs_escape(character: char) -> bool {
+    character.is_control()
+        || matches!(
+            character,
+            '\\' | '\u{ad}'
+                | '\u{61c}'
+                | '\u{200b}'
+                | '\u{200e}'..='\u{200f}'
+                | '\u{2028}'..='\u{202e}'
+                | '\u{2060}'..='\u{206f}'
+                | '\u{feff}'
+        )
 }
 
 /// So many bytes of one word of a command are shown, and so many words.
@@ -198,6 +229,30 @@ pub struct KeyCounts {
     pub lost: u64,
 }
 
+/// Whether `KeyCounts::lost` is all that is lost. In JSON it is the flag `may_lack_more`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(into = "bool")]
+pub(crate) enum LostKeys {
+    Counted,
+    /// Nothing says how many keys the damaged part held.
+    Unknown,
+}
+
+impl From<bool> for LostKeys {
+    fn from(may_lack_more: bool) -> Self {
+        match may_lack_more {
+            true => Self::Unknown,
+            false => Self::Counted,
+        }
+    }
+}
+
+impl From<LostKeys> for bool {
+    fn from(lost_keys: LostKeys) -> Self {
+        lost_keys == LostKeys::Unknown
+    }
+}
+
 /// Everything that was found in an input.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
@@ -246,26 +301,40 @@ impl Report {
     /// What the program's exit status is to say.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
-        let damaged = self
-            .findings
-            .iter()
-            .any(|finding| finding.severity == Severity::Damage);
-        if damaged || self.keys.lost > 0 || self.keys.suspect > 0 {
+        if self.has(Severity::Damage) || self.keys.lost > 0 || self.keys.suspect > 0 {
             Outcome::Damaged
+        } else if self.has(Severity::Unsupported) {
+            Outcome::Unsupported
         } else {
             Outcome::Good
         }
     }
 
+    /// Whether any finding has this severity.
+    pub(crate) fn has(&self, severity: Severity) -> bool {
+        let mut findings = self.findings.iter();
+        findings.any(|finding| finding.severity == severity)
+    }
+
     /// The report for people.
     #[must_use]
     pub fn to_text(&self) -> String {
+        self.text_with(LostKeys::Counted)
+    }
+
+    /// The same, where the count of lost keys may be incomplete.
+    pub(crate) fn text_with(&self, lost_keys: LostKeys) -> String {
         let mut text = format!("{}: {}\n", shown_path(&self.input), self.kind);
         let KeyCounts {
             good,
             suspect,
             lost,
         } = self.keys;
+        let lost = match (lost_keys, lost) {
+            (LostKeys::Counted, _) => lost.to_string(),
+            (LostKeys::Unknown, 0) => "an unknown number".to_owned(),
+            (LostKeys::Unknown, _) => format!("at least {lost}"),
+        };
         if self.counts_keys {
             let _ = writeln!(text, "keys: {good} good, {suspect} suspect, {lost} lost");
         }
@@ -303,6 +372,7 @@ fn put_finding(text: &mut String, finding: &Finding) {
         Severity::Note => "note",
         Severity::Warning => "warning",
         Severity::Damage => "damage",
+        Severity::Unsupported => "unsupported",
     };
     let end = finding
         .end
@@ -334,6 +404,11 @@ mod tests {
         for bytes in [&b"a:1"[..], b"\0\xff\\x41", b"\\", "n\u{e4}m".as_bytes()] {
             assert_eq!(unprintable(&printable(bytes)), bytes);
         }
+        assert_eq!(printable("größe:商品".as_bytes()), "größe:商品");
+        assert_eq!(
+            printable("a\u{202e}\u{85}".as_bytes()),
+            r"a\xe2\x80\xae\xc2\x85"
+        );
         assert_eq!(unprintable(r"c:\dir"), br"c:\dir");
         let words = [&b"SET"[..], b"", &[b'x'; 100]];
         let text = words_text(words.into_iter());

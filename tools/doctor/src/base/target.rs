@@ -27,10 +27,13 @@ pub enum Target {
     /// Valkey 9.
     #[serde(rename = "valkey-9")]
     Valkey9,
+    /// This version of Holdfast, importing the file.
+    #[serde(rename = "holdfast")]
+    Holdfast,
 }
 
 impl Target {
-    /// All of them, in the order in which verdicts are printed.
+    /// The versions of Redis and Valkey, in the order in which verdicts are printed. Holdfast follows them.
     pub const ALL: [Self; 6] = [
         Self::Redis6_2,
         Self::Redis7_0,
@@ -50,6 +53,7 @@ impl Target {
             Self::Redis8 => "Redis 8",
             Self::Valkey8 => "Valkey 8",
             Self::Valkey9 => "Valkey 9",
+            Self::Holdfast => "Holdfast",
         }
     }
 }

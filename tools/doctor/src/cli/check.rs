@@ -3,14 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use serde::Serialize;
 
 use super::next_step;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Finding, Report, Severity};
+use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
 use crate::base::stdio::print;
+use crate::base::target::{Action, Target};
 use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
@@ -35,33 +37,59 @@ pub struct CheckArguments {
     pub bound: MemoryBound,
 }
 
+/// The report as JSON.
+#[derive(Serialize)]
+struct Checked<'r> {
+    verdict: &'static str,
+    #[serde(flatten)]
+    report: &'r Report,
+    may_lack_more: LostKeys,
+}
+
 pub(crate) fn run(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
-    let mut report = match input.cause {
+    let (mut report, lost_keys) = match input.cause {
         // What a search finds in such a file would only mislead.
         Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => {
-            Report::new(path, "a damaged file")
+            (Report::new(path, "a damaged file"), LostKeys::Unknown)
         }
         _ => {
             examine(path, kind, arguments.bound, interrupt).map_err(|error| input.rename(error))?
         }
     };
     input.complete(&mut report);
+    if input.is_copy() {
+        refuse_encoded(&mut report);
+    }
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
     }
+    let (verdict, explanation) = match report.outcome() {
+        Outcome::Good => ("intact", ""),
+        Outcome::Unsupported => (
+            "unsupported",
+            ": this version of the doctor does not understand all of it; keep it as it is",
+        ),
+        _ => ("damaged", ""),
+    };
     if arguments.json {
-        let json = serde_json::to_string_pretty(&report).expect("a report has no odd keys");
+        let json = serde_json::to_string_pretty(&Checked {
+            verdict,
+            report: &report,
+            may_lack_more: lost_keys,
+        })
+        .expect("a report has no odd keys");
         print(&(json + "\n"))?;
     } else {
-        let mut text = report.to_text();
+        let mut text = format!("{} is {verdict}{explanation}\n", shown_path(&report.input));
+        text += &report.text_with(lost_keys);
         let can_be_repaired = kind != InputKind::DumpPayload && !input.is_beyond_repair();
         if report.outcome() == Outcome::Damaged && can_be_repaired {
-            text += &next_step::after_check(&input.shown, kind)?;
+            text += &next_step::after_check(&input, &report)?;
         }
         print(&text)?;
     }
@@ -73,16 +101,18 @@ fn examine(
     kind: InputKind,
     bound: MemoryBound,
     interrupt: &Interrupt,
-) -> Result<Report, DoctorError> {
+) -> Result<(Report, LostKeys), DoctorError> {
     if let Some(undone) = Undone::of_kind(path, kind)? {
-        return Ok(undone.report(path));
+        return Ok((undone.report(path), LostKeys::Counted));
     }
-    match kind {
+    let report = match kind {
         // An empty file is a damaged one where a server expects an image.
         InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Empty => {
-            rdb::check(path, interrupt)
+            return rdb::assess(path, interrupt);
         }
-        InputKind::Aof | InputKind::AofDirectory => aof::check(path, bound, interrupt),
+        InputKind::Aof | InputKind::AofDirectory => {
+            return aof::assess(path, Severity::Unsupported, bound, interrupt);
+        }
         InputKind::Segment | InputKind::Log | InputKind::DataDirectory => {
             log::check(path, interrupt)
         }
@@ -96,6 +126,20 @@ fn examine(
                 what_helps(path, kind)
             ),
         }),
+    }?;
+    // A log does not say how many keys its damaged entries wrote.
+    let is_unknown = kind.is_of_log() && report.has(Severity::Damage);
+    Ok((report, is_unknown.into()))
+}
+
+/// Only Holdfast decompresses a file or restores its line ends.
+fn refuse_encoded(report: &mut Report) {
+    let others = report.verdicts.iter_mut();
+    for verdict in others.filter(|verdict| verdict.target != Target::Holdfast) {
+        if let Action::Loads { .. } | Action::Loses { .. } = verdict.action {
+            let reason = "it needs the decoded file, which `convert` writes".to_owned();
+            verdict.action = Action::Refuses { reason };
+        }
     }
 }
 

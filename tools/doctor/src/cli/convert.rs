@@ -10,13 +10,14 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::note;
+use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
 use crate::ops::convert::{Conversion, Converted};
 use crate::ops::selection::{Selection, is_standard_output};
 
 const EXAMPLES: &str = "\
 Data that the format cannot hold is listed, and the exit status is then 1. In JSON, each byte
-becomes one character from U+0000 to U+00FF, also in UTF-8 text. Module values are kept in RDB
+becomes one character from U+0000 to U+00FF, unless --utf8 is given. Module values are kept in RDB
 files, which a server can load only with that module.
 
 Examples:
@@ -42,6 +43,9 @@ pub struct ConvertArguments {
     pub selection: Selection,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub text: TextOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -53,6 +57,7 @@ pub(crate) fn run(
         &[&arguments.input],
         &arguments.selection,
         arguments.to,
+        arguments.text,
         &arguments.output,
         arguments.bound,
         interrupt,
@@ -64,6 +69,7 @@ pub(super) fn write(
     inputs: &[&Path],
     selection: &Selection,
     form: Form,
+    text: TextOptions,
     output: &Path,
     bound: MemoryBound,
     interrupt: &Interrupt,
@@ -78,11 +84,22 @@ pub(super) fn write(
     let converted = if is_standard_output(output) {
         let stream = BufWriter::new(io::stdout().lock());
         let name = Path::new("standard output");
-        conversion.to_stream(stream, name)?.1
+        conversion.to_stream_with(text, stream, name)?.1
     } else {
-        conversion.to_file(output)?
+        conversion.to_file_with(text, output)?
     };
     Ok(say(&converted))
+}
+
+/// Says on standard error which commands and keys a result lacks.
+pub(super) fn say_skipped(skipped: &[String]) -> Outcome {
+    for what in skipped {
+        note(&format!("omitted: {what}"));
+    }
+    match skipped.is_empty() {
+        true => Outcome::Good,
+        false => Outcome::Damaged,
+    }
 }
 
 /// Says on standard error what was written and what was lost.

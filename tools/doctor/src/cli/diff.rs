@@ -9,11 +9,12 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
+use crate::base::text_options::JsonOptions;
 use crate::ops::diff;
 use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
-The exit status is 1 if the inputs differ.
+The exit status is 1 if the inputs differ, or hold commands that cannot be replayed.
 
 Examples:
   holdfast-doctor diff before.rdb after.rdb
@@ -35,6 +36,9 @@ pub struct DiffArguments {
     pub selection: Selection,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub lines: JsonOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -43,13 +47,16 @@ pub(crate) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let (first, second) = (&arguments.first, &arguments.second);
-    let difference = diff::diff(
+    let (mut difference, not_compared) = diff::diff_with(
+        arguments.lines,
         first,
         second,
         &arguments.selection,
         arguments.bound,
         interrupt,
     )?;
+    // Without them, nothing is known to be equal.
+    difference.others.extend(not_compared);
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&difference).expect("no odd keys") + "\n",
         false => difference.to_text(),

@@ -3,7 +3,9 @@
 use std::io::{self, BufWriter, Write, stdout};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
+
+use super::convert::say_skipped;
 
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -12,12 +14,14 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, printable, unprintable};
 use crate::base::stdio::{OUTPUT, has_reader_gone, note};
+use crate::base::text_options::JsonOptions;
 use crate::encode::write_key;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 use crate::inputs::payload::{AsImage, Undone};
 use crate::inputs::rdb::{self, Summary};
 use crate::inputs::{aof, log};
+use crate::model::json_text::TextLines;
 use crate::model::key_stats::{Expiry, Form, KeyFilter, KeyInfo, Overview, put_key};
 use crate::model::{Item, Key, Kind};
 use crate::ops::convert;
@@ -33,11 +37,12 @@ Examples:
   holdfast-doctor inspect dump.rdb --keys --pattern 'user:*' --type hash --persistent
   holdfast-doctor inspect appendonlydir --key user:42 --database 3
   holdfast-doctor inspect dump.rdb --offset 31337
-  holdfast-doctor inspect /var/lib/holdfast --commands | grep FLUSHALL";
+  holdfast-doctor inspect /var/lib/holdfast --commands --pattern 'user:*'";
 
 /// Arguments of `inspect`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
+#[command(group = ArgGroup::new("listing").args(["keys", "commands"]))]
 pub struct InspectArguments {
     /// The file or directory to inspect
     pub input: PathBuf,
@@ -51,13 +56,13 @@ pub struct InspectArguments {
     #[arg(long, value_name = "BYTE", conflicts_with = "commands")]
     pub offset: Option<u64>,
     /// List the commands of an append-only file or log, with their positions
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with_all = ["json", "kind", "min_bytes", "expiring", "persistent", "max_ttl"])]
     pub commands: bool,
     /// Print JSON; with --keys, one key per line
     #[arg(long, conflicts_with = "offset")]
     pub json: bool,
-    /// Only keys that match this glob pattern, as in KEYS
-    #[arg(long, value_name = "GLOB", requires = "keys")]
+    /// Only keys that match this glob pattern, as in KEYS; with --commands, only commands on them
+    #[arg(long, value_name = "GLOB", requires = "listing")]
     pub pattern: Option<String>,
     /// Only values of this type
     #[arg(long = "type", value_name = "TYPE", requires = "keys")]
@@ -66,7 +71,7 @@ pub struct InspectArguments {
     #[arg(long, visible_alias = "db", value_name = "NUMBER")]
     pub database: Option<u64>,
     /// Only keys in these hash slots, such as 0-8191
-    #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", requires = "keys", value_parser = slot_range)]
+    #[arg(long, visible_alias = "slot", value_name = "FIRST-LAST", requires = "listing", value_parser = slot_range)]
     pub slots: Option<(u16, u16)>,
     /// Only keys of at least this size (in the file for RDB, otherwise in memory)
     #[arg(long, value_name = "BYTES", default_value_t = 0, requires = "keys")]
@@ -82,6 +87,9 @@ pub struct InspectArguments {
     pub max_ttl: Option<u32>,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub lines: JsonOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -94,7 +102,12 @@ pub(crate) fn run(
     if input.is_beyond_repair() {
         input.refuse_damage()?;
     }
-    let mut out = BufWriter::new(stdout().lock());
+    let out = BufWriter::new(stdout().lock());
+    let is_json_lines = arguments.json && (arguments.keys || arguments.key.is_some());
+    let mut out: Box<dyn Write> = match is_json_lines && arguments.lines.utf8 {
+        true => Box::new(TextLines::new(out)),
+        false => Box::new(out),
+    };
     let shown = show(arguments, path, kind, interrupt, &mut out).and_then(|outcome| {
         let flushed = out.flush();
         flushed.map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
@@ -122,9 +135,20 @@ fn show(
         what: format!("{} {what}", kind.name()),
     };
     if arguments.commands {
+        let KeyFilter {
+            pattern,
+            database,
+            slots,
+            ..
+        } = filter_of(arguments);
+        let filter = aof::CommandFilter {
+            pattern,
+            database,
+            slots,
+        };
         return match (kind.is_append_only(), kind.is_of_log()) {
-            (true, _) => aof::list_commands(path, interrupt, out),
-            (_, true) => log::list_commands(path, interrupt, out),
+            (true, _) => aof::list_commands_of(path, &filter, interrupt, out),
+            (_, true) => log::list_commands_of(path, &filter, interrupt, out),
             _ => Err(unsupported("contains no commands")),
         };
     }
@@ -228,16 +252,19 @@ fn for_each_key(
     path: &Path,
     interrupt: &Interrupt,
     each: &mut dyn FnMut(&Key) -> Result<(), DoctorError>,
-) -> Result<(), DoctorError> {
-    let source = Source::open(path)?.within(arguments.bound);
-    source.for_each(interrupt, &mut |item| match item {
+) -> Result<Outcome, DoctorError> {
+    let source = Source::open(path)?
+        .within(arguments.bound)
+        .reading(arguments.lines);
+    let skipped = source.read(interrupt, &mut |item| match item {
         Item::Key(key) => each(&key),
         Item::Note(what) => {
             note(&format!("omitted: {what}"));
             Ok(())
         }
         Item::Function(_) | Item::Beside(_) => Ok(()),
-    })
+    })?;
+    Ok(say_skipped(&skipped))
 }
 
 /// Lists keys that do not stand in the file as they are: with what they take in memory.
@@ -254,8 +281,7 @@ fn list_in_memory(
             true => put_key(out, form, &seen).map_err(not_taken()),
             false => Ok(()),
         }
-    })?;
-    Ok(Outcome::Good)
+    })
 }
 
 fn show_key(
@@ -267,17 +293,20 @@ fn show_key(
 ) -> Result<Outcome, DoctorError> {
     let database = arguments.database.unwrap_or(0);
     let mut found = None;
-    let source = Source::open(path)?.within(arguments.bound);
-    let read = source.for_each(interrupt, &mut |item| match item {
+    let source = Source::open(path)?
+        .within(arguments.bound)
+        .reading(arguments.lines);
+    let is_replayed = source.kind().is_append_only();
+    let read = source.read(interrupt, &mut |item| match item {
         Item::Key(key) if key.database == database && key.name == name => {
             found = Some(key);
-            // Nothing else is of interest.
-            Err(DoctorError::Interrupted)
+            // Nothing else is of interest, unless skipped commands may have changed it.
+            is_replayed.then_some(()).ok_or(DoctorError::Interrupted)
         }
         _ => Ok(()),
     });
     let Some(key) = found else {
-        read?;
+        say_skipped(&read?);
         return Err(DoctorError::NothingDone {
             path: path.to_path_buf(),
             what: format!("no key {} in database {database}", printable(name)),
@@ -288,7 +317,11 @@ fn show_key(
         false => write_key(&key, out),
     };
     written.map_err(not_taken())?;
-    Ok(Outcome::Good)
+    match read {
+        Ok(skipped) => Ok(say_skipped(&skipped)),
+        Err(DoctorError::Interrupted) if !is_replayed => Ok(Outcome::Good),
+        Err(error) => Err(error),
+    }
 }
 
 fn filter_of(arguments: &InspectArguments) -> KeyFilter {

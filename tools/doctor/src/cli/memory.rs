@@ -6,14 +6,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, ValueEnum};
 
+use super::convert::say_skipped;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
-use crate::ops::memory::{Settings, tally, to_csv, to_html, to_text};
+use crate::base::text_options::JsonOptions;
+use crate::ops::memory::{Settings, tally_of, to_csv, to_html, to_text};
 use crate::ops::selection::Selection;
+use crate::ops::source::Source;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -60,6 +63,9 @@ pub struct MemoryArguments {
     pub selection: Selection,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub lines: JsonOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -75,13 +81,10 @@ pub(crate) fn run(
         largest: arguments.largest,
         now_ms: i64::try_from(now_ms).unwrap_or(i64::MAX),
     };
-    let report = tally(
-        &arguments.input,
-        &arguments.selection,
-        &settings,
-        arguments.bound,
-        interrupt,
-    )?;
+    let source = Source::open(&arguments.input)?
+        .within(arguments.bound)
+        .reading(arguments.lines);
+    let (report, skipped) = tally_of(&source, &arguments.selection, &settings, interrupt)?;
     let text = match arguments.format {
         Format::Text => to_text(&report),
         Format::Csv => to_csv(&report),
@@ -99,5 +102,5 @@ pub(crate) fn run(
             file.finish()?;
         }
     }
-    Ok(Outcome::Good)
+    Ok(say_skipped(&skipped))
 }

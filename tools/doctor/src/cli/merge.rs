@@ -11,8 +11,9 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
+use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
-use crate::ops::convert::{self, Division};
+use crate::ops::convert::{Conversion, Division};
 use crate::ops::selection::Selection;
 
 const MERGE_EXAMPLES: &str = "\
@@ -48,6 +49,9 @@ pub struct MergeArguments {
     pub selection: Selection,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub text: TextOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -78,6 +82,9 @@ pub struct SplitArguments {
     pub selection: Selection,
     #[command(flatten)]
     #[allow(missing_docs)]
+    pub text: TextOptions,
+    #[command(flatten)]
+    #[allow(missing_docs)]
     pub bound: MemoryBound,
 }
 
@@ -90,6 +97,7 @@ pub(crate) fn merge(
         &inputs,
         &arguments.selection,
         arguments.to,
+        arguments.text,
         &arguments.output,
         arguments.bound,
         interrupt,
@@ -105,15 +113,14 @@ pub(crate) fn split(
         None if arguments.by_type => Division::Types,
         None => Division::Patterns(arguments.by_pattern.clone()),
     };
-    let written = convert::split(
-        &arguments.input,
-        &arguments.selection,
-        &division,
-        arguments.to,
-        &arguments.output_prefix,
-        arguments.bound,
+    let conversion = Conversion {
+        inputs: &[&arguments.input],
+        selection: &arguments.selection,
+        form: arguments.to,
+        bound: arguments.bound,
         interrupt,
-    )?;
+    };
+    let written = conversion.split(arguments.text, &division, &arguments.output_prefix)?;
     let mut outcome = Outcome::Good;
     for (output, converted) in &written {
         note(&format!("{}:", shown_path(output)));

@@ -6,9 +6,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use crate::base::error::DoctorError;
+use clap::ValueEnum as _;
+
+use crate::base::report::{Report, Severity};
+use crate::encode::format::Form;
 use crate::inputs::aof;
 use crate::inputs::detect::InputKind;
-use crate::inputs::rdb::{RepairPaths, RepairReport};
+use crate::inputs::open::Input;
 
 /// What stands before a command.
 const RUN: &str = "run: ";
@@ -22,18 +26,26 @@ pub(super) fn after_rebuild(output: &Path) -> String {
 }
 
 /// The command that repairs a damaged input.
-pub(super) fn after_check(path: &Path, kind: InputKind) -> Result<String, DoctorError> {
+pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, DoctorError> {
+    let (path, kind) = (input.shown.as_path(), input.kind);
+    if report.has(Severity::Unsupported) {
+        return Ok("it also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
+    }
     if kind == InputKind::Empty {
         return Ok("nothing can be recovered from it; restore a backup\n".to_owned());
     }
     let is_aof = kind.is_append_only();
     let (place, option) = match is_aof {
+        true if input.is_copy() => (path.to_path_buf(), " --past-damage"),
         true => (aof::place_of(path)?, " --past-damage"),
         false => (path.to_path_buf(), ""),
     };
     // Holdfast's own files are rebuilt as an RDB file.
     let is_of_kind = is_aof || matches!(kind, InputKind::Rdb | InputKind::RdbWithoutHeader);
     let ending = if is_of_kind { ".repaired" } else { ".rdb" };
+    if is_of_kind && !is_aof && report.keys.good == 0 && report.keys.suspect > 0 {
+        return Ok(with_suspects(path, None, None));
+    }
     let (input, output) = (quoted(&place, ""), quoted(&place, ending));
     let mut text = String::from("to write the recoverable data to a new path:\n");
     text += &format!("{RUN}holdfast-doctor repair {input} --output {output}{option}");
@@ -48,23 +60,17 @@ pub(super) fn after_check(path: &Path, kind: InputKind) -> Result<String, Doctor
     Ok(text)
 }
 
-/// The same of an RDB file, if there is anything better than what is there.
-pub(super) fn after_rdb_repair(place: &Path, report: &RepairReport, paths: &RepairPaths) -> String {
-    let keys = report.report.keys;
-    match (&paths.output, &paths.suspects) {
-        (Some(output), _) if keys.good > 0 => after_repair(place, output),
-        (Some(_), Some(suspects)) if keys.suspect > 0 => {
-            let inspected = quoted(suspects, "");
-            format!(
-                "all keys are suspect, so only the suspects were written; to list them:\n{RUN}holdfast-doctor inspect {inspected} --keys\nif you decide to use them:\n{}",
-                after_repair(place, suspects)
-            )
-        }
-        (Some(_), _) if keys.suspect > 0 => {
-            "all keys are suspect, so nothing was written; --suspects PATH saves them\n".to_owned()
-        }
-        _ => String::new(),
-    }
+/// The command that writes a loadable file of keys that are all suspect, and its risk.
+pub(super) fn with_suspects(place: &Path, output: Option<&Path>, form: Option<Form>) -> String {
+    let input = quoted(place, "");
+    let output = output.map_or_else(|| quoted(place, ".repaired"), |output| quoted(output, ""));
+    let form = form.and_then(|form| form.to_possible_value());
+    let form = form.map_or_else(String::new, |form| format!(" --to {}", form.get_name()));
+    format!(
+        "every key is suspect. Most are probably right. The risk is that some names, values or TTLs are wrong,\n\
+         and nothing shows which, so prefer a backup. To write a loadable file with all of them anyway:\n\
+         {RUN}holdfast-doctor repair {input} --output {output} --keep-suspects{form}\n"
+    )
 }
 
 /// The commands that put a repaired file or folder in its place, with the server stopped.

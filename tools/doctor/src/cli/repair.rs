@@ -12,7 +12,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::{OutputFile, refuse_existing};
 use crate::base::progress::Interrupt;
-use crate::base::report::suspects_text;
+use crate::base::report::{KeyCounts, suspects_text};
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::aof;
@@ -49,6 +49,9 @@ pub struct RepairArguments {
     /// The file to write the suspect keys to
     #[arg(long, value_name = "PATH")]
     pub suspects: Option<PathBuf>,
+    /// For RDB files: write the suspect keys to the output too, although they may be wrong
+    #[arg(long)]
+    pub keep_suspects: bool,
     /// The file to write the loss report to, as JSON
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
@@ -58,7 +61,7 @@ pub struct RepairArguments {
     /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub archive: Option<PathBuf>,
-    /// For append-only files: drop only the damaged commands, and keep those after them
+    /// For append-only files: drop only the damaged and unknown commands, and keep those after them
     #[arg(long)]
     pub past_damage: bool,
     /// For append-only files: stop before the last FLUSHALL or FLUSHDB
@@ -108,33 +111,30 @@ pub(crate) fn run(
     let wanted = RepairPaths {
         output: arguments.output.clone(),
         suspects: arguments.suspects.clone(),
-        ..RepairPaths::default()
+        keeps_suspects: arguments.keep_suspects,
     };
     let staged = match arguments.to {
         Some(form) => Staged::create(form, &wanted)?,
         None => None,
     };
-    let Some(staged) = staged else {
-        let (outcome, next) = repair(path, arguments, &wanted, interrupt)?;
-        if input.is_copy() {
-            for decoding in &input.decodings {
-                print(&format!("a decoded copy was read: {decoding}\n"))?;
-            }
-        } else {
-            print(&next)?;
-        }
-        return Ok(match &input.decoding_error {
-            Some(error) => print(&format!("{error}\n")).map(|()| Outcome::Damaged)?,
-            None => outcome,
-        });
+    let paths = staged.as_ref().map_or(wanted, Staged::paths);
+    let (repaired, next) =
+        repair(&input, arguments, &paths, interrupt).map_err(|error| input.rename(error))?;
+    let converted = match staged {
+        Some(staged) => staged.finish(arguments.bound, interrupt)?,
+        None => Outcome::Good,
     };
-    // What comes next depends on the server that is to have it.
-    let (repaired, _) = repair(path, arguments, &staged.paths(), interrupt)?;
-    let converted = staged.finish(arguments.bound, interrupt)?;
+    print(&next)?;
     Ok(match repaired {
+        Outcome::Good if input.decoding_error.is_some() => Outcome::Damaged,
         Outcome::Good => converted,
         damaged => damaged,
     })
+}
+
+/// Whether the output can take the place of the input. One in another format is for another server.
+fn is_replaced(input: &Input, arguments: &RepairArguments) -> bool {
+    arguments.to.is_none() && !input.is_copy()
 }
 
 /// Outputs that exist, or are the same file, are refused before any work is done.
@@ -163,6 +163,11 @@ fn refuse_options(
         ("--before-flush", arguments.before_flush, is_aof),
         ("--until", arguments.until.is_some(), is_aof),
         ("--archive", arguments.archive.is_some(), is_log),
+        (
+            "--keep-suspects",
+            arguments.keep_suspects,
+            !is_log && !is_aof,
+        ),
         ("--suspects", arguments.suspects.is_some(), !is_log),
     ];
     for (option, is_given, fits) in given {
@@ -196,26 +201,40 @@ fn repair_payload(
 
 /// Repairs an RDB file and prints the report. Returns what to do next, too.
 fn repair_rdb(
-    path: &Path,
+    input: &Input,
     arguments: &RepairArguments,
     paths: &RepairPaths,
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
-    let report = rdb::repair(path, paths, interrupt)?;
+    let mut report = rdb::repair(&input.path, paths, interrupt)?;
+    input.complete(&mut report.report);
     if let Some(path) = &arguments.report {
         write_report(path, &report)?;
     }
     print(&text_of(&report))?;
-    let next = match report.method {
-        Method::Copied => String::new(),
-        _ => next_step::after_rdb_repair(path, &report, paths),
+    let KeyCounts { good, suspect, .. } = report.report.keys;
+    let output = arguments.output.as_deref();
+    let next = if good == 0 && suspect > 0 && !arguments.keep_suspects {
+        let written = match (output, &arguments.suspects) {
+            (_, Some(_)) => "only the suspects were written\n",
+            (Some(_), None) => "nothing was written\n",
+            (None, None) => "",
+        };
+        written.to_owned() + &next_step::with_suspects(&input.shown, output, arguments.to)
+    } else if report.method != Method::Copied && good + suspect > 0 && is_replaced(input, arguments)
+    {
+        output.map_or_else(String::new, |output| {
+            next_step::after_repair(&input.shown, output)
+        })
+    } else {
+        String::new()
     };
     Ok((report.outcome(), next))
 }
 
 /// The same of append-only files.
 fn repair_aof(
-    path: &Path,
+    input: &Input,
     arguments: &RepairArguments,
     paths: &RepairPaths,
     interrupt: &Interrupt,
@@ -228,16 +247,22 @@ fn repair_aof(
     for output in [&paths.output, &paths.suspects].into_iter().flatten() {
         refuse_existing(output)?;
     }
+    let path = &input.path;
     // An output beside the input would make the answer ambiguous.
     let place = aof::place_of(path)?;
-    let repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
+    let mut repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
+    input.complete(&mut repair.report);
     if let Some(path) = &arguments.report {
         write_report(path, &repair)?;
     }
     print(&repair.to_text())?;
     let next = match &paths.output {
-        Some(output) => next_step::after_repair(&place, output),
-        None => String::new(),
+        Some(output)
+            if is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported =>
+        {
+            next_step::after_repair(&place, output)
+        }
+        _ => String::new(),
     };
     Ok((repair.outcome(), next))
 }
@@ -267,7 +292,8 @@ fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outc
 
 fn text_of(report: &RepairReport) -> String {
     let method = match report.method {
-        Method::Copied => "nothing is damaged",
+        Method::Copied if report.report.findings.is_empty() => "nothing is damaged",
+        Method::Copied => "the decoded data is intact",
         Method::Undone => {
             "the checksum located the changed bytes: they are corrected, and nothing is lost"
         }
@@ -275,12 +301,14 @@ fn text_of(report: &RepairReport) -> String {
     };
     let doubt = match &report.doubt {
         Some(doubt) => format!("all keys are suspect: {doubt}\n"),
-        None if report.is_unvouched => {
-            "no checksum covers the other keys, so a value may have undetected damage\n".to_owned()
-        }
         None => suspects_text(&report.suspects, report.report.keys.suspect),
     };
-    format!("{}{doubt}{method}\n", report.report.to_text())
+    let unvouched = match report.is_unvouched && report.doubt.is_none() {
+        true => "no checksum covers the other keys, so a value may have undetected damage\n",
+        false => "",
+    };
+    let findings = report.report.text_with(report.may_lack_more.into());
+    format!("{findings}{doubt}{unvouched}{method}\n")
 }
 
 fn write_report(path: &Path, report: &impl Serialize) -> Result<(), DoctorError> {

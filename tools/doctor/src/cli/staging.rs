@@ -13,6 +13,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::{folder_of, refuse_existing};
 use crate::base::progress::Interrupt;
+use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
 use crate::inputs::rdb::RepairPaths;
 use crate::ops::selection::Selection;
@@ -85,7 +86,16 @@ impl Staged {
                 continue;
             }
             let all = Selection::default();
-            if write(&[from], &all, self.form, to, bound, interrupt)? != Outcome::Good {
+            if write(
+                &[from],
+                &all,
+                self.form,
+                TextOptions::default(),
+                to,
+                bound,
+                interrupt,
+            )? != Outcome::Good
+            {
                 outcome = Outcome::Damaged;
             }
         }

@@ -1,5 +1,6 @@
 //! The commands that recreate a key, as in an AOF rewrite.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
@@ -111,9 +112,31 @@ fn id_text(id: StreamId) -> String {
     format!("{}-{}", id.ms, id.sequence)
 }
 
+/// Whether a stream has pending entries that no command can make.
+pub(crate) fn has_pending_beyond_end(value: &Value) -> bool {
+    matches!(value, Value::Stream(stream) if pending_ids(stream).any(|id| id > stream.meta.last_id))
+}
+
+fn pending_ids(stream: &Stream) -> impl Iterator<Item = StreamId> {
+    let pending = stream.groups.iter().flat_map(|group| &group.pending);
+    pending.map(|one| one.id)
+}
+
+/// XCLAIM ignores an id without an entry. A pending entry whose message was deleted or trimmed thus gets
+/// a placeholder, which is removed in the same way afterwards.
 fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<()> {
     let last = id_text(stream.meta.last_id);
+    let ids = pending_ids(stream).filter(|id| *id <= stream.meta.last_id);
+    let mut ids = ids.collect::<BTreeSet<_>>().into_iter().peekable();
+    let (mut trimmed, mut deleted) = (Vec::new(), Vec::new());
+    let mut placeholders = &mut trimmed;
     for entry in entries(stream) {
+        while let Some(id) = ids.next_if(|id| *id <= entry.id) {
+            if id < entry.id {
+                placeholders.push(add_placeholder(name, id, sink)?);
+            }
+        }
+        placeholders = &mut deleted;
         let id = id_text(entry.id);
         let mut line = vec![&b"XADD"[..], name, id.as_bytes()];
         for (field, value) in &entry.pairs {
@@ -121,7 +144,10 @@ fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<(
         }
         sink(&line)?;
     }
-    if stream.meta.length == 0 {
+    for id in ids {
+        placeholders.push(add_placeholder(name, id, sink)?);
+    }
+    if stream.meta.length == 0 && trimmed.is_empty() {
         // An entry that is trimmed at once leaves the stream; 0-0 is no id of an entry.
         let id = match stream.meta.last_id {
             StreamId { ms: 0, sequence: 0 } => "0-1".to_owned(),
@@ -145,10 +171,21 @@ fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<(
         }
         None => sink(&[b"XSETID", name, last.as_bytes()])?,
     }
-    stream
-        .groups
-        .iter()
-        .try_for_each(|group| group_commands(name, group, sink))
+    for group in &stream.groups {
+        group_commands(name, group, sink)?;
+    }
+    in_groups(b"XDEL", name, &deleted, &|id| vec![id], sink)?;
+    if trimmed.is_empty() {
+        return Ok(());
+    }
+    let length = stream.meta.length.to_string();
+    sink(&[b"XTRIM", name, b"MAXLEN", length.as_bytes()])
+}
+
+fn add_placeholder(name: &[u8], id: StreamId, sink: Sink<'_>) -> io::Result<Vec<u8>> {
+    let id = id_text(id).into_bytes();
+    sink(&[b"XADD", name, &id, b"x", b"y"])?;
+    Ok(id)
 }
 
 fn group_commands(name: &[u8], group: &Group, sink: Sink<'_>) -> io::Result<()> {

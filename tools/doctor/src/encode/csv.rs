@@ -1,19 +1,32 @@
 //! Writes keys as CSV, one element per line. Bytes are written unchanged, quoted where necessary.
+//!
+//! Quotes do not stop a spreadsheet from running a cell such as `=1+1`. A leading `'` does, but changes
+//! the data, so it is written only on request.
 
 use std::io::{self, Write};
 
 use super::commands::score_text;
 use super::time_series::series_of;
+use crate::base::text_options::TextOptions;
 use crate::model::{Key, Value, entries};
 
 /// The names of the columns.
 pub(crate) const HEAD: &[u8] = b"db,key,type,expires_at_ms,element,value\n";
 
-/// Writes the lines of a key.
+/// Writes the lines of a key. Returns how many cells a spreadsheet would take for formulas.
 ///
 /// # Errors
 /// What the stream says.
-pub(crate) fn lines<W: Write>(key: &Key, stream: &mut W) -> io::Result<()> {
+pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -> io::Result<u64> {
+    let mut formulas_count = 0;
+    let mut cell = |bytes: &[u8], stream: &mut W| {
+        let is_formula = is_formula(bytes);
+        formulas_count += u64::from(is_formula);
+        match is_formula && options.escape_formulas {
+            true => cell(&[b"'", bytes].concat(), stream),
+            false => cell(bytes, stream),
+        }
+    };
     let mut line = |element: &[u8], value: &[u8]| -> io::Result<()> {
         write!(stream, "{},", key.database)?;
         cell(&key.name, stream)?;
@@ -53,7 +66,21 @@ pub(crate) fn lines<W: Write>(key: &Key, stream: &mut W) -> io::Result<()> {
             }),
             None => line(b"", payload),
         },
-    }
+    }?;
+    Ok(formulas_count)
+}
+
+/// Whether a spreadsheet would run a cell. A signed number is only a number.
+pub(crate) fn is_formula(cell: &[u8]) -> bool {
+    let text = cell.trim_ascii_start();
+    let is_number = || {
+        let number = std::str::from_utf8(text)
+            .ok()
+            .and_then(|text| text.parse().ok());
+        number.is_some_and(f64::is_finite)
+    };
+    let signs = ["=", "+", "-", "@", "＝", "＋", "－", "＠"];
+    signs.iter().any(|sign| text.starts_with(sign.as_bytes())) && !is_number()
 }
 
 fn cell<W: Write>(bytes: &[u8], stream: &mut W) -> io::Result<()> {

@@ -13,10 +13,13 @@ use holdfast_formats::rdb::{
 };
 use serde::Serialize;
 
-use super::commands::commands_of;
+use super::commands::{commands_of, has_pending_beyond_end};
+use super::rdb_value::Loss;
 use super::{csv, json, rdb_value};
 use crate::base::report::printable;
-use crate::model::{AuxField, Item, Key, Value};
+use crate::base::stdio::note;
+use crate::base::text_options::TextOptions;
+use crate::model::{AuxField, Item, Key, Value, json_text};
 
 /// So many keys of one loss are named.
 const NAMED_KEYS_MAX: usize = 10;
@@ -32,6 +35,8 @@ pub enum Form {
     Rdb11,
     /// An RDB file for Redis 7.4 and newer, with hash field TTLs (vector sets need Redis 8)
     Rdb12,
+    /// An RDB file for Redis 8.8 and newer, with arrays
+    Rdb14,
     /// An RDB file for Valkey 9, with hash field TTLs
     Valkey80,
     /// An append-only file of commands
@@ -53,7 +58,9 @@ impl Form {
             Self::Resp => "resp",
             Self::Json => "json",
             Self::Csv => "csv",
-            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Rdb12 | Self::Valkey80 => "rdb",
+            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Rdb12 | Self::Rdb14 | Self::Valkey80 => {
+                "rdb"
+            }
         }
     }
 
@@ -65,22 +72,42 @@ impl Form {
             Self::Rdb10 => Some(FileVersion::Redis(10)),
             Self::Rdb11 => Some(FileVersion::Redis(11)),
             Self::Rdb12 => Some(FileVersion::Redis(12)),
+            Self::Rdb14 => Some(FileVersion::Redis(14)),
             Self::Valkey80 => Some(FileVersion::Valkey80),
             Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
         }
     }
 
-    /// Whether the servers that the form is for know a value's type. A file with one that they do not know is
-    /// refused as a whole.
-    fn takes(self, value: &Value) -> bool {
-        let is_for_others = matches!(
-            self,
-            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Valkey80
-        );
-        // Part of Redis 8: there is no module that other servers could load for it.
-        let is_vector_set = matches!(value, Value::Module { id, .. } if module_version(*id, *b"vectorset").is_some());
-        !(is_for_others && is_vector_set)
+    /// What a value is, if the servers that the form is for do not know its type. They would refuse the
+    /// whole file.
+    fn refuses(self, value: &Value) -> Option<&'static str> {
+        let Value::Module { id, .. } = value else {
+            return None;
+        };
+        // Vector sets are part of Redis 8: there is no module that other servers could load for them.
+        let is_vector_set = module_version(*id, *b"vectorset").is_some();
+        match self {
+            Self::Rdb14 | Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
+            _ if *id == ARRAY_ID => Some("arrays, which only `--to rdb14` keeps"),
+            Self::Rdb12 => None,
+            _ => is_vector_set.then_some("vector sets, which only Redis 8 has"),
+        }
     }
+
+    /// This RDB version, or the oldest later one that holds a value.
+    pub(crate) fn or_newer_for(self, value: &Value) -> Self {
+        if self == Self::Rdb14 || Self::Rdb12.refuses(value).is_some() {
+            Self::Rdb14
+        } else if self.refuses(value).is_some() || has_field_ttls(value) {
+            Self::Rdb12
+        } else {
+            self
+        }
+    }
+}
+
+fn has_field_ttls(value: &Value) -> bool {
+    matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expires_at_ms.is_some()))
 }
 
 /// Something that was lost on the way.
@@ -104,6 +131,9 @@ pub struct FormWriter<W: Write> {
     losses: Losses,
     /// The memory of a line on its way out, used again.
     line: Vec<u8>,
+    text: TextOptions,
+    /// How many CSV cells a spreadsheet would run.
+    formulas_count: u64,
 }
 
 enum Stream<W: Write> {
@@ -140,7 +170,14 @@ impl<W: Write> FormWriter<W> {
             keys: 0,
             losses: Losses::new(),
             line: Vec::new(),
+            text: TextOptions::default(),
+            formulas_count: 0,
         })
+    }
+
+    /// Says how JSON lines and CSV are written.
+    pub(crate) fn with(self, text: TextOptions) -> Self {
+        Self { text, ..self }
     }
 
     /// Counts a key that is left out as another of its name was written.
@@ -170,13 +207,8 @@ impl<W: Write> FormWriter<W> {
     }
 
     fn key(&mut self, key: &Key) -> io::Result<()> {
-        if self.form.version().is_some() && matches!(key.value, Value::Module { id: ARRAY_ID, .. })
-        {
-            self.lose("arrays, which need RDB version 14", Some(&key.name));
-            return Ok(());
-        }
-        if !self.form.takes(&key.value) {
-            self.lose("vector sets, which only Redis 8 has", Some(&key.name));
+        if let Some(what) = self.form.refuses(&key.value) {
+            self.lose(what, Some(&key.name));
             return Ok(());
         }
         self.keys += 1;
@@ -204,15 +236,27 @@ impl<W: Write> FormWriter<W> {
             Stream::Text(stream) if self.form == Form::Json => {
                 self.line.clear();
                 json::line(key, &mut self.line);
-                stream.write_all(&self.line)?;
+                match self.text.json.utf8 {
+                    true => stream.write_all(&json_text::as_text(&self.line))?,
+                    false => stream.write_all(&self.line)?,
+                }
             }
-            Stream::Text(stream) => csv::lines(key, stream)?,
+            Stream::Text(stream) => self.formulas_count += csv::lines(key, self.text, stream)?,
         }
         for loss in lost {
             self.lose(loss.name(), Some(&key.name));
         }
         if matches!(key.value, Value::Stream(_)) && self.form == Form::Csv {
             self.lose("consumer groups and counters of streams", Some(&key.name));
+        }
+        if has_field_ttls(&key.value) && self.form == Form::Csv {
+            self.lose(Loss::FieldDeadlines.name(), Some(&key.name));
+        }
+        if matches!(self.stream, Stream::Commands(_)) && has_pending_beyond_end(&key.value) {
+            self.lose(
+                "pending entries beyond the last id of their stream",
+                Some(&key.name),
+            );
         }
         for what in key.only_of_newest() {
             self.lose(what, Some(&key.name));
@@ -260,6 +304,12 @@ impl<W: Write> FormWriter<W> {
     /// # Errors
     /// As `new`.
     pub fn finish(self) -> io::Result<(W, u64, Losses)> {
+        if self.formulas_count > 0 && !self.text.escape_formulas {
+            note(&format!(
+                "warning: a spreadsheet would run {} cells as formulas; `convert --escape-formulas` prevents that",
+                self.formulas_count
+            ));
+        }
         let stream = match self.stream {
             Stream::Rdb(writer, _) => writer.finish()?,
             Stream::Commands(writer) => writer.finish()?,

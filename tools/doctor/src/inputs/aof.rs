@@ -6,6 +6,8 @@
 //! | `item`, `scan` | parse a file into commands and damaged ranges |
 //! | `command_names` | which server knows which command, and where its keys are |
 //! | `replay`, `scripts` | execute commands on the engine, and the scripts in files from before Redis 7.0 |
+//! | `skipped` | counts the commands that a replay could not execute |
+//! | `command_filter` | selects commands by their keys |
 //! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
 //! | `loader`, `server_behavior` | predict what each server would load |
 //! | `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
@@ -13,6 +15,7 @@
 
 pub mod build;
 mod check;
+mod command_filter;
 mod command_names;
 mod inspect;
 pub mod item;
@@ -27,14 +30,18 @@ pub mod scan;
 mod scripts;
 pub mod server_behavior;
 mod show;
+mod skipped;
 mod spill;
 pub mod suspect_keys;
 
 pub use check::check;
-pub(crate) use check::first_layout_damage;
+pub(crate) use check::{assess, first_layout_damage};
+pub(crate) use command_filter::CommandFilter;
 pub use inspect::{AofSummary, summary};
 pub use repair::{AofRepair, repair};
+pub(crate) use show::list_commands_of;
 pub use show::{list_commands, show_offset};
+pub(crate) use skipped::Skipped;
 
 use std::path::{Path, PathBuf};
 

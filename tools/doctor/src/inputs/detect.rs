@@ -15,7 +15,7 @@ use holdfast_wal::archive::ArchivedSegment;
 use super::aof::layout::{Layout, is_named_as_aof};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
-use crate::model::has_commands_behind;
+use crate::model::{has_commands_behind, json_lines};
 
 /// How much of a file's beginning is looked at.
 const BEGINNING_BYTES: usize = 4096;
@@ -217,7 +217,7 @@ fn by_beginning(beginning: &[u8]) -> Option<InputKind> {
     if beginning.starts_with(SEGMENT_MAGIC) {
         return Some(InputKind::Segment);
     }
-    if beginning.starts_with(b"{\"") {
+    if json_lines::begins(beginning) {
         return Some(InputKind::JsonLines);
     }
     let is_command =
@@ -235,22 +235,17 @@ fn is_payload(file: &mut File, size: u64) -> std::io::Result<bool> {
     let mut summed = Read::by_ref(file).take(size - 8);
     let mut crc = 0;
     let mut buffer = [0; 64 * 1024];
-    let mut first = None;
     loop {
         match summed.read(&mut buffer) {
             Ok(0) => break,
-            Ok(count) => {
-                crc = crc64(crc, &buffer[..count]);
-                first = first.or(buffer.first().copied());
-            }
+            Ok(count) => crc = crc64(crc, &buffer[..count]),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
     }
     let mut stored = [0; 8];
     file.read_exact(&mut stored)?;
-    let is_value = first.is_some_and(|code| code <= TYPE_CODE_MAX || code == OPCODE_MIN);
-    Ok(is_value && crc == u64::from_le_bytes(stored))
+    Ok(crc == u64::from_le_bytes(stored))
 }
 
 /// Whether a file may be records, or a header that is no longer one and records behind it.

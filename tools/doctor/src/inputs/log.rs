@@ -20,6 +20,7 @@ pub use archive::{check_archive, summary_of_archive};
 pub(crate) use archive::{last_archived, may_go_on};
 pub use check::check;
 pub use commands::list_commands;
+pub(crate) use commands::list_commands_of;
 pub use origin::Origin;
 pub(crate) use read_only::ReadOnly;
 pub use summary::{End, LogSummary, summary};

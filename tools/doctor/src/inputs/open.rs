@@ -51,7 +51,10 @@ impl Input {
         };
         // Segments of an archive are compressed too, but only their directory can be read.
         let is_of_archive = input.path.to_string_lossy().ends_with(".seg.zst");
-        if input.path.is_file() && input.kind != InputKind::AofDirectory && !is_of_archive {
+        if input.path.is_file()
+            && !matches!(input.kind, InputKind::AofDirectory | InputKind::JsonLines)
+            && !is_of_archive
+        {
             match holdfast_files::open(&input.path) {
                 Ok(opened) if opened.decodings.is_empty() => {}
                 Ok(opened) => input.decode(opened)?,

@@ -3,10 +3,11 @@
 //! | file | job |
 //! |---|---|
 //! | `survey`, `check`, `verdict` | validate a file in one pass, and predict what each server would do |
+//! | `unsupported` | tells a newer format from damage |
 //! | `inspect`, `show`, `fields` | summaries and key listings, and the fields at one offset |
 //! | `repair` | tries the repair methods in order, and writes the result |
 //! | `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
-//! | `collect`, `walk`, `findings` | find the intact records of a damaged file |
+//! | `collect`, `walk`, `database`, `findings` | find the intact records of a damaged file |
 //! | `resync`, `key_profile` | find the next record after damage |
 //! | `partial_record`, `oddity`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
 //! | `contents`, `digest`, `duplicates`, `name_hashes` | hash values, and detect duplicate members and keys |
@@ -16,6 +17,7 @@ mod blocks;
 mod check;
 mod collect;
 mod contents;
+mod database;
 mod digest;
 mod duplicates;
 mod fields;
@@ -34,9 +36,11 @@ mod stream;
 mod survey;
 mod suspect_keys;
 mod syndrome;
+mod unsupported;
 mod verdict;
 mod walk;
 
+pub(crate) use check::assess;
 pub use check::check;
 pub use contents::contents;
 pub(crate) use digest::{FirstBytes, Hashes, hash_of};
@@ -49,3 +53,4 @@ pub(crate) use show::print_fields;
 pub use show::show_offset;
 pub(crate) use survey::has_distinct_keys;
 pub(crate) use syndrome::{Patch, explain};
+pub(crate) use unsupported::refuse_unsupported;

@@ -32,7 +32,7 @@ impl ImageError {
     }
 }
 
-pub(crate) fn damaged(path: &Path) -> impl Fn(FormatError) -> DoctorError {
+fn damaged(path: &Path) -> impl Fn(FormatError) -> DoctorError {
     let path = path.to_path_buf();
     move |error| DoctorError::NothingDone {
         path: path.clone(),
@@ -104,6 +104,9 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
             }
             Some(Record::Aux { name, value }) if AuxField::is_one(&name) => {
                 Item::Beside(AuxField { name, value })
+            }
+            Some(Record::Aux { name, .. }) if name == b"keydb-subexpire-key" => {
+                Item::Note("when members of KeyDB's collections expire".to_owned())
             }
             Some(Record::Aux { name, value }) => {
                 field(name, value);

@@ -27,7 +27,9 @@ impl TryFrom<String> for Bytes {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let bytes = text.chars().map(u8::try_from).collect::<Result<_, _>>();
-        bytes.map(Self).map_err(|_| "a character beyond U+00FF")
+        bytes
+            .map(Self)
+            .map_err(|_| "a character beyond U+00FF (give --utf8 for UTF-8 text)")
     }
 }
 
@@ -123,6 +125,17 @@ struct Pending {
     consumer: usize,
     delivered_ms: i64,
     deliveries: u64,
+}
+
+/// A line without the byte order mark that editors put before the first one.
+pub(crate) fn without_bom(line: &[u8]) -> &[u8] {
+    line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line)
+}
+
+/// Whether a file begins with a JSON object.
+pub(crate) fn begins(beginning: &[u8]) -> bool {
+    let members = without_bom(beginning).trim_ascii_start().strip_prefix(b"{");
+    members.is_some_and(|members| members.trim_ascii_start().starts_with(b"\""))
 }
 
 /// The key of one line.

@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, StreamId, StreamMeta, ValueSink, array_len};
+use holdfast_formats::rdb::{
+    ARRAY_ID, Part, RELEASED_ENTRIES, Refused, StreamId, StreamMeta, ValueSink, array_len,
+};
 use holdfast_formats::{Element, Listpack};
 
 /// A key with its value.
@@ -36,7 +38,13 @@ impl Key {
             matches!(&self.value, Value::Stream(stream) if stream.producers.is_some());
         let metadata = has_metadata.then_some("what modules keep beside keys (KEY_META)");
         let producers = has_producers.then_some("what streams remember of their producers (IDMP)");
-        metadata.into_iter().chain(producers)
+        // The reader gives entries without an owner to a consumer that has no name and was never seen.
+        let is_stand_in = |one: &Consumer| one.name.is_empty() && one.seen_ms == 0;
+        let has_released = |group: &Group| group.consumers.iter().any(is_stand_in);
+        let released =
+            matches!(&self.value, Value::Stream(stream) if stream.groups.iter().any(has_released));
+        let released = released.then_some(RELEASED_ENTRIES);
+        metadata.into_iter().chain(producers).chain(released)
     }
 }
 

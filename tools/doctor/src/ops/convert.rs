@@ -16,6 +16,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
+use crate::base::text_options::TextOptions;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
@@ -63,7 +64,16 @@ impl Conversion<'_> {
     /// # Errors
     /// If an input is damaged or cannot be read, or the output cannot be written.
     pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
-        let write = |note: KeyObserver<'_>| self.write(OutputFile::create(output)?, output, note);
+        self.to_file_with(TextOptions::default(), output)
+    }
+
+    pub(crate) fn to_file_with(
+        &self,
+        text: TextOptions,
+        output: &Path,
+    ) -> Result<Converted, DoctorError> {
+        let write =
+            |note: KeyObserver<'_>| self.write(text, OutputFile::create(output)?, output, note);
         let written = match self.inputs {
             _ if self.is_built()? => Some(write(&mut |_| Ok(Occurrence::New))?),
             [_] if self.bound.bytes_max.0 >= HASHES_BYTES_MAX => write_distinct(write)?,
@@ -72,7 +82,7 @@ impl Conversion<'_> {
         let (file, converted) = match written {
             Some(written) => written,
             None => {
-                let mut names = self.names();
+                let mut names = WrittenKeys::new(self, text.json);
                 write(&mut |key| names.note(key))?
             }
         };
@@ -89,6 +99,15 @@ impl Conversion<'_> {
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
+        self.to_stream_with(TextOptions::default(), stream, name)
+    }
+
+    pub(crate) fn to_stream_with<W: Write>(
+        &self,
+        text: TextOptions,
+        stream: W,
+        name: &Path,
+    ) -> Result<(W, Converted), DoctorError> {
         let may_look = self.selection.is_all() && self.bound.bytes_max.0 >= HASHES_BYTES_MAX;
         let are_distinct = match self.inputs {
             [input] if may_look && Source::open(input)?.kind() == InputKind::Rdb => {
@@ -96,12 +115,12 @@ impl Conversion<'_> {
             }
             _ => self.is_built()?,
         };
-        let mut names = self.names();
+        let mut names = WrittenKeys::new(self, text.json);
         let note: KeyObserver<'_> = match are_distinct {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
-        self.write(stream, name, note)
+        self.write(text, stream, name, note)
     }
 
     /// Whether commands build the keys up, so that none comes twice.
@@ -112,22 +131,22 @@ impl Conversion<'_> {
         }
     }
 
-    fn names(&self) -> WrittenKeys<'_> {
-        WrittenKeys::new(self.inputs, self.selection, self.bound, self.interrupt)
-    }
-
     fn write<W: Write>(
         &self,
+        text: TextOptions,
         stream: W,
         name: &Path,
         note: KeyObserver<'_>,
     ) -> Result<(W, Converted), DoctorError> {
         let failed = || DoctorError::io("write", name);
-        let mut writer = FormWriter::new(stream, self.form).map_err(failed())?;
+        let mut writer = FormWriter::new(stream, self.form)
+            .map_err(failed())?
+            .with(text);
         let mut named = HashMap::new();
         for input in self.inputs {
             Source::open(input)?
                 .within(self.bound)
+                .reading(text.json)
                 .for_each(self.interrupt, &mut |mut item| {
                     if let Item::Key(key) = &item {
                         if !self.selection.wants(key) {

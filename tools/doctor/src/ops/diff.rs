@@ -14,7 +14,8 @@ use super::source::Source;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
-use crate::base::report::{KeyName, printable};
+use crate::base::report::{KeyName, printable, shown_path};
+use crate::base::text_options::JsonOptions;
 use crate::model::{Item, digest};
 pub(crate) use partitions::Partitions;
 use partitions::Records;
@@ -121,10 +122,31 @@ pub fn diff(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Difference, DoctorError> {
-    let side_of = |path: &Path| -> Result<(Partitions, NamedItems), DoctorError> {
+    diff_with(
+        JsonOptions::default(),
+        first,
+        second,
+        selection,
+        bound,
+        interrupt,
+    )
+    .map(|(difference, _)| difference)
+}
+
+/// The same, with the commands and keys that could not be replayed and thus were not compared.
+pub(crate) fn diff_with(
+    json: JsonOptions,
+    first: &Path,
+    second: &Path,
+    selection: &Selection,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<(Difference, Vec<String>), DoctorError> {
+    let mut not_compared = Vec::new();
+    let mut side_of = |path: &Path| -> Result<(Partitions, NamedItems), DoctorError> {
         let (mut side, mut others) = (Partitions::new(bound), NamedItems::new());
-        let source = Source::open(path)?.within(bound.half());
-        source.for_each(interrupt, &mut |item| match item {
+        let source = Source::open(path)?.within(bound.half()).reading(json);
+        let skipped = source.read(interrupt, &mut |item| match item {
             Item::Function(_) | Item::Beside(_) if selection.is_all() => {
                 others.extend(item.name_and_content());
                 Ok(())
@@ -139,6 +161,8 @@ pub fn diff(
             }
             _ => Ok(()),
         })?;
+        let tell = |what| format!("not compared, in {}: {what}", shown_path(path));
+        not_compared.extend(skipped.into_iter().map(tell));
         Ok((side, others))
     };
     let (first, first_others) = side_of(first)?;
@@ -157,5 +181,5 @@ pub fn diff(
         interrupt.check()?;
         difference.add(first?.into_table(bound)?, second?)?;
     }
-    Ok(difference)
+    Ok((difference, not_compared))
 }

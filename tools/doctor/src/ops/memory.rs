@@ -12,5 +12,6 @@ mod text;
 mod treemap;
 
 pub use html::to_html;
+pub(crate) use tally::tally_of;
 pub use tally::{MemoryReport, Settings, Sum, tally};
 pub use text::{to_csv, to_text};

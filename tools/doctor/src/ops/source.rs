@@ -10,23 +10,27 @@ use std::io::{BufRead as _, BufReader, Seek as _, SeekFrom};
 use std::path::Path;
 
 use holdfast_files::Tail;
-use holdfast_formats::rdb::{RdbReader, restore};
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{RdbReader, RestoreError, restore};
 
 use super::restore as past;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, printable};
+use crate::base::report::{Finding, printable, shown_path};
+use crate::base::stdio::note;
+use crate::base::text_options::JsonOptions;
 use crate::inputs::aof::build::Build;
-use crate::inputs::aof::first_layout_damage;
 use crate::inputs::aof::item::Item as AofItem;
 use crate::inputs::aof::layout::Layout;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::aof::scan::{Piece, Scan};
+use crate::inputs::aof::{Skipped, first_layout_damage};
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
-use crate::model::{Item, Key, Sink, ValueBuilder, damaged, json_lines, read_image};
+use crate::inputs::rdb::refuse_unsupported;
+use crate::model::{ImageError, Item, Key, Sink, ValueBuilder, json_lines, json_text, read_image};
 
 /// The bar moves once in so many records.
 const RECORDS_PER_STEP: u64 = 1024;
@@ -37,6 +41,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 pub struct Source {
     input: Input,
     bound: MemoryBound,
+    json: JsonOptions,
 }
 
 impl Source {
@@ -67,6 +72,7 @@ impl Source {
             | InputKind::Empty => Ok(Self {
                 input,
                 bound: MemoryBound::NONE,
+                json: JsonOptions::default(),
             }),
             InputKind::RdbWithoutHeader => Err(DoctorError::NothingDone {
                 path: path.to_path_buf(),
@@ -74,7 +80,10 @@ impl Source {
             }),
             _ => Err(DoctorError::Unsupported {
                 path: path.to_path_buf(),
-                what: format!("{} has no keys that can be read", kind.name()),
+                what: format!(
+                    "{} has no keys that can be read; the doctor reads RDB, AOF, DUMP payloads, Holdfast's log and JSON with one object on each line",
+                    kind.name()
+                ),
             }),
         }
     }
@@ -83,6 +92,12 @@ impl Source {
     #[must_use]
     pub fn within(mut self, bound: MemoryBound) -> Self {
         self.bound = bound;
+        self
+    }
+
+    /// Says how JSON lines are read.
+    pub(crate) fn reading(mut self, json: JsonOptions) -> Self {
+        self.json = json;
         self
     }
 
@@ -97,11 +112,25 @@ impl Source {
     /// # Errors
     /// If it is damaged or cannot be read, and what `sink` says.
     pub fn for_each(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
-        let read = self.read(interrupt, sink);
+        let mut skipped = self.read(interrupt, sink)?.into_iter();
+        skipped.try_for_each(|what| sink(Item::Note(what)))
+    }
+
+    /// The same, but what makes the keys themselves wrong or incomplete is returned, in words.
+    pub(crate) fn read(
+        &self,
+        interrupt: &Interrupt,
+        sink: Sink<'_>,
+    ) -> Result<Vec<String>, DoctorError> {
+        let read = self.read_by_kind(interrupt, sink);
         read.map_err(|error| self.input.rename(error))
     }
 
-    fn read(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+    fn read_by_kind(
+        &self,
+        interrupt: &Interrupt,
+        sink: Sink<'_>,
+    ) -> Result<Vec<String>, DoctorError> {
         match self.input.kind {
             InputKind::Rdb => self.read_image(interrupt, sink),
             InputKind::DumpPayload => self.read_payload(sink),
@@ -110,8 +139,9 @@ impl Source {
                 past::for_each_item(&self.input.path, self.bound, interrupt, sink)
             }
             InputKind::Empty => Ok(()),
-            _ => self.read_commands(interrupt, sink),
-        }
+            _ => return self.read_commands(interrupt, sink),
+        }?;
+        Ok(Vec::new())
     }
 
     fn read_image(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
@@ -120,7 +150,10 @@ impl Source {
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
         let size = metadata.len();
         let stream = BufReader::with_capacity(BUFFER_BYTES, file);
-        let mut reader = RdbReader::new(stream, Some(size)).map_err(damaged(path))?;
+        let unread = |error| unread(path, error, interrupt);
+        let mut reader = RdbReader::new(stream, Some(size))
+            .map_err(ImageError::Format)
+            .map_err(unread)?;
         let progress = Progress::new("Reading", size, interrupt);
         let mut records = 0u64;
         let mut step = |position| {
@@ -130,7 +163,7 @@ impl Source {
                 false => Ok(()),
             }
         };
-        read_image(&mut reader, &mut step, sink).map_err(|error| error.at(path))?;
+        read_image(&mut reader, &mut step, sink).map_err(unread)?;
         let behind = size.saturating_sub(reader.position());
         let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
         let tail = file.seek(SeekFrom::Start(reader.position()));
@@ -151,7 +184,7 @@ impl Source {
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
         let progress = Progress::new("Reading", metadata.len(), interrupt);
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, file);
-        let (mut line, mut at) = (Vec::new(), 0u64);
+        let (mut line, mut at, mut has_warned) = (Vec::new(), 0u64, self.json.utf8);
         for number in 1u64.. {
             line.clear();
             let read = stream.read_until(b'\n', &mut line);
@@ -161,12 +194,22 @@ impl Source {
             }
             at = at.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
             progress.at(at)?;
+            let line = json_lines::without_bom(&line);
             if line.trim_ascii().is_empty() {
                 continue;
             }
-            let key = json_lines::key(&line).map_err(|what| DoctorError::NothingDone {
-                path: path.clone(),
-                what: format!("line {number}: {what}"),
+            if !has_warned && json_text::looks_typed(line) {
+                has_warned = true;
+                note(&format!(
+                    "warning: line {number} of {} looks like typed text, but each character is read as one byte (Latin-1); --utf8 reads it as UTF-8",
+                    shown_path(&self.input.shown)
+                ));
+            }
+            let key = json_lines::key(&json_text::as_bytes(line, self.json)).map_err(|what| {
+                DoctorError::NothingDone {
+                    path: path.clone(),
+                    what: format!("line {number}: {what}"),
+                }
             })?;
             sink(Item::Key(key))?;
         }
@@ -181,7 +224,17 @@ impl Source {
             path: path.clone(),
             what,
         };
-        restore(&payload, &mut builder).map_err(|error| nothing(error.to_string()))?;
+        // Its checksum is right, so what is unknown in it is no damage.
+        restore(&payload, &mut builder).map_err(|error| match error {
+            RestoreError::VersionOrChecksum
+            | RestoreError::BadData(Some(FormatError::Unsupported { .. })) => {
+                DoctorError::Unsupported {
+                    path: path.clone(),
+                    what: "a DUMP payload of an unknown version or type".to_owned(),
+                }
+            }
+            _ => nothing(error.to_string()),
+        })?;
         let value = builder.finish();
         let value = value.ok_or_else(|| nothing("the payload holds no value".to_owned()))?;
         // A payload has no name: the file's own stands in for it.
@@ -197,7 +250,11 @@ impl Source {
         }))
     }
 
-    fn read_commands(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
+    fn read_commands(
+        &self,
+        interrupt: &Interrupt,
+        sink: Sink<'_>,
+    ) -> Result<Vec<String>, DoctorError> {
         let layout = Layout::of(&self.input.path)?;
         // What servers would load of these is half the data, without a word.
         if let Some(Finding {
@@ -215,7 +272,13 @@ impl Source {
         let mut build = Build::new(self.bound, interrupt);
         let mut not_built = ReplayLosses::new();
         for part in layout.parts.iter().filter(|part| part.is_named) {
-            execute_file(&layout.path(part), &mut build, &mut not_built, interrupt)?;
+            execute_file(
+                &layout.path(part),
+                &mut build,
+                &mut not_built,
+                sink,
+                interrupt,
+            )?;
         }
         for (what, (first, count)) in not_built {
             let first = printable(&first);
@@ -223,11 +286,26 @@ impl Source {
                 "{what}, in {count} keys starting with {first}"
             )))?;
         }
-        let mut is_first = true;
-        build
-            .finish()?
-            .for_each_part(&mut |replay| hand_over(replay, std::mem::take(&mut is_first), sink))
+        let (mut is_first, mut skipped, mut keys) = (true, Skipped::default(), Vec::new());
+        build.finish()?.for_each_part(&mut |replay| {
+            skipped.extend(replay.skipped());
+            keys.extend(replay.not_executed().map(|(database, key)| {
+                let key = printable(key);
+                format!("key {key} of database {database}: its value may be wrong or missing")
+            }));
+            hand_over(replay, std::mem::take(&mut is_first), sink)
+        })?;
+        Ok(skipped.lines().chain(keys).collect())
     }
+}
+
+/// Why the image in a file was not read.
+fn unread(path: &Path, error: ImageError, interrupt: &Interrupt) -> DoctorError {
+    match &error {
+        ImageError::Format(format) => refuse_unsupported(path, format, interrupt).err(),
+        ImageError::Doctor(_) => None,
+    }
+    .unwrap_or_else(|| error.at(path))
 }
 
 /// Hands over a part of what commands have built up. All parts have the same beside keys: it comes with the first.
@@ -238,7 +316,7 @@ pub(crate) fn hand_over(part: &Replay, is_first: bool, sink: Sink<'_>) -> Result
     if is_first {
         hand_over_others(part, sink)?;
     }
-    hand_over_keys(part, sink)
+    part.for_each_key(&mut |key| sink(Item::Key(key)))
 }
 
 fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
@@ -251,23 +329,6 @@ fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> 
     Ok(())
 }
 
-fn hand_over_keys(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
-    replay.for_each_key(&mut |key| sink(Item::Key(key)))?;
-    let count = replay.not_executed_count();
-    if count > 0 {
-        sink(Item::Note(format!(
-            "{count} commands that only a server can execute"
-        )))?;
-    }
-    for (database, key) in replay.not_executed() {
-        let key = printable(key);
-        sink(Item::Note(format!(
-            "key {key} of database {database}: its value may be wrong"
-        )))?;
-    }
-    Ok(())
-}
-
 /// What keys of images have that is lost when commands are executed on them: the first key, and how many.
 type ReplayLosses = BTreeMap<&'static str, (Vec<u8>, u64)>;
 
@@ -276,6 +337,7 @@ fn execute_file(
     path: &Path,
     build: &mut Build,
     not_built: &mut ReplayLosses,
+    sink: Sink<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let bytes = FileBytes::open(path)?;
@@ -284,7 +346,10 @@ fn execute_file(
     build.begin_file()?;
     let mut at = 0;
     if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
-        let mut reader = RdbReader::new(&*bytes, Some(size)).map_err(damaged(path))?;
+        let unread = |error| unread(path, error, interrupt);
+        let mut reader = RdbReader::new(&*bytes, Some(size))
+            .map_err(ImageError::Format)
+            .map_err(unread)?;
         let mut step = |at| {
             bytes.passed(usize::try_from(at).unwrap_or(0));
             progress.at(at)
@@ -296,9 +361,12 @@ fn execute_file(
                     entry.or_insert_with(|| (key.name.clone(), 0)).1 += 1;
                 }
             }
-            build.put_item(item)
+            match item {
+                Item::Note(_) => sink(item),
+                _ => build.put_item(item),
+            }
         };
-        read_image(&mut reader, &mut step, &mut put).map_err(|error| error.at(path))?;
+        read_image(&mut reader, &mut step, &mut put).map_err(unread)?;
         at = usize::try_from(reader.position()).unwrap_or(bytes.len());
     }
     let mut scan = Scan::new(&bytes, at);

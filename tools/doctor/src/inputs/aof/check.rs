@@ -3,20 +3,22 @@
 
 use std::path::Path;
 
+use super::item::FaultKind;
 use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
-use super::plan::{Plan, Reason};
-use super::salvage::{SalvageOptions, Salvaged, salvage};
+use super::plan::{Plan, Reason, UnknownCommands};
+use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage_with};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Finding, Report, Severity};
-use crate::base::target::{Target, Verdict};
+use crate::base::report::{Finding, LostKeys, Report, Severity};
+use crate::base::target::{Action, Target, Verdict};
 
 /// So many bytes of what was found are shown.
 const SHOWN_BYTES_MAX: usize = 32;
 
-/// Checks append-only files: one, or a folder with its manifest.
+/// Checks append-only files: one, or a folder with its manifest. A command whose arguments are not
+/// understood is a warning, because servers ignore errors while they load.
 ///
 /// # Errors
 /// If something cannot be read.
@@ -25,6 +27,16 @@ pub fn check(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Report, DoctorError> {
+    assess(path, Severity::Warning, bound, interrupt).map(|(report, _)| report)
+}
+
+/// The same with a severity for such commands, and whether the lost keys could be counted.
+pub(crate) fn assess(
+    path: &Path,
+    of_rejection: Severity,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<(Report, LostKeys), DoctorError> {
     let layout = Layout::of(path)?;
     let kind = match layout.is_multi_part() {
         true => "a directory of append-only files",
@@ -34,13 +46,28 @@ pub fn check(
     for finding in layout_findings(&layout) {
         report.add(finding);
     }
-    let salvage = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
+    let salvage = salvage_with(
+        UnknownCommands::Kept,
+        &layout,
+        SalvageOptions::ALL,
+        bound,
+        interrupt,
+    )?;
     for file in &salvage.files {
         for finding in file_findings(&layout, file) {
             report.add(finding);
         }
     }
-    report.keys = salvage.summary()?.counts;
+    let (summary, gaps) = salvage.summary_and_gaps()?;
+    report.keys = summary.counts;
+    add_skipped(&mut report, &gaps, of_rejection);
+    let lost_keys = salvage.lost_keys(&layout);
+    let imported = import(
+        &layout,
+        &salvage,
+        &gaps,
+        report.keys.good + report.keys.suspect,
+    );
     // Its keys leave memory before others come.
     drop(salvage);
     let mut starts: Vec<Started> = Vec::new();
@@ -59,7 +86,50 @@ pub fn check(
         };
         report.verdicts.push(Verdict { target, action });
     }
-    Ok(report)
+    report.verdicts.push(Verdict {
+        target: Target::Holdfast,
+        action: imported,
+    });
+    Ok((report, lost_keys))
+}
+
+/// Adds the commands that were not replayed. Damage explains why one fails; an intact file has an
+/// option that the doctor does not know.
+pub(super) fn add_skipped(report: &mut Report, gaps: &Gaps, of_rejection: Severity) {
+    let of_rejection = match report.has(Severity::Damage) {
+        true => Severity::Warning,
+        false => of_rejection,
+    };
+    let input = report.input.clone();
+    for finding in gaps.skipped.findings(&input, of_rejection) {
+        report.add(finding);
+    }
+}
+
+/// What Holdfast's import does. It tolerates only an unfinished end of the last file.
+fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action {
+    let last = salvage.files.last();
+    let is_torn = last.is_some_and(|file| file.plan.is_cut());
+    let faults =
+        |file: &Salvaged| file.plan.dropped.len() + usize::from(file.image_damage.is_some());
+    let faults: usize = salvage.files.iter().map(faults).sum();
+    let is_damaged = faults > usize::from(is_torn) || first_layout_damage(layout).is_some();
+    let refusal = is_damaged
+        .then(|| "it imports no damaged files".to_owned())
+        .or_else(|| gaps.foreign.clone())
+        .or_else(|| gaps.skipped.first_refused());
+    match refusal {
+        Some(reason) => Action::Refuses { reason },
+        None if is_torn => Action::Loses {
+            keys,
+            what: "an unfinished command or transaction".to_owned(),
+        },
+        None => Action::Loads {
+            keys,
+            expired: 0,
+            empty: 0,
+        },
+    }
 }
 
 /// What is wrong with the manifest and with which files there are.
@@ -175,6 +245,19 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
     findings
 }
 
+/// What explains a fault, if anything does.
+fn cause(kind: FaultKind, found: &[u8]) -> &'static str {
+    match (kind, found) {
+        (FaultKind::Count, [b'\n', b'$', ..]) => {
+            ": the line ends were converted from CR LF to LF, as by a transfer in text mode; copy the file again in binary mode"
+        }
+        (FaultKind::Count, [b'\r', b'\r', b'\n', ..]) => {
+            ": the line ends were converted from LF to CR LF, as by a transfer in text mode; copy the file again in binary mode"
+        }
+        _ => "",
+    }
+}
+
 fn found_text(bytes: &[u8], reason: &Reason, start: usize) -> String {
     match reason {
         Reason::Damaged(fault) | Reason::Cut(fault) => {
@@ -184,7 +267,7 @@ fn found_text(bytes: &[u8], reason: &Reason, start: usize) -> String {
                 true => "the end of the file".to_owned(),
                 false => {
                     let text = crate::base::report::printable(shown);
-                    format!("{text} at byte {}", fault.at)
+                    format!("{text} at byte {}{}", fault.at, cause(fault.kind, rest))
                 }
             }
         }

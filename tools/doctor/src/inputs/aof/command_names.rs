@@ -15,6 +15,13 @@ type FirstVersion = Option<(u8, u8)>;
 /// Commands that the engine does not execute: name, since when in Redis, since when in Valkey, which
 /// began as Redis 7.2.
 const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
+    ("ardel", Some((8, 8)), None),
+    ("ardelrange", Some((8, 8)), None),
+    ("arinsert", Some((8, 8)), None),
+    ("armset", Some((8, 8)), None),
+    ("arring", Some((8, 8)), None),
+    ("arseek", Some((8, 8)), None),
+    ("arset", Some((8, 8)), None),
     ("client", Some((2, 4)), Some((7, 2))),
     ("cluster", Some((3, 0)), Some((7, 2))),
     ("debug", Some((1, 0)), Some((7, 2))),
@@ -27,13 +34,14 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("function", Some((7, 0)), Some((7, 2))),
     ("hexpire", Some((7, 4)), Some((9, 0))),
     ("hexpireat", Some((7, 4)), Some((9, 0))),
-    ("hgetdel", Some((8, 0)), None),
+    ("hgetdel", Some((8, 0)), Some((9, 1))),
     ("hgetex", Some((8, 0)), Some((9, 0))),
     ("hpersist", Some((7, 4)), Some((9, 0))),
     ("hpexpire", Some((7, 4)), Some((9, 0))),
     ("hpexpireat", Some((7, 4)), Some((9, 0))),
     ("hsetex", Some((8, 0)), Some((9, 0))),
-    ("msetex", Some((8, 4)), None),
+    ("increx", Some((8, 8)), None),
+    ("msetex", Some((8, 4)), Some((9, 1))),
     ("multi", Some((1, 2)), Some((7, 2))),
     ("ping", Some((1, 0)), Some((7, 2))),
     ("publish", Some((2, 0)), Some((7, 2))),
@@ -41,6 +49,7 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("script", Some((2, 6)), Some((7, 2))),
     ("select", Some((1, 0)), Some((7, 2))),
     ("spublish", Some((7, 0)), Some((7, 2))),
+    ("trimslots", Some((8, 4)), None),
     ("vadd", Some((8, 0)), None),
     ("vrem", Some((8, 0)), None),
     ("vsetattr", Some((8, 0)), None),
@@ -48,6 +57,7 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("xcfgset", Some((8, 6)), None),
     ("xdelex", Some((8, 2)), None),
     ("xidmprecord", Some((8, 6)), None),
+    ("xnack", Some((8, 8)), None),
 ];
 
 /// How payloads with the value of a module begin.
@@ -76,6 +86,9 @@ pub(super) fn is_of_module(name: &[u8]) -> bool {
 /// Whether a server has a command of this name of its own, without modules.
 #[must_use]
 pub(super) fn is_known_to(target: Target, name: &[u8]) -> bool {
+    if target == Target::Holdfast {
+        return is_known(name);
+    }
     let since = match other(name) {
         Some((_, redis, valkey)) => match target {
             Target::Valkey8 | Target::Valkey9 => *valkey,
@@ -95,7 +108,7 @@ const fn version(target: Target) -> (u8, u8) {
         Target::Redis6_2 => (6, 2),
         Target::Redis7_0 => (7, 0),
         Target::Redis7_2 => (7, 2),
-        Target::Redis8 => (8, 6),
+        Target::Redis8 | Target::Holdfast => (8, 8),
         Target::Valkey8 => (8, 1),
         Target::Valkey9 => (9, 1),
     }
@@ -103,7 +116,50 @@ const fn version(target: Target) -> (u8, u8) {
 
 /// Whether a command is about the connection or the server, and leaves all keys as they are.
 #[must_use]
-pub(super) fn changes_nothing(name: &[u8]) -> bool {
+pub(super) fn changes_nothing(words: &[&[u8]]) -> bool {
+    let name = words.first().copied().unwrap_or_default();
+    is_about_server(name) && !empties_slots(words)
+}
+
+/// Whether a command deletes all keys of some hash slots.
+#[must_use]
+pub(super) fn empties_slots(words: &[&[u8]]) -> bool {
+    let is = |at: usize, want: &[u8]| {
+        words
+            .get(at)
+            .is_some_and(|word| word.eq_ignore_ascii_case(want))
+    };
+    is(0, b"trimslots") || (is(0, b"cluster") && is(1, b"flushslot"))
+}
+
+/// Whether a command runs a script.
+#[must_use]
+pub(super) fn is_script_call(name: &[u8]) -> bool {
+    [&b"eval"[..], b"evalsha", b"fcall"]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// Whether a command leaves a key of a type that the engine lacks: an array, a vector set or a
+/// module's value.
+#[must_use]
+pub(super) fn makes_foreign_key(name: &[u8]) -> bool {
+    const NAMES: [&str; 5] = ["arinsert", "armset", "arring", "arset", "vadd"];
+    let is = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
+    // The first argument of a search command is an index.
+    let is_search = name.to_ascii_lowercase().starts_with(b"ft.");
+    NAMES.iter().any(is) || (is_of_module(name) && !is_search)
+}
+
+/// Whether an unknown name may be that of a newer server's command.
+#[must_use]
+pub(super) fn is_like_a_name(name: &[u8]) -> bool {
+    const NAME_BYTES_MAX: usize = 64;
+    let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-:".contains(byte);
+    (1..=NAME_BYTES_MAX).contains(&name.len()) && name.iter().all(is_allowed)
+}
+
+fn is_about_server(name: &[u8]) -> bool {
     const NAMES: [&str; 8] = [
         "client", "cluster", "debug", "ping", "publish", "replconf", "spublish", "wait",
     ];
@@ -170,14 +226,21 @@ pub(super) fn swapped(words: &[&[u8]]) -> Option<(u64, u64)> {
 /// The one command whose name differs from this one in a single byte: what a damaged name was.
 #[must_use]
 pub(super) fn undamaged(name: &[u8]) -> Option<&'static str> {
-    let differs_once = |known: &&str| {
+    let mut found = one_byte_from(name);
+    let first = found.next();
+    first.filter(|_| found.next().is_none())
+}
+
+/// The commands whose names differ from this one in a single byte.
+pub(super) fn one_byte_from(name: &[u8]) -> impl Iterator<Item = &'static str> {
+    let differs_once = move |known: &&str| {
         let pairs = known.bytes().zip(name);
         let differing = pairs.filter(|(one, other)| !one.eq_ignore_ascii_case(other));
         known.len() == name.len() && differing.count() == 1
     };
-    let mut found = TABLE.names().filter(differs_once);
-    let first = found.next();
-    first.filter(|_| found.next().is_none())
+    let old = ["multi", "exec", "select", "eval", "evalsha"];
+    let names = TABLE.names().filter(move |name| !old.contains(name));
+    names.chain(old).filter(differs_once)
 }
 
 /// The database that a SELECT names.
@@ -226,7 +289,14 @@ pub(super) fn database(words: &[&[u8]], end: u32) -> Option<u32> {
 /// Whether a command without keys is about all of them, or about what other commands need.
 #[must_use]
 pub(super) fn is_for_all(name: &[u8]) -> bool {
-    let others = [&b"swapdb"[..], b"function", b"script", b"acl"];
+    let others = [
+        &b"swapdb"[..],
+        b"function",
+        b"script",
+        b"acl",
+        b"cluster",
+        b"trimslots",
+    ];
     is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
@@ -307,21 +377,24 @@ pub(super) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
         let accesses = spec.key_accesses(words).into_iter();
         return at(accesses.map(|(position, _)| position).collect()).collect();
     }
-    if [&b"eval"[..], b"evalsha", b"fcall"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known))
-    {
+    if name.eq_ignore_ascii_case(b"msetex") {
+        let count = words.get(1).and_then(|count| parse_i64(count));
+        let count = count.and_then(|count| usize::try_from(count).ok());
+        let keys = words.iter().skip(2).step_by(2).take(count.unwrap_or(0));
+        return keys.copied().collect();
+    }
+    if is_script_call(name) {
         return at(KeySpec::UPDATE.index(2).counted().positions(words)).collect();
     }
     // All else that files hold has its one key first, or none.
-    let keyless = changes_nothing(name)
+    let keyless = is_about_server(name)
         || [
             &b"select"[..],
             b"multi",
             b"exec",
             b"function",
             b"script",
-            b"msetex",
+            b"trimslots",
         ]
         .iter()
         .any(|known| name.eq_ignore_ascii_case(known));
@@ -383,6 +456,7 @@ mod tests {
             ("XGROUP CREATE s g 0", &["s"]),
             ("EVAL text 2 a b c", &["a", "b"]),
             ("HPEXPIREAT h 5 FIELDS 1 f", &["h"]),
+            ("MSETEX 2 a 1 b 2 PXAT 5", &["a", "b"]),
             ("SELECT 3", &[]),
             ("FLUSHALL", &[]),
         ] {

@@ -9,8 +9,10 @@ use serde::Serialize;
 use super::check::layout_findings;
 use super::item::Item;
 use super::layout::Layout;
-use super::salvage::{SalvageOptions, Salvaged, salvage};
+use super::plan::UnknownCommands;
+use super::salvage::{SalvageOptions, Salvaged, salvage_with};
 use super::scan::{Piece, Scan};
+use super::skipped::Skipped;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -33,6 +35,10 @@ pub struct AofSummary {
     pub(crate) overview: Overview,
     /// How many places are damaged, or lack a file.
     pub damaged: u64,
+    /// The commands whose effects the keys lack, in words.
+    skipped: Vec<String>,
+    #[serde(skip)]
+    is_unsupported: bool,
 }
 
 /// One of the files.
@@ -61,21 +67,36 @@ pub fn summary(
     let missing = layout_findings(&layout)
         .into_iter()
         .filter(|finding| finding.severity == Severity::Damage);
-    let salvage = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
+    let salvage = salvage_with(
+        UnknownCommands::Kept,
+        &layout,
+        SalvageOptions::ALL,
+        bound,
+        interrupt,
+    )?;
     let mut summary = AofSummary {
         files: Vec::new(),
         commands: BTreeMap::new(),
         seconds: None,
         overview: Overview::new(now_ms()),
         damaged: missing.map(|_| 1).sum(),
+        skipped: Vec::new(),
+        is_unsupported: false,
     };
     for file in &salvage.files {
         summary.add(file);
     }
-    salvage.state.for_each_key(&mut |key| {
-        summary.overview.add_in_memory(&key);
-        Ok(())
+    let mut skipped = Skipped::default();
+    salvage.state.for_each_part(&mut |part| {
+        skipped.extend(part.skipped());
+        part.for_each_key(&mut |key| {
+            summary.overview.add_in_memory(&key);
+            Ok(())
+        })
     })?;
+    summary.skipped = skipped.lines().collect();
+    let mut findings = skipped.findings(path, Severity::Unsupported);
+    summary.is_unsupported = findings.any(|finding| finding.severity == Severity::Unsupported);
     summary.overview.finish();
     Ok(summary)
 }
@@ -111,6 +132,7 @@ impl AofSummary {
     #[must_use]
     pub const fn outcome(&self) -> Outcome {
         match self.damaged {
+            0 if self.is_unsupported => Outcome::Unsupported,
             0 => Outcome::Good,
             _ => Outcome::Damaged,
         }
@@ -134,6 +156,9 @@ impl AofSummary {
             let _ = writeln!(text, "timestamps: {first} to {last} (Unix seconds)");
         }
         text += &self.overview.to_text_in_memory();
+        for what in &self.skipped {
+            let _ = writeln!(text, "not replayed: {what}");
+        }
         if self.damaged > 0 {
             let _ = writeln!(
                 text,

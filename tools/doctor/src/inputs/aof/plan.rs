@@ -2,6 +2,7 @@
 //! `check` reports the plan and `repair` carries it out.
 //!
 //! Only two things are dropped: what no server can execute, and unfinished transactions as a whole.
+//! Commands of an unknown name may be a newer server's, so the caller decides about them.
 //! Everything else is kept byte for byte and in order. An EXEC lost in damage is restored when the
 //! commands after it show that it was written.
 
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::command_names;
-use super::item::{Fault, FaultKind, Item};
+use super::item::{Fault, FaultKind, Item, word_header_at};
 use super::scan::{Damage, Piece, Scan};
 use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
@@ -20,6 +21,16 @@ pub const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
 /// What shows that bytes were wiped: names and numbers have no such row.
 const WIPED: &[u8] = &[0; 4];
+
+/// So far from a command of an unknown name, another one of that name is looked for.
+const NEARBY_BYTES: usize = 1 << 20;
+
+/// What becomes of intact commands that no known server has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum UnknownCommands {
+    Kept,
+    Dropped,
+}
 
 /// Why a stretch is dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,8 +108,20 @@ impl Plan {
         doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
+        Self::with(UnknownCommands::Dropped, bytes, at, doubt, step)
+    }
+
+    /// The same, with a choice for unknown commands.
+    pub(super) fn with(
+        unknown: UnknownCommands,
+        bytes: &[u8],
+        at: usize,
+        doubt: SuspectKeys,
+        step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
+    ) -> Result<Self, DoctorError> {
         let mut planner = Planner {
             bytes,
+            unknown,
             plan: Self {
                 doubt,
                 ..Self::default()
@@ -171,6 +194,7 @@ struct OpenTransaction {
 
 struct Planner<'a> {
     bytes: &'a [u8],
+    unknown: UnknownCommands,
     plan: Plan,
     database: u64,
     /// Whether a SELECT may have been lost since the last one.
@@ -200,7 +224,7 @@ impl Planner<'_> {
                 Some(open) if open.damage.is_some() => self.plan.doubt.suspects.extend(open.keys),
                 Some(_) => {}
             }
-        } else if !command_names::is_known(name) && !command_names::is_of_module(name) {
+        } else if !self.keeps(name, &range) {
             let mut likely = words.to_vec();
             if let (Some(first), Some(name)) = (likely.first_mut(), command_names::undamaged(name))
             {
@@ -216,6 +240,28 @@ impl Planner<'_> {
         if let Some(open) = &mut self.open {
             open.commands += 1;
         }
+    }
+
+    /// Whether a command of this name stays. A changed byte makes a name that is close to a known one,
+    /// and makes it once.
+    fn keeps(&self, name: &[u8], range: &Range<usize>) -> bool {
+        if command_names::is_known(name) || command_names::is_of_module(name) {
+            return true;
+        }
+        if self.unknown == UnknownCommands::Dropped || !command_names::is_like_a_name(name) {
+            return false;
+        }
+        let is_repeated = || {
+            let line = [b"\r\n", name, b"\r\n"].concat();
+            let end = range.end.saturating_add(NEARBY_BYTES).min(self.bytes.len());
+            let before = self
+                .bytes
+                .get(range.start.saturating_sub(NEARBY_BYTES)..range.start);
+            let behind = self.bytes.get(range.end..end);
+            memchr::memmem::find(behind.unwrap_or_default(), &line).is_some()
+                || memchr::memmem::rfind(before.unwrap_or_default(), &line).is_some()
+        };
+        command_names::one_byte_from(name).next().is_none() || is_repeated()
     }
 
     /// Notes what a command does to what is known of keys.
@@ -256,7 +302,11 @@ impl Planner<'_> {
 
     fn damage(&mut self, damage: &Damage) {
         let text = self.bytes.get(damage.range.clone()).unwrap_or_default();
-        let commands = commands_in(text);
+        let is_cut = damage.is_cut_tail(self.bytes);
+        let commands = match is_cut {
+            true => words_before_cut(self.bytes, damage),
+            false => commands_in(text),
+        };
         let mut keys = Vec::new();
         let mut is_exec = false;
         for words in &commands {
@@ -270,7 +320,6 @@ impl Planner<'_> {
                 self.in_doubt = true;
             }
         }
-        let is_cut = damage.is_cut_tail(self.bytes);
         self.in_doubt |= commands.is_empty() && !is_cut;
         let reason = match is_cut {
             true => Reason::Cut(damage.fault),
@@ -351,17 +400,34 @@ impl Planner<'_> {
     }
 }
 
+/// The command that a file ends in, without the word that is cut: a part of a name is another key.
+fn words_before_cut<'b>(bytes: &'b [u8], damage: &Damage) -> Vec<Vec<&'b [u8]>> {
+    let next = damage.words.last().map(|word| word.end.saturating_add(2));
+    let unterminated = next.and_then(|at| word_header_at(bytes, at).ok());
+    let ranges = damage.words.iter().cloned().chain(unterminated);
+    let words: Vec<&[u8]> = ranges.map_while(|range| bytes.get(range)).collect();
+    Vec::from_iter((!words.is_empty()).then_some(words))
+}
+
 /// The words that can be read in a damaged stretch, command by command: of its lines every other one, as
 /// a header stands before each word. What was wiped ends a command.
 fn commands_in(text: &[u8]) -> Vec<Vec<&[u8]>> {
     let mut commands: Vec<Vec<&[u8]>> = vec![Vec::new()];
     let (mut from, mut is_word, mut is_wiped) = (0, false, false);
-    let ends = memchr::memmem::find_iter(text, b"\r\n").chain(std::iter::once(text.len()));
+    // A transfer in text mode changes all line ends.
+    let line_end = [&b"\r\r\n"[..], b"\r\n"]
+        .into_iter()
+        .find(|end| text.ends_with(end));
+    let line_end = line_end.unwrap_or(match text.contains(&b'\r') {
+        true => b"\r\n",
+        false => b"\n",
+    });
+    let ends = memchr::memmem::find_iter(text, line_end).chain(std::iter::once(text.len()));
     for end in ends {
         let line = text.get(from..end).unwrap_or_default();
         // A stretch begins with the header of a command, whatever has become of it.
         let is_start = from == 0;
-        from = end.saturating_add(2);
+        from = end.saturating_add(line_end.len());
         if is_start && !line.iter().all(u8::is_ascii_alphabetic) {
             continue;
         }

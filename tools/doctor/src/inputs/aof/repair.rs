@@ -13,19 +13,20 @@ use std::path::Path;
 use holdfast_formats::aof::{AofWriter, Manifest, ManifestFile};
 use serde::Serialize;
 
-use super::check::{file_findings, layout_findings};
+use super::check::{add_skipped, file_findings, layout_findings};
 use super::layout::{Layout, Role};
-use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage};
+use super::plan::UnknownCommands;
+use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage_with};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::OutputFile;
 use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Finding, KeyCounts, KeyName, Report, Severity, suspects_text};
+use crate::base::report::{Finding, KeyCounts, KeyName, LostKeys, Report, Severity, suspects_text};
 use crate::encode::format::{Form, FormWriter};
 use crate::inputs::rdb::RepairPaths;
-use crate::model::Item;
+use crate::model::{Item, Key};
 
 /// What a repair did, or would do.
 #[derive(Debug, Serialize)]
@@ -43,6 +44,8 @@ pub struct AofRepair {
     pub not_executed: Vec<KeyName>,
     /// Whether the suspects were written to a file of their own, and are not in the output.
     pub suspects_apart: bool,
+    /// Whether more keys may be lost than are counted.
+    may_lack_more: LostKeys,
     /// Whether an end was wished for, so that what is left out stands behind it.
     #[serde(skip)]
     is_cut_as_wished: bool,
@@ -61,7 +64,7 @@ impl AofRepair {
     /// The report for people.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let mut text = self.report.to_text();
+        let mut text = self.report.text_with(self.may_lack_more);
         text += &suspects_text(&self.suspects, self.suspects.len() as u64);
         text += match (self.suspects.is_empty(), self.suspects_apart) {
             (true, _) => "",
@@ -95,7 +98,11 @@ pub fn repair(
     interrupt: &Interrupt,
 ) -> Result<AofRepair, DoctorError> {
     let layout = Layout::of(input)?;
-    let salvage = salvage(&layout, options, bound, interrupt)?;
+    let unknown = match options.past_damage {
+        true => UnknownCommands::Dropped,
+        false => UnknownCommands::Kept,
+    };
+    let salvage = salvage_with(unknown, &layout, options, bound, interrupt)?;
     let Some(first) = salvage.files.first() else {
         return Err(DoctorError::NothingDone {
             path: input.to_path_buf(),
@@ -104,17 +111,19 @@ pub fn repair(
     };
     // Whoever had the first file is to have what is written.
     let model = &layout.path(&first.part);
-    let mut want = salvage.summary()?;
+    let (mut want, gaps) = salvage.summary_and_gaps()?;
     let mut repair = report(input, &layout, &salvage, &want, options);
+    add_skipped(&mut repair.report, &gaps, Severity::Unsupported);
+    let staying = gaps.opaque_suspects.len() as u64;
     let mut deletions = Vec::new();
     if let Some(path) = paths
         .suspects
         .as_deref()
-        .filter(|_| want.counts.suspect > 0)
+        .filter(|_| want.counts.suspect > staying)
     {
         write_suspects(path, model, &salvage)?;
-        deletions = deletions_of(&salvage.suspects);
-        want.counts.suspect = 0;
+        deletions = deletions_of(&(&salvage.suspects - &gaps.opaque_suspects));
+        want.counts.suspect = staying;
         want.digest = want.digest.minus(want.suspects_digest);
         repair.suspects_apart = true;
     }
@@ -136,17 +145,26 @@ pub fn repair(
 fn write_suspects(path: &Path, model: &Path, salvage: &Salvage) -> Result<(), DoctorError> {
     let failed = || DoctorError::io("write", path);
     let file = OutputFile::create_like(path, model)?;
-    let mut writer = FormWriter::new(file, Form::Rdb10).map_err(failed())?;
-    salvage.state.for_each_key(&mut |key| {
-        let name = KeyName {
+    let is_suspect = |key: &Key| {
+        salvage.suspects.contains(&KeyName {
             database: key.database,
             key: key.name.clone(),
-        };
-        match salvage.suspects.contains(&name) {
+        })
+    };
+    let mut form = Form::Rdb10;
+    salvage.state.for_each_key(&mut |key| {
+        if is_suspect(&key) {
+            form = form.or_newer_for(&key.value);
+        }
+        Ok(())
+    })?;
+    let mut writer = FormWriter::new(file, form).map_err(failed())?;
+    salvage
+        .state
+        .for_each_key(&mut |key| match is_suspect(&key) {
             true => writer.item(&Item::Key(key)).map_err(failed()),
             false => Ok(()),
-        }
-    })?;
+        })?;
     let (file, ..) = writer.finish().map_err(failed())?;
     file.finish()
 }
@@ -218,6 +236,7 @@ fn report(
         suspects: salvage.suspects.iter().cloned().collect(),
         not_executed: summary.not_executed.iter().cloned().collect(),
         suspects_apart: false,
+        may_lack_more: salvage.lost_keys(layout),
         is_cut_as_wished: is_wished,
     }
 }
@@ -298,7 +317,13 @@ fn verify(
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let layout = Layout::of(written)?;
-    let found = salvage(&layout, SalvageOptions::ALL, bound, interrupt)?;
+    let found = salvage_with(
+        UnknownCommands::Kept,
+        &layout,
+        SalvageOptions::ALL,
+        bound,
+        interrupt,
+    )?;
     let is_whole = found
         .files
         .iter()

@@ -5,6 +5,8 @@
 //! silently.
 
 mod commands;
+mod foreign;
+mod newer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,6 +26,7 @@ use holdfast_resp::{Protocol, Reply};
 
 use super::command_names;
 use super::scripts::{self, ScriptEnd};
+use super::skipped::{Fate, Skipped, is_rejection};
 use crate::model::{AuxField, Item, Key, Value, ValueBuilder};
 
 /// More databases than any server is set up with; a number beyond is damage.
@@ -36,7 +39,7 @@ const DATABASES_AT_FIRST: u32 = 16;
 pub enum Ran {
     /// It was executed, or waits for its EXEC.
     Done,
-    /// It answers an error, which servers ignore while they load.
+    /// It answers an error: it has an option that the engine lacks, or its keys are not as they were.
     Failed(String),
     /// It is one that only a server can execute: a script, or a module's.
     NotExecuted,
@@ -56,9 +59,14 @@ pub struct Replay {
     transaction: Option<Vec<Vec<Vec<u8>>>>,
     /// Keys whose values the engine does not hold.
     beside: BTreeMap<DatabaseKey, Key>,
-    /// Keys that commands changed which were not executed.
+    /// Keys of such types that commands made: they exist, but their values are unknown.
+    opaque: BTreeSet<DatabaseKey>,
+    /// Keys that commands changed which failed or were not executed.
     not_executed: BTreeSet<DatabaseKey>,
     not_executed_count: u64,
+    skipped: Skipped,
+    /// Whether the last error was about the form of its command.
+    is_rejected: bool,
     /// Whether a script had to be stopped: no other one is run then, so that all of them end in time.
     is_script_stopped: bool,
     /// Of a part: the first of its commands that did not work.
@@ -83,8 +91,11 @@ impl Replay {
             database: 0,
             transaction: None,
             beside: BTreeMap::new(),
+            opaque: BTreeSet::new(),
             not_executed: BTreeSet::new(),
             not_executed_count: 0,
+            skipped: Skipped::default(),
+            is_rejected: false,
             is_script_stopped: false,
             first_failure: None,
         }
@@ -166,7 +177,7 @@ impl Replay {
 
     /// Puts the source of a function library.
     pub fn put_function(&mut self, source: &[u8]) {
-        let _is_one = self.run(&[b"FUNCTION", b"LOAD", b"REPLACE", source]);
+        self.execute_now(&[b"FUNCTION", b"LOAD", b"REPLACE", source]);
     }
 
     fn keep_beside(&mut self, key: Key) {
@@ -204,34 +215,56 @@ impl Replay {
     }
 
     fn execute_now(&mut self, words: &[&[u8]]) -> Ran {
+        self.is_rejected = false;
+        let ran = self.dispatch(words);
+        let fate = match &ran {
+            Ran::Done => return ran,
+            Ran::Failed(error) if self.is_rejected => Fate::Rejected(error.clone()),
+            Ran::Failed(error) => Fate::Failed(error.clone()),
+            Ran::NotExecuted => Fate::NotExecuted,
+        };
+        let name = words.first().copied().unwrap_or_default();
+        self.skip(name, fate, 1);
+        let database = self.database.into();
+        for key in command_names::keys(words) {
+            self.not_executed.insert((database, key.to_vec()));
+        }
+        if ran == Ran::NotExecuted {
+            self.note_opaque(words);
+        }
+        ran
+    }
+
+    fn skip(&mut self, name: &[u8], fate: Fate, count: u64) {
+        if fate == Fate::NotExecuted {
+            self.not_executed_count += count;
+        }
+        self.skipped.add((name.to_vec(), fate), count);
+    }
+
+    fn dispatch(&mut self, words: &[&[u8]]) -> Ran {
         let name = words.first().copied().unwrap_or_default();
         if name.eq_ignore_ascii_case(b"select") {
             return self.select(words.get(1).copied().unwrap_or_default());
         }
-        if command_names::changes_nothing(name) {
+        if command_names::changes_nothing(words) {
             return Ran::Done;
         }
-        self.look_beside(name, words);
         if let Some(database) = command_names::database(words, DATABASES) {
             self.make_database(database);
         }
-        let is_restore = name.eq_ignore_ascii_case(b"restore");
-        let mut ran = match self.script_of(words) {
+        if let Some(ran) = self.execute_on_foreign(words) {
+            return ran;
+        }
+        let ran = match self.script_of(words) {
             Some(script) => self.eval(&script, words),
-            None => self.run(words),
+            None => self.run_translated(words),
         };
         if let (Ran::Failed(_), [_, key, ttl, payload, ..]) = (&ran, words)
-            && is_restore
+            && name.eq_ignore_ascii_case(b"restore")
             && self.restore_beside(self.database.into(), key, ttl, payload)
         {
-            ran = Ran::Done;
-        }
-        if ran == Ran::NotExecuted {
-            self.not_executed_count += 1;
-            let database = self.database.into();
-            for key in command_names::keys(words) {
-                self.not_executed.insert((database, key.to_vec()));
-            }
+            return Ran::Done;
         }
         ran
     }
@@ -280,6 +313,10 @@ impl Replay {
         let Some(value) = builder.finish().filter(|_| is_read) else {
             return false;
         };
+        // RESTORE with REPLACE may have met a key of the engine.
+        if database == u64::from(self.database) {
+            self.run(&[b"DEL", name]);
+        }
         self.keep_beside(Key {
             database,
             name: name.to_vec(),
@@ -305,36 +342,13 @@ impl Replay {
         }
     }
 
-    /// Keeps the keys beside the engine in step: one that is overwritten or deleted is gone there too.
-    fn look_beside(&mut self, name: &[u8], words: &[&[u8]]) {
-        if self.beside.is_empty() {
-            return;
-        }
-        let database = u64::from(self.database);
-        if name.eq_ignore_ascii_case(b"flushall") {
-            self.beside.clear();
-        } else if name.eq_ignore_ascii_case(b"flushdb") {
-            self.beside.retain(|(of, _), _| *of != database);
-        } else {
-            for key in command_names::keys(words) {
-                let place = (database, key.to_vec());
-                if self.beside.contains_key(&place) {
-                    if command_names::replaces(words) {
-                        self.beside.remove(&place);
-                    } else {
-                        self.not_executed.insert(place);
-                    }
-                }
-            }
-        }
-    }
-
     fn run(&mut self, words: &[&[u8]]) -> Ran {
         let Some((handler, skip)) = self.table.find(words) else {
             return Ran::NotExecuted;
         };
         let has_enough = command_names::accepts(words);
         if !has_enough {
+            self.is_rejected = true;
             return Ran::Failed("wrong number of arguments".to_owned());
         }
         self.reply.truncate(0);
@@ -353,6 +367,7 @@ impl Replay {
         drop(self.effects.take());
         self.keyspace.discarded.clear();
         self.keyspace.notices.clear();
+        self.is_rejected = outcome.error.as_ref().is_some_and(is_rejection);
         match outcome.error {
             None => Ran::Done,
             Some(error) => Ran::Failed(error.to_string()),
@@ -363,12 +378,18 @@ impl Replay {
     #[must_use]
     pub fn len(&self) -> u64 {
         let held: usize = self.databases().map(|index| self.keyspace.len(index)).sum();
-        u64::try_from(held.saturating_add(self.beside.len())).unwrap_or(u64::MAX)
+        let foreign = self.beside.len() + self.opaque_keys().count();
+        u64::try_from(held.saturating_add(foreign)).unwrap_or(u64::MAX)
     }
 
     /// Whether there is a key of this name.
     #[must_use]
     pub fn has(&self, database: u64, name: &[u8]) -> bool {
+        self.has_value(database, name) || self.opaque.contains(&(database, name.to_vec()))
+    }
+
+    /// Whether there is a key of this name whose value is known.
+    pub(super) fn has_value(&self, database: u64, name: &[u8]) -> bool {
         let index = u32::try_from(database).ok();
         let index = index.filter(|index| *index < self.keyspace.databases_count());
         let index = index.map(DatabaseIndex);
@@ -423,6 +444,11 @@ impl Replay {
     #[must_use]
     pub const fn not_executed_count(&self) -> u64 {
         self.not_executed_count
+    }
+
+    /// The commands that failed or were not executed.
+    pub(crate) const fn skipped(&self) -> &Skipped {
+        &self.skipped
     }
 
     /// What an RDB file holds in fields of its own: scripts and users.

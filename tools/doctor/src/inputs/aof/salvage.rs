@@ -7,20 +7,22 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use holdfast_engine::digest::Digest;
+use holdfast_formats::FormatError;
 use holdfast_formats::rdb::RdbReader;
 use tempfile::TempDir;
 
 use super::build::{Build, Built};
 use super::command_names;
 use super::layout::{Layout, Part, Role};
-use super::plan::{Plan, Reason, cut_fault};
+use super::plan::{Plan, Reason, UnknownCommands, cut_fault};
 use super::scan::{Piece, Scan};
+use super::skipped::Skipped;
 use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, KeyCounts, KeyName, Severity};
+use crate::base::report::{Finding, KeyCounts, KeyName, LostKeys, Severity};
 use crate::inputs::rdb::{self, Hashes, RepairPaths, hash_of};
 use crate::model::{ImageError, read_image};
 
@@ -82,6 +84,7 @@ pub struct Mended {
     pub bytes: FileBytes,
     /// How many of its keys are lost, as far as they can be counted.
     pub lost: u64,
+    may_lack_more: bool,
     /// Where the bytes stand until nobody needs them.
     _folder: TempDir,
 }
@@ -144,12 +147,45 @@ pub struct Summary {
     pub not_executed: BTreeSet<KeyName>,
 }
 
+/// What a replay could not do.
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    pub(super) skipped: Skipped,
+    /// Suspect keys that are known by name only, so they cannot be moved to another file.
+    pub(super) opaque_suspects: BTreeSet<KeyName>,
+    /// Why Holdfast cannot hold the keys, if it cannot.
+    pub(super) foreign: Option<String>,
+}
+
 impl Salvage {
+    /// Whether damage took keys that nobody can count.
+    pub(super) fn lost_keys(&self, layout: &Layout) -> LostKeys {
+        let lacks_file = layout
+            .believed()
+            .into_iter()
+            .any(|part| part.bytes.is_none() || layout.is_emptied(part));
+        let is_uncounted = |file: &Salvaged| {
+            let mut images = file.image_damage.iter();
+            images.any(|damage| {
+                damage
+                    .mended
+                    .as_ref()
+                    .is_none_or(|image| image.may_lack_more)
+            }) || !file.plan.dropped.is_empty()
+        };
+        (lacks_file || self.files.iter().any(is_uncounted)).into()
+    }
+
     /// Looks at all keys once.
     ///
     /// # Errors
     /// If they do not fit into memory, and temporary files cannot be read.
     pub fn summary(&self) -> Result<Summary, DoctorError> {
+        self.summary_and_gaps().map(|(summary, _)| summary)
+    }
+
+    pub(super) fn summary_and_gaps(&self) -> Result<(Summary, Gaps), DoctorError> {
+        let mut gaps = Gaps::default();
         let (mut keys, mut suspect) = (0u64, 0);
         let mut summary = Summary::default();
         let suspects = &self.suspects;
@@ -157,6 +193,16 @@ impl Salvage {
         self.state.for_each_part(&mut |replay| {
             let is_there = |key: &&KeyName| replay.has(key.database, &key.key);
             suspect += suspects.iter().filter(is_there).count();
+            let is_opaque = |key: &&KeyName| !replay.has_value(key.database, &key.key);
+            let opaque = suspects.iter().filter(is_there).filter(is_opaque);
+            gaps.opaque_suspects.extend(opaque.cloned());
+            gaps.skipped.extend(replay.skipped());
+            if let Some(name) = replay.foreign_type() {
+                gaps.foreign = Some(format!("it cannot hold values of type {name}"));
+            } else if replay.has_extra_databases() {
+                gaps.foreign =
+                    Some("more than 16 databases are used: increase `databases`".to_owned());
+            }
             let digests = suspects
                 .iter()
                 .filter_map(|key| replay.digest_of_key(key.database, &key.key));
@@ -176,7 +222,7 @@ impl Salvage {
             Ok(())
         })?;
         summary.counts = self.key_counts(keys, suspect);
-        Ok(summary)
+        Ok((summary, gaps))
     }
 
     fn key_counts(&self, keys: u64, suspect: usize) -> KeyCounts {
@@ -207,6 +253,17 @@ pub fn salvage(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Salvage, DoctorError> {
+    salvage_with(UnknownCommands::Dropped, layout, options, bound, interrupt)
+}
+
+/// The same, with a choice for unknown commands.
+pub(super) fn salvage_with(
+    unknown: UnknownCommands,
+    layout: &Layout,
+    options: SalvageOptions,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Salvage, DoctorError> {
     let mut files = Vec::new();
     let mut doubt = SuspectKeys::default();
     for part in layout.believed() {
@@ -215,7 +272,7 @@ pub fn salvage(
             doubt.lose_unnamed(Hashes::default());
         }
         if part.bytes.is_some() {
-            let file = look_through(layout, part, doubt, interrupt)?;
+            let file = look_through(unknown, layout, part, doubt, interrupt)?;
             doubt = file.plan.doubt.clone();
             if part.role == Role::Base && layout.is_multi_part() && file.plan.is_cut() {
                 doubt.lose_unnamed(file.keys_named());
@@ -233,7 +290,7 @@ pub fn salvage(
     }
     let mut commands_behind = 0;
     if let Some((number, at)) = end_of(&files, options) {
-        commands_behind = cut(&mut files, number, at)?;
+        commands_behind = cut(unknown, &mut files, number, at)?;
         let last = files.last().map(|file| file.plan.doubt.clone());
         doubt = last.unwrap_or_default();
     }
@@ -250,6 +307,7 @@ pub fn salvage(
 }
 
 fn look_through(
+    unknown: UnknownCommands,
     layout: &Layout,
     part: &Part,
     mut doubt: SuspectKeys,
@@ -259,7 +317,9 @@ fn look_through(
     let bytes = FileBytes::open(path)?;
     let (at, image_damage) = match image_end(&bytes) {
         Ok(at) => (at, None),
-        Err(what) => {
+        Err(error) => {
+            rdb::refuse_unsupported(path, &error, interrupt)?;
+            let what = error.to_string();
             let at = commands_behind_damaged_image(&bytes);
             let image = bytes.get(..at).unwrap_or_default();
             (at, Some(mend(image, path, what, &mut doubt, interrupt)?))
@@ -268,7 +328,7 @@ fn look_through(
     let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let progress = Progress::new("Reading", size, interrupt);
     let before = doubt.clone();
-    let plan = Plan::of(&bytes, at, doubt, &mut |at| {
+    let plan = Plan::with(unknown, &bytes, at, doubt, &mut |at| {
         bytes.passed(at);
         progress.at(u64::try_from(at).unwrap_or(u64::MAX))
     })?;
@@ -335,6 +395,7 @@ fn mend(
         mended: Some(Mended {
             bytes: FileBytes::open(&mended)?,
             lost: repair.report.keys.lost,
+            may_lack_more: repair.may_lack_more,
             _folder: folder,
         }),
     })
@@ -354,17 +415,13 @@ fn image_finding(path: &Path, image: &[u8], what: String) -> Finding {
 }
 
 /// Where the commands of a file begin: behind its RDB image, if it has one.
-pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, String> {
+pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, FormatError> {
     if !bytes.starts_with(b"REDIS") && !bytes.starts_with(b"VALKEY") {
         return Ok(0);
     }
     let size = u64::try_from(bytes.len()).ok();
-    let mut reader = RdbReader::new(&**bytes, size).map_err(|error| error.to_string())?;
-    while reader
-        .next_record()
-        .map_err(|error| error.to_string())?
-        .is_some()
-    {
+    let mut reader = RdbReader::new(&**bytes, size)?;
+    while reader.next_record()?.is_some() {
         bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
     }
     Ok(usize::try_from(reader.position()).unwrap_or(bytes.len()))
@@ -412,17 +469,28 @@ fn end_of(files: &[Salvaged], options: SalvageOptions) -> Option<(usize, usize)>
 }
 
 /// Cuts a file at a byte and drops those behind it. How many commands that costs.
-fn cut(files: &mut Vec<Salvaged>, number: usize, at: usize) -> Result<u64, DoctorError> {
+fn cut(
+    unknown: UnknownCommands,
+    files: &mut Vec<Salvaged>,
+    number: usize,
+    at: usize,
+) -> Result<u64, DoctorError> {
     let before: u64 = files.iter().map(|file| file.plan.commands).sum();
     files.truncate(number.saturating_add(1));
     if let Some(mut file) = files.pop() {
         // What stands before the place is planned anew, as if the file ended there: a transaction
         // that is open there is dropped whole.
         let head = file.bytes.get(..at).unwrap_or_default();
-        let mut plan = Plan::of(head, file.at, file.doubt_before.clone(), &mut |at| {
-            file.bytes.passed(at);
-            Ok(())
-        })?;
+        let mut plan = Plan::with(
+            unknown,
+            head,
+            file.at,
+            file.doubt_before.clone(),
+            &mut |at| {
+                file.bytes.passed(at);
+                Ok(())
+            },
+        )?;
         plan.cut_at(head.len(), &file.bytes, Reason::Cut(cut_fault(at)));
         file.plan = plan;
         files.push(file);

@@ -37,7 +37,7 @@ pub enum Question {
 /// Whether a server takes it.
 #[must_use]
 pub fn takes(target: Target, question: &Question) -> bool {
-    use Target::{Redis6_2, Redis7_0, Redis7_2, Redis8, Valkey8, Valkey9};
+    use Target::{Holdfast, Redis6_2, Redis7_0, Redis7_2, Redis8, Valkey8, Valkey9};
     match question {
         Question::Folder | Question::Annotation | Question::Function => target != Redis6_2,
         Question::Command(name) => {
@@ -49,10 +49,10 @@ pub fn takes(target: Target, question: &Question) -> bool {
                     Redis6_2 => 9,
                     Redis7_0 => 10,
                     Redis7_2 | Valkey8 | Valkey9 => 11,
-                    Redis8 => 14,
+                    Redis8 | Holdfast => 14,
                 }
         }
-        Question::ValkeyVersion => target == Valkey9,
+        Question::ValkeyVersion => matches!(target, Valkey9 | Holdfast),
         Question::TypeCode { is_valkey, code } => {
             *code
                 <= match (target, is_valkey) {
@@ -60,7 +60,7 @@ pub fn takes(target: Target, question: &Question) -> bool {
                     (Redis7_0, _) => 19,
                     (Redis7_2 | Valkey8, _) | (Valkey9, false) => 21,
                     (Valkey9, true) => 22,
-                    (Redis8, _) => 28,
+                    (Redis8 | Holdfast, _) => 28,
                 }
         }
     }

@@ -3,6 +3,8 @@
 use std::io::Write;
 use std::path::Path;
 
+use super::command_filter::CommandFilter;
+use super::command_names;
 use super::item::Item;
 use super::layout::Layout;
 use super::salvage::image_end;
@@ -24,33 +26,62 @@ pub fn list_commands(
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Outcome, DoctorError> {
+    list_commands_of(path, &CommandFilter::default(), interrupt, out)
+}
+
+/// The same for the commands that a filter takes. Each then names its database, as SELECT is left out.
+pub(crate) fn list_commands_of(
+    path: &Path,
+    filter: &CommandFilter,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
     let layout = Layout::of(path)?;
     let mut outcome = Outcome::Good;
     for part in layout.believed() {
         let path = layout.path(part);
         let bytes = FileBytes::open(&path)?;
-        let at = image_end(&bytes).unwrap_or(bytes.len());
+        let at = match image_end(&bytes) {
+            Ok(at) => at,
+            Err(error) => {
+                rdb::refuse_unsupported(&path, &error, interrupt)?;
+                bytes.len()
+            }
+        };
         let name = printable(&part.name);
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         let progress = Progress::new("Reading", size, interrupt);
-        let mut scan = Scan::new(&bytes, at);
+        let (mut scan, mut database) = (Scan::new(&bytes, at), 0);
         while let Some(piece) = scan.next_piece() {
             let (start, text) = match piece {
-                Piece::Item(Item::Command, range) => (range.start, words_text(scan.words())),
+                Piece::Item(Item::Command, range) if filter.is_all() => {
+                    (range.start, Some(words_text(scan.words())))
+                }
+                Piece::Item(Item::Command, range) => {
+                    let words: Vec<&[u8]> = scan.words().collect();
+                    database = command_names::selected(&words).unwrap_or(database);
+                    let text = || format!("db {database}: {}", words_text(scan.words()));
+                    (range.start, filter.takes(database, &words).then(text))
+                }
                 Piece::Item(Item::Timestamp(seconds), range) => {
-                    (range.start, format!("(from Unix second {seconds})"))
+                    (range.start, Some(format!("(from Unix second {seconds})")))
                 }
                 Piece::Item(Item::Annotation, _) => continue,
                 Piece::Damage(damage) => {
                     outcome = Outcome::Damaged;
                     let end = damage.range.end;
-                    (damage.range.start, format!("(damaged up to byte {end})"))
+                    (
+                        damage.range.start,
+                        Some(format!("(damaged up to byte {end})")),
+                    )
                 }
             };
             bytes.passed(start);
             progress.at(u64::try_from(start).unwrap_or(u64::MAX))?;
-            writeln!(out, "{name} {start}: {text}")
-                .map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
+            if let Some(text) = text {
+                writeln!(out, "{name} {start}: {text}")
+                    .map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
+            }
         }
     }
     Ok(outcome)

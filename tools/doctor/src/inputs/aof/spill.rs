@@ -131,7 +131,7 @@ impl Spill {
             let number = number.and_then(|number| u64::try_from(number).ok());
             let number = number.filter(|number| *number < DATABASES.into());
             self.database = number.unwrap_or(self.database);
-        } else if !command_names::changes_nothing(name) {
+        } else if !command_names::changes_nothing(words) {
             return self.execute_in(self.database, words);
         }
         Ok(())

@@ -40,6 +40,7 @@ pub fn summary_of_archive(path: &Path, interrupt: &Interrupt) -> Result<LogSumma
 pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
     let (_, gaps) = read(path, interrupt)?;
     let mut report = Report::new(path, "an archive of Holdfast's log");
+    report.counts_keys = false;
     for Gap { is_open_end, what } in gaps {
         let (severity, expected) = match is_open_end {
             true => (Severity::Note, OPEN_END),
@@ -59,7 +60,7 @@ pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, Docto
 }
 
 /// The last frame of nearly every segment goes on in the next.
-const OPEN_END: &str = "complete entries; the last frame either continues in the live log, which is not checked, or is damaged";
+const OPEN_END: &str = "the end of the archive; its last entries normally continue in the live log";
 
 /// Entries that the archive does not give.
 struct Gap {
@@ -113,7 +114,7 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
         let behind = reached.map_or(start, |reached| reached + 1);
         let is_open_end = may_go_on(archived, behind - 1);
         if is_open_end {
-            let what = format!("entries {behind} to {end} are incomplete: {why}");
+            let what = format!("entries {behind} to {end}, which the archive alone does not give");
             gaps.push(Gap { is_open_end, what });
             break;
         }

@@ -13,6 +13,7 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::words_text;
 use crate::base::stdio::OUTPUT;
+use crate::inputs::aof::CommandFilter;
 use crate::inputs::log::Origin;
 use crate::inputs::newer;
 
@@ -25,6 +26,16 @@ const GROUP: GroupId = GroupId(0);
 /// If it cannot be read, or what is printed finds no taker.
 pub fn list_commands(
     path: &Path,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Outcome, DoctorError> {
+    list_commands_of(path, &CommandFilter::default(), interrupt, out)
+}
+
+/// The same for the commands that a filter takes.
+pub(crate) fn list_commands_of(
+    path: &Path,
+    filter: &CommandFilter,
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Outcome, DoctorError> {
@@ -42,7 +53,7 @@ pub fn list_commands(
     let visited = history.for_each_entry(GROUP, first..=u64::MAX, |entry| {
         let printed = interrupt.check().and_then(|()| {
             newer::check_entry(path, &entry)?;
-            print(&entry, out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
+            print(&entry, filter, out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
         });
         printed.map_err(|error| {
             failed = Some(error);
@@ -56,9 +67,12 @@ pub fn list_commands(
     }
 }
 
-fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
+fn print(entry: &Entry, filter: &CommandFilter, out: &mut dyn Write) -> std::io::Result<()> {
     let (index, term) = (entry.index, entry.term);
     if entry.kind.0 != KIND_PROPOSAL {
+        if !filter.is_all() {
+            return Ok(());
+        }
         let what = match entry.kind.0 {
             KIND_BLANK => "a new leader",
             _ => "a membership change",
@@ -85,7 +99,7 @@ fn print(entry: &Entry, out: &mut dyn Write) -> std::io::Result<()> {
         };
         match piece {
             Piece::Database(number) => database = number.0,
-            Piece::Command if !is_shown(&words) => {}
+            Piece::Command if !is_shown(&words) || !filter.takes(database.into(), &words) => {}
             Piece::Command => {
                 let text = words_text(words.iter().copied());
                 writeln!(out, "{index} {time_ms} db {database}: {text}")?;

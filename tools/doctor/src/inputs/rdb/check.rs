@@ -1,26 +1,31 @@
 //! `check` for an RDB file: validates every element, and after damage walks the file to find all of
 //! it.
 
-use std::io::Read as _;
 use std::path::Path;
 
 use holdfast_formats::FormatError;
 
 use super::header::{HEADER_BYTES, Header};
 use super::survey::{Depth, Survey, SurveyError, VisitedKey, survey};
-use super::{repair, stream, verdict};
+use super::{refuse_unsupported, repair, verdict};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, Report, Severity};
-
-const TRAILER_BYTES: u64 = 8;
+use crate::base::report::{Finding, LostKeys, Report, Severity};
 
 /// Checks every element of an RDB file.
 ///
 /// # Errors
 /// If the file cannot be read.
 pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    assess(path, interrupt).map(|(report, _)| report)
+}
+
+/// The same, and whether the lost keys could be counted.
+pub(crate) fn assess(
+    path: &Path,
+    interrupt: &Interrupt,
+) -> Result<(Report, LostKeys), DoctorError> {
     let size = path
         .metadata()
         .map_err(DoctorError::io("read", path))?
@@ -34,11 +39,11 @@ pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> 
         |_: VisitedKey<'_>| {},
     )? {
         Ok(survey) => match survey.inside.first() {
-            None => Ok(good(path, size, &survey)),
+            None => Ok((good(path, size, &survey), LostKeys::Counted)),
             Some(first) => {
-                let mut report = damaged(path, first, interrupt)?;
+                let (mut report, lost_keys) = damaged(path, first, interrupt)?;
                 report.verdicts = verdict::of_good(&survey);
-                Ok(report)
+                Ok((report, lost_keys))
             }
         },
         Err(broken) => damaged(path, &broken, interrupt),
@@ -113,25 +118,9 @@ fn damaged(
     path: &Path,
     broken: &SurveyError,
     interrupt: &Interrupt,
-) -> Result<Report, DoctorError> {
-    if let FormatError::Unsupported { at, what, code } = broken.error
-        && is_as_written(path, interrupt)?
-    {
-        return Err(DoctorError::Unsupported {
-            path: path.to_path_buf(),
-            what: format!("unknown {what} {code} at byte {at}: not supported"),
-        });
-    }
+) -> Result<(Report, LostKeys), DoctorError> {
+    refuse_unsupported(path, &broken.error, interrupt)?;
     let repaired = repair::repair(path, &repair::RepairPaths::default(), interrupt)?;
-    if let FormatError::Version { version } = broken.error
-        && repaired.method != repair::Method::Undone
-        && Header::may_be_later(version)
-    {
-        return Err(DoctorError::Unsupported {
-            path: path.to_path_buf(),
-            what: format!("unknown RDB version {version}"),
-        });
-    }
     let mut report = repaired.report;
     let first = finding(path, broken);
     let is_within = |other: &Finding| {
@@ -157,21 +146,7 @@ fn damaged(
     } else if let Some(header) = Header::parse(&repair::beginning(path, HEADER_BYTES)?) {
         report.kind = kind(header);
     }
-    Ok(report)
-}
-
-/// Whether the checksum at the end of a file is right, so that what is not known in it is no damage.
-fn is_as_written(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError> {
-    let reading = || DoctorError::io("read", path);
-    let size = path.metadata().map_err(reading())?.len();
-    let summed = size.saturating_sub(TRAILER_BYTES);
-    let mut stored = Vec::new();
-    stream::open_at(path, summed)?
-        .read_to_end(&mut stored)
-        .map_err(reading())?;
-    let progress = Progress::new("Summing", size, interrupt);
-    let computed = stream::sum(stream::open_at(path, 0)?, summed, &progress)?;
-    Ok(stored == computed.to_le_bytes())
+    Ok((report, repaired.may_lack_more.into()))
 }
 
 fn finding(path: &Path, broken: &SurveyError) -> Finding {

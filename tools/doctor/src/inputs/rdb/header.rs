@@ -38,6 +38,11 @@ impl Header {
             .any(|newest| (newest + 1..=newest + LATER_VERSIONS).contains(&version))
     }
 
+    /// Whether no later version of its dialect is known.
+    pub(crate) const fn is_newest(self) -> bool {
+        matches!(self.version, VERSION_REDIS_MAX | VERSION_VALKEY)
+    }
+
     /// Every header that there is.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let redis = (1..=VERSION_REDIS_MAX).map(|version| Self {

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::header::{HEADER_BYTES, Header};
+use super::refuse_unsupported;
 use super::repair::beginning;
 use super::survey::{Depth, Survey, VisitedKey, survey};
 use crate::base::clock::now_ms;
@@ -40,6 +41,9 @@ pub fn list_keys(
     })?;
     if let Some(error) = failure {
         return Err(DoctorError::io("write to", "the output".as_ref())(error));
+    }
+    if let Err(broken) = &surveyed {
+        refuse_unsupported(path, &broken.error, interrupt)?;
     }
     Ok(outcome(
         surveyed
@@ -110,6 +114,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
     match surveyed {
         Ok(survey) => summary.take(survey),
         Err(broken) => {
+            refuse_unsupported(path, &broken.error, interrupt)?;
             let header = Header::parse(&beginning(path, HEADER_BYTES)?);
             summary.header = header.map_or_else(String::new, Header::text);
             summary.damage = Some(broken.error.to_string());

@@ -16,8 +16,10 @@ const SHAPES_MAX: usize = 4096;
 const KEYS_KNOWN_MIN: u64 = 4;
 /// Below so many keys, most shapes may not have been seen.
 const KEYS_YOUNG: u64 = 64;
-/// Unix milliseconds of the years 2001 and 2100: a deadline is plausible between them.
-const PLAUSIBLE_MS: std::ops::Range<i64> = 978_307_200_000..4_102_444_800_000;
+/// Unix milliseconds of the years 2001 and 10000: a deadline is plausible between them.
+pub(super) const PLAUSIBLE_MS: std::ops::Range<i64> = 978_307_200_000..253_402_300_800_000;
+/// Shorter names have the same characters as any hash field.
+const LONG_BYTES_MIN: usize = 12;
 /// What ends the first part of a key.
 const SEPARATORS: &[u8] = b":./|-_#@";
 
@@ -33,6 +35,8 @@ pub(crate) struct Profile {
     shapes: Hashes,
     /// How many keys had a shape of their own.
     novel: u64,
+    /// How many names were long enough to be compared by their alphabets.
+    long: u64,
     alphabets: Hashes,
     /// It has seen the whole file, so a second walk teaches it nothing.
     is_complete: bool,
@@ -46,6 +50,7 @@ impl Profile {
             return;
         }
         self.keys += 1;
+        self.long += u64::from(key.key.len() >= LONG_BYTES_MIN);
         self.printable += u64::from(is_printable(&key.key));
         self.length_max = self.length_max.max(key.key.len());
         self.types.insert(key.type_code);
@@ -68,12 +73,21 @@ impl Profile {
         }
     }
 
-    /// Whether a name is like those of the file. UUIDs, digests and words share no prefix, so only
-    /// their characters and lengths can be compared.
+    /// Whether a name is like those of the file. UUIDs and digests share no prefix, so only their
+    /// characters and lengths can be compared.
     fn is_familiar(&self, name: &[u8]) -> bool {
-        let share_no_prefix = self.novel * 4 > self.keys * 3;
+        let is_compared = self.share_no_prefix() && name.len() >= LONG_BYTES_MIN;
         self.shapes.contains(&shape(name))
-            || (share_no_prefix && is_printable(name) && self.alphabets.contains(&alphabet(name)))
+            || (is_compared && is_printable(name) && self.alphabets.contains(&alphabet(name)))
+    }
+
+    const fn share_no_prefix(&self) -> bool {
+        self.novel * 4 > self.keys * 3
+    }
+
+    /// Whether most real keys would be familiar. Short names without a common prefix are not.
+    pub(crate) fn recognizes_keys(&self) -> bool {
+        self.knows_keys() && (!self.share_no_prefix() || self.long * 2 > self.keys)
     }
 
     /// Whether enough keys were seen to compare others with them.

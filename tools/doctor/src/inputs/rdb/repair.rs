@@ -27,6 +27,7 @@ use super::header::{HEADER_BYTES, Header};
 use super::key_names;
 use super::stream::{self, Patched, Source};
 use super::syndrome::{self, Patch};
+use super::unsupported::refuse_if_intact;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::OutputFile;
@@ -131,7 +132,10 @@ pub fn repair(
     let nothing = Patch::new();
     let strict = stream::read_whole(Patched::open(path, &nothing)?, size, &progress)?;
     let error = match strict {
-        Err(error) => Some(error),
+        Err(error) => {
+            refuse_if_intact(path, &error)?;
+            Some(error)
+        }
         // A changed length may have made one value of many keys, and no checksum would tell.
         Ok(whole) if whole.missing > 0 && whole.checksum != Checksum::Verified => None,
         Ok(whole) => {
@@ -243,6 +247,16 @@ impl Checksums {
     const fn are_equal(self) -> bool {
         self.stored == self.computed
     }
+}
+
+/// Whether the checksum locates all the damage of a file.
+pub(super) fn can_be_undone(path: &Path, interrupt: &Interrupt) -> Result<bool, DoctorError> {
+    let metadata = path.metadata().map_err(DoctorError::io("read", path))?;
+    let size = metadata.len();
+    let progress = Progress::new("Summing", size, interrupt);
+    let header = Header::parse(&beginning(path, HEADER_BYTES)?);
+    let sums = Checksums::of(path, size, header, &progress)?;
+    Ok(undo(path, size, header, sums, &progress)?.is_some())
 }
 
 /// The one small change that explains the checksum and after which the file reads to its end.
@@ -516,7 +530,11 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
     let missing = findings.announced.saturating_sub(findings.found);
     keys.lost = missing.max(named.count() as u64);
     report.keys_announced = findings.announced;
-    report.may_lack_more = findings.is_loss_unknown || !findings.has_end_mark;
+    // A surplus shows that the damage took a key count with it.
+    let is_uncounted = !findings.damages.is_empty()
+        && findings.announced > 0
+        && findings.found > findings.announced;
+    report.may_lack_more = findings.is_loss_unknown || is_uncounted || !findings.has_end_mark;
     for damage in &findings.damages {
         report.report.add(Finding {
             file: path.to_path_buf(),

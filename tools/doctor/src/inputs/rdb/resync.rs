@@ -207,6 +207,11 @@ impl<R: Read + Seek> Scanner<R> {
         known: &IsKnownKey<'_>,
     ) -> Result<Option<u64>, DoctorError> {
         for at in places {
+            // The records of an RDB file that is stored in a value are not this file's.
+            let bytes = self.window(at, FIRST_BYTES)?;
+            if bytes.starts_with(b"REDIS00") || bytes.starts_with(b"VALKEY0") {
+                break;
+            }
             if self.may_begin_at(at, profile)?
                 && self.probe(at, database, profile, known)?.is_certain()
             {

@@ -9,10 +9,11 @@ use std::fs::File;
 use std::path::Path;
 use std::thread;
 
+use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
-    BAD_COMPRESSION, Content, Dialect, KeyRecord, Next, RdbReader, Record,
+    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, KeyRecord, Next, RdbReader, Record,
 };
 
 use super::duplicates::DuplicateCheck;
@@ -33,6 +34,7 @@ const AUX_MAX: usize = 1000;
 const RECORD_BYTES_MIN: u64 = 3;
 const TRAILER_BYTES: u64 = 8;
 pub(crate) const TYPE_MODULE: u8 = 7;
+const TYPE_ARRAY: u8 = 28;
 
 /// How closely values are looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +65,8 @@ pub(crate) struct Survey {
     pub(crate) functions: u64,
     /// Names of modules with values or fields.
     pub(crate) modules: BTreeSet<String>,
+    /// The first thing in it that Holdfast cannot hold.
+    pub(crate) foreign: Option<&'static str>,
     /// Values that are damaged inside of a packed block, while all else is good.
     pub(crate) inside: Vec<SurveyError>,
     /// What it has that stops all servers and not this reader.
@@ -92,6 +96,7 @@ impl Survey {
             aux: Vec::new(),
             functions: 0,
             modules: BTreeSet::new(),
+            foreign: None,
             inside: Vec::new(),
             stops_servers: None,
             codes: BTreeSet::new(),
@@ -245,9 +250,7 @@ fn read(
             }
         };
         survey.count(&key, content, now_ms);
-        survey
-            .modules
-            .extend(distinct.module.take().map(module_name));
+        survey.note_modules(&key, distinct.module.take());
         if depth != Depth::Shallow {
             names.add(database, &key.key);
         }
@@ -260,6 +263,7 @@ fn read(
     }
     survey.end = reader.position();
     survey.stops_servers = distinct.stops_servers;
+    survey.foreign = survey.foreign.or(distinct.stream_state);
     survey.end_database(database);
     if names.any_twice() {
         return broken(key_twice(survey.end), None);
@@ -338,6 +342,15 @@ impl Survey {
         if let Some(at) = key.expires_at_ms {
             self.expiring += 1;
             self.expired += u64::from(at < now_ms);
+        }
+    }
+
+    fn note_modules(&mut self, key: &KeyRecord, module: Option<u64>) {
+        self.modules.extend(module.map(module_name));
+        if self.foreign.is_none() {
+            let id = module.or((key.type_code == TYPE_ARRAY).then_some(ARRAY_ID));
+            let metadata = (!key.metadata.is_empty()).then_some("a module's key metadata");
+            self.foreign = id.and_then(absent_module).or(metadata);
         }
     }
 

@@ -17,7 +17,7 @@ pub(crate) fn of_good(survey: &Survey) -> Vec<Verdict> {
         target,
         action: action(target, survey),
     };
-    Target::ALL.into_iter().map(verdict).collect()
+    servers().map(verdict).collect()
 }
 
 /// What all servers do with a file that none can read to its end.
@@ -28,16 +28,23 @@ pub(crate) fn of_broken(reason: &str) -> Vec<Verdict> {
             reason: reason.to_owned(),
         },
     };
-    Target::ALL.into_iter().map(verdict).collect()
+    servers().map(verdict).collect()
+}
+
+fn servers() -> impl Iterator<Item = Target> {
+    Target::ALL.into_iter().chain([Target::Holdfast])
 }
 
 fn action(target: Target, survey: &Survey) -> Action {
-    let refusal = refused_version(target, survey)
-        .or_else(|| refused_code(target, survey))
-        .or_else(|| refused_database(survey))
-        .or_else(|| refused_module(target, survey))
-        .or_else(|| survey.stops_servers.map(str::to_owned))
-        .or_else(|| refused_value(target, survey));
+    let refusal = match target {
+        Target::Holdfast => refused_by_holdfast(survey),
+        _ => refused_version(target, survey)
+            .or_else(|| refused_code(target, survey))
+            .or_else(|| refused_database(survey))
+            .or_else(|| refused_module(target, survey))
+            .or_else(|| survey.stops_servers.map(str::to_owned))
+            .or_else(|| refused_value(target, survey)),
+    };
     if let Some(reason) = refusal {
         return Action::Refuses { reason };
     }
@@ -63,9 +70,19 @@ fn action(target: Target, survey: &Survey) -> Action {
     }
 }
 
+/// An import reads every version that the doctor reads, and validates every value.
+fn refused_by_holdfast(survey: &Survey) -> Option<String> {
+    let foreign = |what| format!("it cannot hold {what}; holdfast-import-skips-modules skips it");
+    let damage = survey.inside.first().map(|broken| broken.error.to_string());
+    damage
+        .or_else(|| refused_database(survey))
+        .or_else(|| survey.foreign.map(foreign))
+}
+
 fn refused_version(target: Target, survey: &Survey) -> Option<String> {
     let (version, dialect) = (survey.header.version, survey.header.dialect);
     let newest = match (target, dialect) {
+        (Target::Holdfast, _) => return None,
         (Target::Valkey9, Dialect::Valkey) => 80,
         (_, Dialect::Valkey) => 0,
         (Target::Redis6_2, _) => 9,
@@ -82,6 +99,7 @@ fn refused_version(target: Target, survey: &Survey) -> Option<String> {
 
 fn refused_code(target: Target, survey: &Survey) -> Option<String> {
     let (types, opcodes): (_, &[u8]) = match target {
+        Target::Holdfast => return None,
         Target::Redis6_2 => (15, &[]),
         Target::Redis7_0 => (19, &[245, 246]),
         Target::Redis7_2 | Target::Valkey8 => (21, &[245]),

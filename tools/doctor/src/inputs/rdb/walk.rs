@@ -15,6 +15,7 @@ use holdfast_formats::rdb::{BlockMark, Content, KeyRecord, RdbReader, Record};
 
 mod recover;
 
+use super::database::DatabaseTally;
 use super::digest::{Digest, Hashes, hash_of};
 use super::findings::{Findings, Piece};
 use super::header::Header;
@@ -31,7 +32,8 @@ const ZEROS_MIN: usize = 6;
 const KEYS_TOLD_APART_MAX: usize = 7_000_000;
 /// So many odd values are remembered. Where there are more, that is what the data looks like.
 pub(super) const ODD_VALUES_MAX: usize = 1000;
-/// After so many unfamiliar keys in a row, reading is taken to be in step with the records again.
+/// Where names do not tell real keys from others, reading is taken to be in step with the records
+/// again after so many keys in a row.
 const UNLIKE_KEYS_MAX: u32 = 8;
 /// The type code of Redis's large hashes with field TTLs.
 const TYPE_HASH_WITH_TTLS: u8 = 24;
@@ -54,15 +56,6 @@ struct Pending {
     oddity: Option<Oddity>,
 }
 
-/// What is known of the database that is being read.
-#[derive(Debug, Default)]
-struct DatabaseSize {
-    announced: Option<u64>,
-    found: u64,
-    /// The end of its first damage of unknown extent.
-    damaged_at: Option<u64>,
-}
-
 /// Why a record could not be read.
 struct Failure {
     error: FormatError,
@@ -74,7 +67,12 @@ struct Failure {
 impl Failure {
     /// Up to where the bytes from `at` on belong to this record, unless familiar keys begin there.
     fn read_until(&self, at: u64, profile: &Profile) -> u64 {
-        let is_real = |key: &&KeyRecord| profile.knows_keys() && profile.plausibility(key) > 0;
+        let enough = if profile.recognizes_keys() {
+            1
+        } else {
+            PLAUSIBLE_MIN
+        };
+        let is_real = |key: &&KeyRecord| profile.plausibility(key) >= enough;
         match (self.key.as_ref().filter(is_real), &self.error) {
             // A field without a TTL is a zero byte and two strings, exactly like a string key.
             (Some(key), _) if key.type_code == TYPE_HASH_WITH_TTLS => u64::MAX,
@@ -185,7 +183,7 @@ pub(crate) struct Walk<'a, R> {
     /// The file is cut short: no record follows the first one that cannot be read.
     is_cut: bool,
     has_sizes: bool,
-    sized: DatabaseSize,
+    sized: DatabaseTally,
     findings: Findings,
     progress: &'a Progress,
 }
@@ -221,7 +219,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             is_as_written: false,
             is_cut: false,
             has_sizes: stretch.has_sizes,
-            sized: DatabaseSize::default(),
+            sized: DatabaseTally::default(),
             findings: Findings::default(),
             progress,
         }
@@ -406,7 +404,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         if is_likely {
             self.doubted_keys = 0;
         } else if self.doubted_keys > 0 {
-            self.doubted_keys -= u32::from(plausibility > 0);
+            self.doubted_keys -= u32::from(plausibility > 0 && !self.profile.recognizes_keys());
             pending.piece.trust = Trust::Suspect;
         }
         pending.piece.keys = u64::from(content == Content::Some);
@@ -430,6 +428,10 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             }
             Record::ResizeDb { keys, .. } => {
                 self.findings.announced = self.findings.announced.saturating_add(*keys);
+                // A selector with its size is a sure start, and the new database may have other names.
+                if self.sized.announced.is_none() && self.sized.damaged_at.is_none() {
+                    self.doubted_keys = 0;
+                }
                 self.sized.announced = Some(*keys);
             }
             Record::Function(_) => self.needs(245),
@@ -514,14 +516,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(found.is_none())
     }
 
-    /// Where a database holds more keys than it announced and was damaged, those behind the damage may
-    /// belong to another one, or be none.
+    /// Makes the keys suspect that may belong to another database.
     fn end_database(&mut self) {
-        let sized = std::mem::take(&mut self.sized);
-        let has_surplus = sized
-            .announced
-            .is_some_and(|announced| sized.found > announced);
-        if let Some(damaged) = sized.damaged_at.filter(|_| has_surplus) {
+        if let Some(damaged) = std::mem::take(&mut self.sized).doubtful_from() {
             let behind = self.findings.pieces.iter_mut().rev();
             for piece in behind.take_while(|piece| piece.start >= damaged) {
                 piece.trust = Trust::Suspect;
@@ -552,6 +549,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         };
         let trust = trust.max(piece.trust);
         if let Some(key) = &key {
+            self.sized.note(key);
             match trust {
                 Trust::Good => self.profile.learn(key),
                 _ => self.suspects_profile.learn(key),

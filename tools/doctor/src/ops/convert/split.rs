@@ -7,11 +7,12 @@ use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::SLOTS;
 use holdfast_engine::pattern;
 
-use super::{Converted, finish, write_failed};
+use super::{Conversion, Converted, finish, write_failed};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
+use crate::base::text_options::TextOptions;
 use crate::encode::format::{Form, FormWriter};
 use crate::encode::time_series;
 use crate::model::{Item, Key};
@@ -80,41 +81,70 @@ pub fn split(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Vec<(PathBuf, Converted)>, DoctorError> {
-    let mut writers = Vec::new();
-    for part in division.parts() {
-        let mut name = prefix.to_path_buf().into_os_string();
-        name.push(format!("-{part}.{}", form.ending()));
-        let output = PathBuf::from(name);
-        let file = OutputFile::create(&output)?;
-        let writer = FormWriter::new(file, form).map_err(write_failed(&output))?;
-        writers.push((output, writer));
-    }
-    Source::open(input)?
-        .within(bound)
-        .for_each(interrupt, &mut |mut item| {
-            time_series::for_redis(&mut item);
-            let share = match &item {
-                Item::Key(key) if !selection.wants(key) => return Ok(()),
-                Item::Key(key) => {
-                    let part = division.part_of(key);
-                    part..part + 1
-                }
-                Item::Function(_) | Item::Beside(_) | Item::Note(_) => 0..writers.len(),
-            };
-            for (output, writer) in writers.get_mut(share).into_iter().flatten() {
-                writer.item(&item).map_err(write_failed(output))?;
-            }
-            Ok(())
-        })?;
-    let mut written = Vec::new();
-    for (output, writer) in writers {
-        let (file, keys, losses) = writer.finish().map_err(write_failed(&output))?;
-        let has_lost_keys = losses.values().any(|lost| !lost.keys.is_empty());
-        if keys == 0 && !has_lost_keys && *division == Division::Types {
-            continue;
+    let conversion = Conversion {
+        inputs: &[input],
+        selection,
+        form,
+        bound,
+        interrupt,
+    };
+    conversion.split(TextOptions::default(), division, prefix)
+}
+
+impl Conversion<'_> {
+    pub(crate) fn split(
+        &self,
+        text: TextOptions,
+        division: &Division,
+        prefix: &Path,
+    ) -> Result<Vec<(PathBuf, Converted)>, DoctorError> {
+        let Self {
+            inputs,
+            selection,
+            form,
+            bound,
+            interrupt,
+        } = *self;
+        let mut writers = Vec::new();
+        for part in division.parts() {
+            let mut name = prefix.to_path_buf().into_os_string();
+            name.push(format!("-{part}.{}", form.ending()));
+            let output = PathBuf::from(name);
+            let file = OutputFile::create(&output)?;
+            let writer = FormWriter::new(file, form).map_err(write_failed(&output))?;
+            writers.push((output, writer.with(text)));
         }
-        finish(file, &output, form, keys, interrupt)?;
-        written.push((output, Converted { keys, losses }));
+        for input in inputs {
+            let source = Source::open(input)?.within(bound).reading(text.json);
+            source.for_each(interrupt, &mut |mut item| {
+                time_series::for_redis(&mut item);
+                let share = match &item {
+                    Item::Key(key) if !selection.wants(key) => return Ok(()),
+                    Item::Key(key) => {
+                        let part = division.part_of(key);
+                        part..part + 1
+                    }
+                    Item::Function(_) | Item::Beside(_) | Item::Note(_) => 0..writers.len(),
+                };
+                for (output, writer) in writers.get_mut(share).into_iter().flatten() {
+                    writer.item(&item).map_err(write_failed(output))?;
+                }
+                Ok(())
+            })?;
+        }
+        let mut written = Vec::new();
+        let count = writers.len();
+        for (number, (output, writer)) in writers.into_iter().enumerate() {
+            let (file, keys, losses) = writer.finish().map_err(write_failed(&output))?;
+            // What concerns no key is told with every file, so at least one must be left.
+            let is_untold = written.is_empty() && number + 1 == count && !losses.is_empty();
+            let has_lost_keys = losses.values().any(|lost| !lost.keys.is_empty());
+            if keys == 0 && !has_lost_keys && !is_untold && *division == Division::Types {
+                continue;
+            }
+            finish(file, &output, form, keys, interrupt)?;
+            written.push((output, Converted { keys, losses }));
+        }
+        Ok(written)
     }
-    Ok(written)
 }

@@ -9,10 +9,12 @@ use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasherDefault;
 use std::path::Path;
 
+use super::Conversion;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::KeyName;
+use crate::base::text_options::JsonOptions;
 use crate::inputs::rdb::FirstBytes;
 use crate::model::{Item, Key, digest as value_digest, name_digest};
 use crate::ops::diff::Partitions;
@@ -41,6 +43,7 @@ pub(super) struct WrittenKeys<'i> {
     selection: &'i Selection,
     bound: MemoryBound,
     interrupt: &'i Interrupt,
+    json: JsonOptions,
     /// The digests of names.
     written: Digests,
     /// Of several inputs: those of their values, too.
@@ -51,17 +54,13 @@ pub(super) struct WrittenKeys<'i> {
 
 impl<'i> WrittenKeys<'i> {
     /// No key of these inputs has been written.
-    pub(super) fn new(
-        inputs: &'i [&'i Path],
-        selection: &'i Selection,
-        bound: MemoryBound,
-        interrupt: &'i Interrupt,
-    ) -> Self {
+    pub(super) fn new(conversion: &Conversion<'i>, json: JsonOptions) -> Self {
         Self {
-            inputs,
-            selection,
-            bound,
-            interrupt,
+            inputs: conversion.inputs,
+            selection: conversion.selection,
+            bound: conversion.bound,
+            interrupt: conversion.interrupt,
+            json,
             written: Digests::default(),
             values: HashMap::default(),
             repeated: None,
@@ -108,7 +107,9 @@ impl<'i> WrittenKeys<'i> {
     fn look_ahead(&self) -> Result<Digests, DoctorError> {
         let mut side = Partitions::new(self.bound);
         for input in self.inputs {
-            let source = Source::open(input)?.within(self.bound.half());
+            let source = Source::open(input)?
+                .within(self.bound.half())
+                .reading(self.json);
             source.for_each(self.interrupt, &mut |item| match item {
                 Item::Key(key) if self.selection.wants(&key) => {
                     let digest = name_digest(&key);

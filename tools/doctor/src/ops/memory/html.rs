@@ -123,7 +123,7 @@ fn put_map(page: &mut String, report: &MemoryReport) {
     let rectangles = squarified(&weights, MAP_RATIO);
     for (number, ((name, sum), one)) in shown.iter().zip(rectangles).enumerate() {
         let hue = (number * 47 + 205) % 360;
-        let name = escaped(prefix_text(name));
+        let name = escaped(&prefix_text(name));
         let bytes = bytes_text(sum.bytes);
         let _ = write!(
             page,
@@ -145,7 +145,7 @@ fn put_table<'r>(page: &mut String, rows: impl Iterator<Item = &'r (String, Sum)
         let _ = write!(
             page,
             "<tr><td><div class=\"name\">{}</div><td>{}<td>{}<td>{}</tr>",
-            escaped(prefix_text(name)),
+            escaped(&prefix_text(name)),
             bytes_text(sum.bytes),
             sum.keys,
             sum.persistent()

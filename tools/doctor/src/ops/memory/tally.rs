@@ -122,9 +122,19 @@ pub fn tally(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<MemoryReport, DoctorError> {
-    let mut tally = Tally::new(settings);
     let source = Source::open(input)?.within(bound);
-    source.for_each(interrupt, &mut |item| {
+    tally_of(&source, selection, settings, interrupt).map(|(report, _)| report)
+}
+
+/// The same, with what `Source::read` says the sums lack.
+pub(crate) fn tally_of(
+    source: &Source,
+    selection: &Selection,
+    settings: &Settings,
+    interrupt: &Interrupt,
+) -> Result<(MemoryReport, Vec<String>), DoctorError> {
+    let mut tally = Tally::new(settings);
+    let skipped = source.read(interrupt, &mut |item| {
         if let Item::Key(key) = item
             && selection.wants(&key)
         {
@@ -132,7 +142,7 @@ pub fn tally(
         }
         Ok(())
     })?;
-    Ok(tally.finish())
+    Ok((tally.finish(), skipped))
 }
 
 struct Tally<'s> {

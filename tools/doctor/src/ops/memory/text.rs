@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 
 use super::tally::{MemoryReport, Sum};
-use crate::base::report::printable;
+use crate::base::report::{bytes_of, printable};
+use crate::encode::is_formula;
 
 /// So many prefixes are printed.
 const PREFIXES_MAX: usize = 20;
@@ -23,11 +24,11 @@ pub(super) fn bytes_text(bytes: u64) -> String {
     }
 }
 
-/// What stands for the keys without a prefix.
-pub(super) fn prefix_text(prefix: &str) -> &str {
+/// A prefix for people, or what stands for the keys without one.
+pub(super) fn prefix_text(prefix: &str) -> String {
     match prefix {
-        "" => "(no prefix)",
-        prefix => prefix,
+        "" => "(no prefix)".to_owned(),
+        prefix => printable(&bytes_of(prefix)),
     }
 }
 
@@ -42,7 +43,7 @@ pub fn to_text(report: &MemoryReport) -> String {
     }
     text.push_str("\nby prefix:\n");
     for (name, sum) in report.prefixes.iter().take(PREFIXES_MAX) {
-        put(&mut text, prefix_text(name), sum);
+        put(&mut text, &prefix_text(name), sum);
     }
     if report.prefixes.len() > PREFIXES_MAX {
         let more = report.prefixes.len() - PREFIXES_MAX;
@@ -94,14 +95,16 @@ fn put(text: &mut String, name: &str, sum: &Sum) {
 }
 
 /// The report as comma-separated values: what is summed up, its name, keys, bytes, keys that expire.
+/// It is meant for spreadsheets, so a name that they would run as a formula gets a leading `'`.
 #[must_use]
 pub fn to_csv(report: &MemoryReport) -> String {
     let mut text = String::from("by,name,keys,bytes,expiring\n");
     let mut put = |by: &str, name: &str, sum: &Sum| {
+        let mark = if is_formula(name.as_bytes()) { "'" } else { "" };
         let name = name.replace('"', "\"\"");
         let _ = writeln!(
             text,
-            "{by},\"{name}\",{},{},{}",
+            "{by},\"{mark}{name}\",{},{},{}",
             sum.keys, sum.bytes, sum.expiring
         );
     };
@@ -113,7 +116,7 @@ pub fn to_csv(report: &MemoryReport) -> String {
         put("database", &number.to_string(), sum);
     }
     for (name, sum) in &report.prefixes {
-        put("prefix", name, sum);
+        put("prefix", &printable(&bytes_of(name)), sum);
     }
     for (size, sum) in &report.sizes {
         put("size", &size.to_string(), sum);
@@ -127,7 +130,7 @@ pub fn to_csv(report: &MemoryReport) -> String {
             bytes: one.bytes,
             expiring: 0,
         };
-        put("key", &crate::base::report::characters(&one.key), &sum);
+        put("key", &printable(&one.key), &sum);
     }
     text
 }

@@ -10,10 +10,13 @@ use holdfast_formats::rdb::{Compression, DumpWriter};
 use super::{DATABASES, Ran, Replay, databases, keyspace};
 use crate::base::report::printable;
 use crate::encode::rdb_value;
+use crate::inputs::aof::skipped::Fate;
 use crate::model::Key;
 
-/// Stand in spilled commands for what was not executed before: how much, and which keys it changed.
-const NOT_EXECUTED_COUNT: &[u8] = b"(count)";
+/// Stand in spilled commands for what was not executed before: how many of which command, which
+/// keys it changed, and which it made.
+const SKIPPED: &[u8] = b"(skipped)";
+const OPAQUE_KEY: &[u8] = b"(opaque)";
 const NOT_EXECUTED_KEY: &[u8] = b"(key)";
 
 /// Where commands go, with their databases.
@@ -63,8 +66,14 @@ impl Replay {
         for (database, key) in &self.not_executed {
             each(*database, &[NOT_EXECUTED_KEY, key])?;
         }
-        let count = self.not_executed_count.to_string();
-        each(0, &[NOT_EXECUTED_COUNT, count.as_bytes()])
+        for (database, key) in &self.opaque {
+            each(*database, &[OPAQUE_KEY, key])?;
+        }
+        for ((name, fate), count) in self.skipped.iter() {
+            let [tag, text] = fate.words();
+            each(0, &[SKIPPED, count.to_string().as_bytes(), name, tag, text])?;
+        }
+        Ok(())
     }
 
     /// Executes one of the commands of `for_each_restore`, or one that was executed behind them.
@@ -74,9 +83,13 @@ impl Replay {
                 self.not_executed.insert((database, key.to_vec()));
                 return;
             }
-            [NOT_EXECUTED_COUNT, count] => {
+            [OPAQUE_KEY, key] => {
+                self.opaque.insert((database, key.to_vec()));
+                return;
+            }
+            [SKIPPED, count, name, tag, text] => {
                 let count = parse_i64(count).and_then(|count| u64::try_from(count).ok());
-                self.not_executed_count += count.unwrap_or(0);
+                self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
                 return;
             }
             _ => {}

@@ -11,13 +11,14 @@ use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 use crate::inputs::rdb::digest::hash_of;
 use crate::inputs::rdb::findings::{Damage, Piece};
+use crate::inputs::rdb::key_profile::PLAUSIBLE_MS;
 use crate::inputs::rdb::partial_record;
 use crate::inputs::rdb::resync::{BACK_BYTES_MAX, Search};
 
 /// Elements of one damaged value are kept up to this size.
 const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// A file that ends so few bytes into a record may end inside the name of its key.
-const NAME_BYTES_MAX: u64 = 256;
+/// A file that ends so few bytes into a record is taken for cut, whatever those bytes are.
+const SHORT_BYTES_MAX: u64 = 256;
 
 impl<R: Read + Seek> Walk<'_, R> {
     /// Finds where reading goes on after the record at `at` could not be read.
@@ -100,11 +101,8 @@ impl<R: Read + Seek> Walk<'_, R> {
 
     /// The file ends inside the record at `at`. If that begins like a record, the one before is whole.
     fn end_at_cut(&mut self, at: u64, failure: Failure) -> Result<(), DoctorError> {
-        let is_record = match &failure.key {
-            Some(key) => self.profile.plausibility(key) >= 0,
-            None => self.size - at <= NAME_BYTES_MAX,
-        };
-        match is_record {
+        let is_plausible = |key: &KeyRecord| self.profile.plausibility(key) >= 0;
+        match self.size - at <= SHORT_BYTES_MAX || failure.key.as_ref().is_some_and(is_plausible) {
             true => self.settle(Trust::Good),
             false => self.settle_before_damage(at),
         }
@@ -297,11 +295,11 @@ impl<R: Read + Seek> Walk<'_, R> {
     }
 }
 
-/// What looks like a deadline: seconds, or milliseconds, of the years 2001 to 2100.
+/// What looks like a deadline: seconds, or milliseconds, from the year 2001 on.
 fn is_deadline(before: &[u8]) -> bool {
     let ms = before.last_chunk().map(|bytes| i64::from_le_bytes(*bytes));
     let seconds = before.last_chunk().map(|bytes| i32::from_le_bytes(*bytes));
-    ms.is_some_and(|ms| (978_307_200_000..4_102_444_800_000).contains(&ms))
+    ms.is_some_and(|ms| PLAUSIBLE_MS.contains(&ms))
         || seconds.is_some_and(|seconds| seconds >= 978_307_200)
 }
 

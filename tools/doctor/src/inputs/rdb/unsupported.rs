@@ -1,0 +1,83 @@
+//! Tells an RDB image of a newer format from a damaged one, for every subcommand.
+//!
+//! A repair would drop what the doctor does not understand, so that is never reported as damage.
+
+use std::path::Path;
+
+use holdfast_formats::{FormatError, crc64};
+
+use super::header::Header;
+use super::repair::can_be_undone;
+use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
+use crate::base::progress::Interrupt;
+
+const END_MARK: u8 = 255;
+/// Servers number their types upwards and their opcodes downwards, so the next ones lie here.
+const NEXT_CODES: [std::ops::RangeInclusive<u8>; 2] = [23..=48, 232..=242];
+
+/// Fails if `error`, met in the image that the file at `path` begins with, means a newer format.
+///
+/// # Errors
+/// `Unsupported` then, and if the file cannot be read.
+pub(crate) fn refuse_unsupported(
+    path: &Path,
+    error: &FormatError,
+    interrupt: &Interrupt,
+) -> Result<(), DoctorError> {
+    let is_later = match error {
+        FormatError::Version { version } => Header::may_be_later(*version),
+        _ => false,
+    };
+    match is_later && !can_be_undone(path, interrupt)? {
+        true => Err(unsupported(path, error)),
+        false => refuse_if_intact(path, error),
+    }
+}
+
+/// The same, unless the file is damaged too: a repair that was asked for may then try its best.
+pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), DoctorError> {
+    let may_be_new = match error {
+        FormatError::Version { version } => Header::may_be_later(*version),
+        FormatError::Unsupported { code, .. } => NEXT_CODES.iter().any(|next| next.contains(code)),
+        _ => return Ok(()),
+    };
+    let bytes = FileBytes::open(path)?;
+    // With `rdbchecksum no`, only the number itself can tell.
+    let has_no_checksum = bytes.ends_with(&[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0]);
+    let is_newest = bytes
+        .get(..9)
+        .and_then(Header::parse)
+        .is_none_or(Header::is_newest);
+    match (has_no_checksum && is_newest && may_be_new) || has_right_checksum(&bytes) {
+        true => Err(unsupported(path, error)),
+        false => Ok(()),
+    }
+}
+
+/// Whether an end mark with the right checksum stands anywhere: commands or padding may follow it.
+fn has_right_checksum(bytes: &FileBytes) -> bool {
+    let (mut crc, mut summed) = (0, 0);
+    memchr::memchr_iter(END_MARK, bytes).any(|mark| {
+        crc = crc64(crc, &bytes[summed..=mark]);
+        summed = mark + 1;
+        bytes.passed(summed);
+        crc != 0 && bytes[summed..].starts_with(&crc.to_le_bytes())
+    })
+}
+
+fn unsupported(path: &Path, error: &FormatError) -> DoctorError {
+    let what = match error {
+        FormatError::Version { version } => format!("unknown RDB version {version}"),
+        FormatError::Unsupported { at, what, code } => {
+            format!("unknown {what} {code} at byte {at}")
+        }
+        other => other.to_string(),
+    };
+    DoctorError::Unsupported {
+        path: path.to_path_buf(),
+        what: format!(
+            "{what}: not supported by this version of the doctor; keep the file as it is"
+        ),
+    }
+}

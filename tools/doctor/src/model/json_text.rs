@@ -1,0 +1,119 @@
+//! Translates JSON lines between one character per byte, which holds any value, and UTF-8 text.
+//!
+//! With `--utf8`, a written line that is not ASCII says in its member `charset` which of the two it
+//! uses. Binary values thus stay exact, and the file is read correctly with or without the flag.
+
+use std::borrow::Cow;
+use std::io::{self, Write};
+use std::ops::Range;
+
+use serde::Deserialize;
+
+use crate::base::report::{bytes_of, characters};
+use crate::base::text_options::JsonOptions;
+
+const UTF8: &str = "utf-8";
+const BYTES: &str = "bytes";
+
+/// A line with one character per byte as UTF-8 text, if all its names and values are that.
+pub(crate) fn as_text(line: &[u8]) -> Cow<'_, [u8]> {
+    let Some(object) = line.strip_suffix(b"}\n").filter(|_| !line.is_ascii()) else {
+        return Cow::Borrowed(line);
+    };
+    let bytes = bytes_of(&String::from_utf8_lossy(object));
+    let (object, charset) = match std::str::from_utf8(&bytes) {
+        Ok(_) => (bytes.as_slice(), UTF8),
+        Err(_) => (object, BYTES),
+    };
+    Cow::Owned([object, b",\"charset\":\"", charset.as_bytes(), b"\"}\n"].concat())
+}
+
+/// An input line with one character per byte. What is no valid JSON is left for the parser to name.
+pub(crate) fn as_bytes(line: &[u8], options: JsonOptions) -> Cow<'_, [u8]> {
+    if is_plain(line) || !charset(line).map_or(options.utf8, |charset| charset == UTF8) {
+        return Cow::Borrowed(line);
+    }
+    let (mut out, mut copied) = (Vec::with_capacity(line.len()), 0);
+    for (range, text) in strings(line) {
+        out.extend_from_slice(&line[copied..range.start]);
+        serde_json::to_writer(&mut out, &characters(text.as_bytes()))
+            .expect("memory takes every write");
+        copied = range.end;
+    }
+    out.extend_from_slice(&line[copied..]);
+    Cow::Owned(out)
+}
+
+/// Whether a line seems to mean text, such as `Zoë`, where its characters are taken for bytes.
+pub(crate) fn looks_typed(line: &[u8]) -> bool {
+    let is_typed = |text: String| {
+        let ascii = text.chars().filter(char::is_ascii).count();
+        let is_wordy = 2 * ascii >= text.chars().count() || text.chars().all(char::is_alphabetic);
+        let is_visible = text
+            .chars()
+            .all(|one| !one.is_control() || one.is_ascii_whitespace());
+        // Latin-1 shows the common binary markers 0xfe and 0xff as letters.
+        let has_marker = text.contains(['\u{fe}', '\u{ff}']);
+        is_wordy && is_visible && !has_marker && std::str::from_utf8(&bytes_of(&text)).is_err()
+    };
+    !is_plain(line) && charset(line).is_none() && strings(line).any(|(_, text)| is_typed(text))
+}
+
+/// Whether a line means the same in both forms.
+fn is_plain(line: &[u8]) -> bool {
+    line.is_ascii() && memchr::memmem::find(line, b"\\u").is_none()
+}
+
+fn charset(line: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Marked {
+        charset: String,
+    }
+    memchr::memmem::find(line, b"\"charset\"")?;
+    let marked: Marked = serde_json::from_slice(line).ok()?;
+    Some(marked.charset.to_ascii_lowercase())
+}
+
+/// The string literals of a line, up to the first invalid one.
+fn strings(line: &[u8]) -> impl Iterator<Item = (Range<usize>, String)> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        let start = at + memchr::memchr(b'"', &line[at..])?;
+        let mut values = serde_json::Deserializer::from_slice(&line[start..]).into_iter();
+        let text: String = values.next()?.ok()?;
+        at = start + values.byte_offset();
+        Some((start..at, text))
+    })
+}
+
+/// Passes each whole line through `as_text`.
+pub(crate) struct TextLines<W> {
+    out: W,
+    line: Vec<u8>,
+}
+
+impl<W> TextLines<W> {
+    pub(crate) const fn new(out: W) -> Self {
+        Self {
+            out,
+            line: Vec::new(),
+        }
+    }
+}
+
+impl<W: Write> Write for TextLines<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.line.extend_from_slice(piece);
+            if piece.ends_with(b"\n") {
+                self.out.write_all(&as_text(&self.line))?;
+                self.line.clear();
+            }
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
