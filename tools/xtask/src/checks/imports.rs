@@ -60,6 +60,7 @@ const ALL: &[&str] = &[
     "holdfast-engine",
     "holdfast-wal",
     "holdfast-raft",
+    "holdfast-net",
 ];
 
 pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
