@@ -6,20 +6,25 @@
 //! Without such entries the name is `<sequence>.seg.zst`. The file is one checksummed zstd frame, so `zstd -d` restores
 //! the segment exactly.
 //!
-//! `archiver` writes archives. `history` reads an archive and the live log as one log.
+//! `archiver` writes archives. `history` reads an archive and the live log as one log. `base` names the snapshots
+//! that lie beside the segments, and `location` finds a data directory's archive.
 //!
 //! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
 //! archived. Sequence numbers have no gaps, except for periods in which archiving was off.
 
 mod archiver;
+mod base;
 mod history;
+mod location;
 mod streaming;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 pub(crate) use archiver::{Archiver, PurgedSegment};
+pub use base::{Base, bases};
 pub use history::{History, HistoryEnd};
+pub use location::{HISTORY_DIRECTORY, PATH_FILE, of_data_directory};
 
 use crate::WalError;
 
@@ -110,6 +115,19 @@ pub fn logs(archive: &Path) -> Result<Vec<[u8; 16]>, WalError> {
 /// The directory of one log's archive.
 pub fn directory_of(archive: &Path, log_id: &[u8; 16]) -> PathBuf {
     archive.join(format!("{:032x}", u128::from_be_bytes(*log_id)))
+}
+
+fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
+    let failed = |source| WalError::io("list", directory.display().to_string(), source);
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        // The log's own names are all UTF-8.
+        if let Ok(name) = entry.file_name().into_string() {
+            found.push((name, entry.path()));
+        }
+    }
+    Ok(found)
 }
 
 fn log_id_of(name: &str) -> Option<[u8; 16]> {

@@ -71,6 +71,8 @@ pub(crate) struct State {
     pub(crate) hints: BTreeSet<GroupId>,
     pub(crate) phase: Phase,
     pub(crate) writer_waits: bool,
+    /// The writer waits without a time limit.
+    writer_is_idle: bool,
     pub(crate) counters: Counters,
     pub(crate) segments: Arc<Segments>,
 }
@@ -90,6 +92,7 @@ impl Shared {
             hints: BTreeSet::new(),
             phase: Phase::Open,
             writer_waits: false,
+            writer_is_idle: false,
             counters: Counters::default(),
             segments: Arc::new(segments),
         };
@@ -110,6 +113,14 @@ impl Shared {
         state.next_ticket += 1;
         state.queue.push(Queued { ticket, op });
         self.wake(state);
+    }
+
+    /// Marks the group's hint as unwritten. A busy writer finds it by itself, so only an idle one is woken.
+    pub(crate) fn push_hint(&self, mut state: MutexGuard<'_, State>, group: GroupId) {
+        state.hints.insert(group);
+        if state.writer_is_idle {
+            self.wake(state);
+        }
     }
 
     /// Stops accepting operations.
@@ -146,6 +157,7 @@ impl Shared {
         limit: Option<Duration>,
     ) -> MutexGuard<'a, State> {
         state.writer_waits = true;
+        state.writer_is_idle = limit.is_none();
         let mut state = match limit {
             None => self
                 .work

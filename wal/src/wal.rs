@@ -306,15 +306,15 @@ impl Wal {
         Ok(())
     }
 
-    /// Records the committed position. It is written with the next frame and does not cause one. An oversized hint is
-    /// ignored.
+    /// Records the committed position. It is written with the next frame, and causes one only if the log stays idle for
+    /// a quarter of a second. An oversized hint is ignored.
     pub fn hint_committed(&self, group: GroupId, hint: Bytes) {
         if check_size(&hint, STATE_BYTES_MAX).is_err() {
             return;
         }
         let mut state = self.inner.shared.lock();
         state.groups.entry(group).or_default().log.set_hint(hint);
-        state.hints.insert(group);
+        self.inner.shared.push_hint(state, group);
     }
 
     /// Reads a contiguous prefix of `range`: at least one entry if the first is there, further ones while

@@ -32,6 +32,10 @@ const BUFFER_KEPT_BYTES: usize = 8 << 20;
 /// metadata, and the zeros spare the next small frames that cost.
 const ZEROS_BYTES: u64 = 64 << 10;
 
+/// How long a commit hint waits for a frame to join, before it gets its own. Readers of a live log use only the entries
+/// that a hint covers.
+const HINT_AFTER: Duration = Duration::from_millis(250);
+
 /// What the writer thread owns.
 pub(crate) struct Writer {
     options: WalOptions,
@@ -228,7 +232,7 @@ impl Writer {
         self.busy_poll.note(!has_missed);
     }
 
-    /// Takes what is queued. Returns with nothing pending when a seal is due.
+    /// Takes what is queued. Returns with nothing pending when a seal or a commit hint is due.
     fn fetch(&mut self) -> Result<(), Stop> {
         self.poll_queue();
         let mut state = self.shared.lock();
@@ -243,16 +247,17 @@ impl Writer {
                 self.pending.extend(self.spent.drain(..));
                 return Ok(());
             }
+            let delay = if self.needs_seal {
+                Some(self.options.seal_after)
+            } else {
+                (!state.hints.is_empty()).then_some(HINT_AFTER)
+            };
             if !matches!(state.phase, Phase::Open) {
-                return if self.needs_seal {
-                    Ok(())
-                } else {
-                    Err(Stop::Closed)
-                };
+                return delay.map(drop).ok_or(Stop::Closed);
             }
-            let limit = self.needs_seal.then(|| {
+            let limit = delay.map(|delay| {
                 let now = Instant::now();
-                let due = *deadline.get_or_insert(now + self.options.seal_after);
+                let due = *deadline.get_or_insert(now + delay);
                 due.saturating_duration_since(now)
             });
             if limit == Some(Duration::ZERO) {

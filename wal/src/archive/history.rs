@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::streaming::Streaming;
-use super::{ArchivedSegment, directory_of};
+use super::{ArchivedSegment, directory_of, files_in};
 use crate::fields::on_disk;
 use crate::frame::Fault;
 use crate::record::{RawRecord, Record};
@@ -168,19 +168,6 @@ impl History {
             unpacking: Arc::clone(&self.unpacking),
         }
     }
-}
-
-fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
-    let failed = |source| WalError::io("list", directory.display().to_string(), source);
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(directory).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        // The log's own names are all UTF-8.
-        if let Ok(name) = entry.file_name().into_string() {
-            found.push((name, entry.path()));
-        }
-    }
-    Ok(found)
 }
 
 /// Iterates over the frames that may hold needed entries. Damage before the first such frame is skipped.
