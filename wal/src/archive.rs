@@ -8,14 +8,17 @@
 //!
 //! `archiver` writes archives. `history` reads an archive and the live log as one log. `base` names the snapshots
 //! that lie beside the segments, and `location` finds a data directory's archive.
+//! `cursor` follows a log that is being written, through the files that `segment_files` opens.
 //!
 //! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
 //! archived. Sequence numbers have no gaps, except for periods in which archiving was off.
 
 mod archiver;
 mod base;
+mod cursor;
 mod history;
 mod location;
+mod segment_files;
 mod streaming;
 
 use std::ops::RangeInclusive;
@@ -23,6 +26,7 @@ use std::path::{Path, PathBuf};
 
 pub(crate) use archiver::{Archiver, PurgedSegment};
 pub use base::{Base, bases};
+pub use cursor::{FrameCursor, Step};
 pub use history::{History, HistoryEnd};
 pub use location::{HISTORY_DIRECTORY, PATH_FILE, of_data_directory};
 

@@ -227,7 +227,7 @@ impl Scan {
     }
 
     /// Searches after `end` for headers of this log, and reports whether one certifies `end` as durable.
-    fn search_after(&self, end: Lsn, announced: Lsn) -> Result<(Later, Lsn), WalError> {
+    pub(crate) fn search_after(&self, end: Lsn, announced: Lsn) -> Result<(Later, Lsn), WalError> {
         let mut seen = Seen {
             end,
             later: Later::Nothing,

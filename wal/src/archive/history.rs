@@ -49,7 +49,7 @@ enum Location {
 
 impl History {
     /// Lists a log's segments. `archive` is the directory of all archives. `wal` is the log's own directory, which no
-    /// process may have open ([`crate::is_in_use`]).
+    /// process may have open ([`crate::is_in_use`]); [`super::FrameCursor`] reads a log that is in use.
     ///
     /// # Errors
     /// `Io` if a directory cannot be read.
@@ -284,14 +284,14 @@ struct Packed {
 }
 
 /// The state of one file's decompression.
-struct Unpacking {
+pub(super) struct Unpacking {
     path: PathBuf,
     at: u64,
     stream: zstd::stream::read::Decoder<'static, io::BufReader<Streaming>>,
 }
 
 impl Unpacking {
-    fn open(path: &Path) -> io::Result<Unpacking> {
+    pub(super) fn open(path: &Path) -> io::Result<Unpacking> {
         let file: Arc<dyn SegmentFile> = Arc::new(PlainFile(File::open(path)?));
         Ok(Unpacking {
             path: path.to_path_buf(),
@@ -300,7 +300,16 @@ impl Unpacking {
         })
     }
 
-    fn read(&mut self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+    /// Decompresses the rest, which verifies the file's checksum.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        self.at = u64::MAX;
+        io::copy(&mut self.stream, &mut io::sink()).map(drop)
+    }
+
+    pub(super) fn read(&mut self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        if offset < self.at {
+            *self = Unpacking::open(&self.path)?;
+        }
         let skipped = offset.saturating_sub(self.at);
         let passed = io::copy(&mut self.stream.by_ref().take(skipped), &mut io::sink())?;
         if passed != skipped {
