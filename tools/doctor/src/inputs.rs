@@ -7,6 +7,7 @@
 //! | `rdb` | RDB files and Holdfast snapshots |
 //! | `aof` | append-only files |
 //! | `log` | Holdfast's Raft log, its archives and data directories |
+//! | `timeline` | the bases and committed entries of a data directory, archive or backup |
 //! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
 
@@ -17,3 +18,4 @@ pub(crate) mod newer;
 pub(crate) mod open;
 pub mod payload;
 pub mod rdb;
+pub(crate) mod timeline;

@@ -1,6 +1,8 @@
-//! The wall clock, against which TTLs in files are compared.
+//! The wall clock, against which TTLs in files are compared, and times as text.
 
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use chrono::{DateTime, SecondsFormat};
 
 /// The time, as servers see it that drop keys whose time is over.
 pub(crate) fn now_ms() -> i64 {
@@ -8,4 +10,12 @@ pub(crate) fn now_ms() -> i64 {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Unix milliseconds as a UTC time that `--to-time` takes, such as `2026-11-25T03:30:00.250Z`.
+pub(crate) fn utc_text(time_ms: i64) -> String {
+    DateTime::from_timestamp_millis(time_ms).map_or_else(
+        || time_ms.to_string(),
+        |time| time.to_rfc3339_opts(SecondsFormat::Millis, true),
+    )
 }

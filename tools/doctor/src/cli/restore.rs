@@ -10,7 +10,7 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
 use crate::encode::format::Form;
-use crate::inputs::log::Origin;
+use crate::inputs::timeline;
 use crate::ops::restore::{self, OnDamage, RestoreOptions, Until, parse_moment};
 
 const EXAMPLES: &str = "\
@@ -62,7 +62,7 @@ pub(crate) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let archive = arguments.archive.as_deref();
-    let origin = Origin::open(&arguments.input, archive, &arguments.snapshot)?;
+    let timeline = timeline::open(&arguments.input, archive, &arguments.snapshot)?;
     let options = RestoreOptions {
         until: match (arguments.to_index, arguments.to_time) {
             (Some(index), _) => Until::Index(index),
@@ -74,7 +74,7 @@ pub(crate) fn run(
         form: arguments.to,
         bound: arguments.bound,
     };
-    let restored = restore::restore(&origin, &options, interrupt)?;
+    let restored = restore::restore_from(&*timeline, &options, interrupt)?;
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&restored).expect("a report has no odd keys") + "\n",
         false => restored.to_text(),

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use holdfast_files::{DataSet, FilesError, Names, locate};
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::TYPE_CODE_MAX;
-use holdfast_wal::archive::ArchivedSegment;
+use holdfast_wal::archive::{ArchivedSegment, Base};
 
 use super::aof::layout::{Layout, is_named_as_aof};
 use crate::base::error::DoctorError;
@@ -293,7 +293,9 @@ fn is_of_archive(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_directory = || name.len() == LOG_ID_DIGITS && path.is_dir();
     let is_hexadecimal = || name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    ArchivedSegment::of_name(&name).is_some() || (is_directory() && is_hexadecimal())
+    ArchivedSegment::of_name(&name).is_some()
+        || Base::of_name(&name).is_some()
+        || (is_directory() && is_hexadecimal())
 }
 
 #[cfg(test)]

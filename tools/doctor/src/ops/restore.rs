@@ -6,7 +6,8 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `rebuild` | loads a snapshot and replays the log |
+//! | `rebuild` | picks the base for a target, and says why a target cannot be reached |
+//! | `state`, `replay` | load a base, and replay the log after it |
 //! | `timestamp` | parses `--to-time` |
 //! | `report` | what was restored, and what is missing |
 //!
@@ -14,12 +15,15 @@
 //! reported as complete only if it is exactly the requested one.
 
 mod rebuild;
+mod replay;
 mod report;
+mod state;
 mod timestamp;
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use self::replay::Tail;
 use super::source::{Source, hand_over};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -27,6 +31,7 @@ use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::inputs::log::Origin;
+use crate::inputs::timeline::Timeline;
 use crate::model::{Item, digest, name_digest};
 
 pub use report::{Restored, Snapshot};
@@ -78,18 +83,27 @@ pub fn restore(
     options: &RestoreOptions,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
-    let (state, mut restored) = rebuild::rebuild(origin, options, interrupt)?;
-    let has_nothing = restored.last_index == 0;
-    if !restored.is_complete() && (has_nothing || options.on_damage == OnDamage::Refuse) {
-        return Err(DoctorError::NothingDone {
-            path: origin.path().to_path_buf(),
-            what: restored.why_incomplete(),
-        });
-    }
+    restore_from(origin, options, interrupt)
+}
+
+/// The same for any timeline.
+pub(crate) fn restore_from(
+    timeline: &dyn Timeline,
+    options: &RestoreOptions,
+    interrupt: &Interrupt,
+) -> Result<Restored, DoctorError> {
+    let (state, mut restored) = rebuild::reach(timeline, options, interrupt)?;
     match &options.output {
-        None => state.finish(origin, &mut restored, &mut |_, _| interrupt.check())?,
+        None => state.finish(timeline, &mut restored, &mut |_, _| interrupt.check())?,
         Some(path) => {
-            restored.losses = write(origin, state, options.form, path, &mut restored, interrupt)?;
+            restored.losses = write(
+                timeline,
+                state,
+                options.form,
+                path,
+                &mut restored,
+                interrupt,
+            )?;
             restored.output = Some(path.clone());
         }
     }
@@ -114,13 +128,7 @@ pub(crate) fn for_each_item(
         form: Form::Rdb12,
         bound,
     };
-    let (state, mut restored) = rebuild::rebuild(&origin, &options, interrupt)?;
-    if !restored.is_complete() {
-        return Err(DoctorError::NothingDone {
-            path: path.to_path_buf(),
-            what: restored.why_incomplete(),
-        });
-    }
+    let (state, mut restored) = rebuild::reach_with(&origin, &options, Tail::Logged, interrupt)?;
     state.finish(&origin, &mut restored, &mut |part, is_first| {
         hand_over(part, is_first, sink)
     })
@@ -128,7 +136,7 @@ pub(crate) fn for_each_item(
 
 /// Writes what was rebuilt, and reads it back where the form lost nothing. Returns what it lost.
 fn write(
-    origin: &Origin,
+    timeline: &dyn Timeline,
     state: rebuild::State,
     form: Form,
     path: &Path,
@@ -139,7 +147,7 @@ fn write(
     let file = OutputFile::create(path)?;
     let mut writer = FormWriter::new(file, form).map_err(failed())?;
     let mut want = KeysDigest::default();
-    state.finish(origin, restored, &mut |part, is_first| {
+    state.finish(timeline, restored, &mut |part, is_first| {
         hand_over(part, is_first, &mut |item| {
             want.add(&item);
             interrupt.check()?;

@@ -71,7 +71,7 @@ struct Gap {
 
 /// Whether all that is missing behind an index begins in the last segments, of which none is missing: its
 /// frame may go on behind the archive.
-pub(crate) fn may_go_on(archived: &[ArchivedSegment], reached: u64) -> bool {
+fn may_go_on(archived: &[ArchivedSegment], reached: u64) -> bool {
     let ends_before = |one: &ArchivedSegment| {
         let indexes = one.indexes.as_ref();
         indexes.is_none_or(|indexes| *indexes.end() <= reached)
@@ -166,7 +166,7 @@ fn start_behind(archived: &[ArchivedSegment], index: u64) -> Option<u64> {
 }
 
 /// The last index that the names speak of.
-pub(crate) fn last_archived(archived: &[ArchivedSegment]) -> Option<u64> {
+fn last_archived(archived: &[ArchivedSegment]) -> Option<u64> {
     let mut ranges = archived.iter().rev().filter_map(|one| one.indexes.as_ref());
     ranges.next().map(|range| *range.end())
 }

@@ -1,19 +1,28 @@
 //! `Origin`: the snapshots, archive and live log from which a state can be restored.
 
-use std::fs;
-use std::io::ErrorKind;
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use holdfast_wal::archive::{ArchivedSegment, History, logs};
+use holdfast_wal::GroupId;
+use holdfast_wal::archive::{
+    self, FrameCursor, HISTORY_DIRECTORY, History, directory_of, logs, of_data_directory,
+};
 
+use super::ReadOnly;
+use super::cursor::LogCursor;
 use super::snapshot_position::{SnapshotPosition, place_of};
-use super::{End, LogSummary, ReadOnly, last_archived, summary};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
 use crate::inputs::detect::{InputKind, recognise};
 use crate::inputs::newer;
+use crate::inputs::timeline::{Base, BaseFile, Entries, Timeline};
 
+/// The group of Raft's own log.
+pub(super) const GROUP: GroupId = GroupId(0);
+/// A node locks this file in its log's directory.
+const LOCK: &str = "LOCK";
 const IDENTITY: &str = "identity";
 const SNAPSHOT_PREFIX: &str = "snapshot-";
 const SNAPSHOT_SUFFIX: &str = ".rdb";
@@ -23,24 +32,23 @@ const SNAPSHOT_SUFFIX: &str = ".rdb";
 pub struct Origin {
     path: PathBuf,
     log_id: [u8; 16],
-    /// The directory of all archives.
+    /// The directory of all archives, if one was named.
     archive: Option<PathBuf>,
     /// The log's own directory.
     wal: Option<PathBuf>,
-    /// The newest first.
-    snapshots: Vec<(PathBuf, SnapshotPosition)>,
-    /// Files that have the name of a snapshot, and no place in a log.
-    unreadable: Vec<PathBuf>,
+    /// Snapshots besides those of the data directory and the archive.
+    snapshots: Vec<PathBuf>,
     /// The text that says whose data directory it is.
     identity: Option<String>,
 }
 
 impl Origin {
     /// Looks at a data directory, a log's directory, an archive, or one log's directory in it.
+    /// A node may be running on it. A data directory's own history is found without `archive`.
     /// `archive` is the directory of all archives; `snapshots` are files besides those of the data directory.
     ///
     /// # Errors
-    /// If something cannot be read, a server has the log open, or it is not clear which log is meant.
+    /// If something cannot be read, or it is not clear which log is meant.
     pub fn open(
         path: &Path,
         archive: Option<&Path>,
@@ -51,8 +59,7 @@ impl Origin {
             log_id: [0; 16],
             archive: archive.map(Path::to_path_buf),
             wal: None,
-            snapshots: Vec::new(),
-            unreadable: Vec::new(),
+            snapshots: snapshots.to_vec(),
             identity: None,
         };
         match recognise(path)? {
@@ -66,26 +73,13 @@ impl Origin {
             }
         }
         if let Some(archive) = archive {
-            newer::check_segments(&holdfast_wal::archive::directory_of(
-                archive,
-                &origin.log_id,
-            ))?;
+            let folder = directory_of(archive, &origin.log_id);
+            fs::read_dir(&folder).map_err(DoctorError::io("list", &folder))?;
+            newer::check_segments(&folder)?;
         }
         for snapshot in snapshots {
             newer::check_input(snapshot, InputKind::Rdb)?;
         }
-        let named = snapshots.iter().cloned();
-        for snapshot in origin.snapshots_of_directory()?.into_iter().chain(named) {
-            match place_of(&snapshot) {
-                Some(place) if origin.has_name(&place.log_name) => {
-                    origin.snapshots.push((snapshot, place));
-                }
-                _ => origin.unreadable.push(snapshot),
-            }
-        }
-        origin
-            .snapshots
-            .sort_by_key(|(_, place)| std::cmp::Reverse(place.index));
         Ok(origin)
     }
 
@@ -94,7 +88,9 @@ impl Origin {
         // One log's own directory, or that of all of them.
         let parent = folder_of(&self.path);
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
-        if let Ok(id) = u128::from_str_radix(&name, 16) {
+        if let Ok(id) = u128::from_str_radix(&name, 16)
+            && hex(&id.to_be_bytes()) == name
+        {
             self.log_id = id.to_be_bytes();
             self.archive = Some(parent.to_path_buf());
             return Ok(());
@@ -121,16 +117,10 @@ impl Origin {
             path if path.is_dir() => path.clone(),
             path => folder_of(path).to_path_buf(),
         };
-        refuse_if_in_use(&wal)?;
         let identity = fs::read_to_string(path.join(IDENTITY)).ok();
         let read = ReadOnly::open(&wal).and_then(|storage| storage.log_id());
         let by_header = read.map_err(DoctorError::io("read", &wal))?;
-        let by_identity = || {
-            let line = identity.as_deref()?.lines().nth(2)?;
-            let id = u128::from_str_radix(line.strip_prefix("log-id ")?, 16).ok()?;
-            Some(id.to_be_bytes())
-        };
-        let id = by_header.or_else(by_identity);
+        let id = by_header.or_else(|| log_id_in(identity.as_deref()?));
         let what = "cannot identify the log: no segment or identity file has its id";
         self.log_id = id.ok_or_else(|| failed(what.to_owned()))?;
         self.wal = Some(wal);
@@ -183,64 +173,164 @@ impl Origin {
         hex(&self.log_id)
     }
 
-    /// The snapshots, the newest first.
-    pub(crate) fn snapshots(&self) -> &[(PathBuf, SnapshotPosition)] {
-        &self.snapshots
+    /// The snapshots outside the archives, each with its position if it has one in this log.
+    fn snapshots(&self) -> Result<Vec<(PathBuf, Option<SnapshotPosition>)>, DoctorError> {
+        let mut paths = self.snapshots_of_directory()?;
+        paths.extend(self.snapshots.iter().cloned());
+        let with_position = |path: PathBuf| {
+            let position = place_of(&path).filter(|position| self.has_name(&position.log_name));
+            (path, position)
+        };
+        Ok(paths.into_iter().map(with_position).collect())
     }
 
-    /// Files named as snapshots that say no place in this log.
-    pub(crate) fn unreadable(&self) -> &[PathBuf] {
-        &self.unreadable
+    /// The archives that may hold this log: the named one, and those of the data directory.
+    fn archives(&self) -> Result<Vec<PathBuf>, DoctorError> {
+        let mut archives = Vec::new();
+        if self.is_data_directory() {
+            // It may be created later, or be left from before `log-archive-dir` was set.
+            archives.push(self.path.join(HISTORY_DIRECTORY));
+            let own = of_data_directory(&self.path, &self.log_id);
+            archives.extend(own.map_err(|error| newer::log_error(&self.path, &error))?);
+        }
+        archives.extend(self.archive.clone());
+        archives.dedup();
+        Ok(archives)
     }
 
-    /// Whether other nodes have a say in what is committed.
-    pub(crate) fn is_of_cluster(&self) -> bool {
-        let lines = |text: &String| text.lines().any(|line| line.starts_with("cluster-id "));
-        self.identity.as_ref().is_some_and(lines)
+    fn is_data_directory(&self) -> bool {
+        self.wal.as_deref() == Some(&self.path.join("wal"))
     }
 
-    /// Whether the log's own directory is not there, which goes on where the archive ends.
-    pub(crate) const fn is_archive_alone(&self) -> bool {
-        self.wal.is_none()
+    /// The log's frames, from the segment that holds entry `index`.
+    pub(super) fn frames(&self, index: u64) -> Result<FrameCursor, DoctorError> {
+        let wal = self.wal.as_deref();
+        FrameCursor::open(&self.archives()?, self.log_id, wal, (GROUP, index))
+            .map_err(|error| newer::log_error(&self.path, &error))
     }
 
-    /// The archive and the log as one.
-    pub(crate) fn history(&self) -> Result<History, DoctorError> {
+    /// Whether this node alone decides what is committed, as its identity says now. `None` without
+    /// an identity.
+    pub(super) fn is_single_node(&self) -> Result<Option<bool>, DoctorError> {
+        let Some(before) = &self.identity else {
+            return Ok(None);
+        };
+        let path = self.path.join(IDENTITY);
+        let now = fs::read_to_string(&path).map_err(DoctorError::io("read", &path))?;
+        if log_id_in(&now) != log_id_in(before) {
+            let what = "the node has started a new log while this one was being read";
+            return Err(self.nothing_to_do()(what.to_owned()));
+        }
+        Ok(Some(field_in(&now, "cluster-id").is_none()))
+    }
+
+    /// The id of the log or cluster that the newest base names.
+    pub(super) fn owner_of_newest_base(&self) -> Option<String> {
+        let bases = self.bases().ok()?;
+        let position = bases.iter().rev().find_map(|base| place_of(&base.location));
+        position.map(|position| position.log_name)
+    }
+
+    /// The named archive and the log as one. No node may be running on it.
+    pub(super) fn history(&self) -> Result<History, DoctorError> {
         let failed = self.nothing_to_do();
         History::open(self.archive.as_deref(), self.log_id, self.wal.as_deref())
             .map_err(|error| failed(error.to_string()))
     }
+}
 
-    /// What the log's own directory holds, if there is one with segments.
-    pub(crate) fn live(&self, interrupt: &Interrupt) -> Option<LogSummary> {
-        // One that cannot be read says nothing of where the log ends.
-        summary(self.wal.as_ref()?, interrupt).ok()
+impl Timeline for Origin {
+    fn location(&self) -> &Path {
+        &self.path
+    }
+
+    fn log_id(&self) -> String {
+        hex(&self.log_id)
+    }
+
+    fn data_set_id(&self) -> String {
+        let id = match &self.identity {
+            Some(identity) => field_in(identity, "cluster-id").map(str::to_owned),
+            None => self.owner_of_newest_base(),
+        };
+        id.unwrap_or_else(|| hex(&self.log_id))
+    }
+
+    fn bases(&self) -> Result<Vec<Base>, DoctorError> {
+        let mut bases = Vec::new();
+        for (location, position) in self.snapshots()? {
+            bases.extend(position.map(|position| Base {
+                index: position.index,
+                time_ms: position.time_ms,
+                location,
+            }));
+        }
+        for root in self.archives()? {
+            let folder = directory_of(&root, &self.log_id);
+            let found = match archive::bases(&root, &self.log_id) {
+                Err(_) if !folder.exists() => continue,
+                found => found.map_err(|error| newer::log_error(&self.path, &error))?,
+            };
+            bases.extend(found.iter().map(|base| Base {
+                index: base.index,
+                time_ms: base.log_time_ms,
+                location: folder.join(base.file_name()),
+            }));
+        }
+        bases.sort();
+        Ok(bases)
+    }
+
+    fn fetch(&self, base: &Base, _: &Interrupt) -> Result<Option<BaseFile>, DoctorError> {
+        newer::check_input(&base.location, InputKind::Rdb)?;
+        BaseFile::open(&base.location)
+    }
+
+    fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError> {
+        Ok(Box::new(LogCursor::open(self, first)?))
+    }
+
+    fn horizon(&self, interrupt: &Interrupt) -> Result<u64, DoctorError> {
+        match self.wal {
+            Some(_) => LogCursor::open(self, u64::MAX)?.horizon(interrupt),
+            None => Ok(u64::MAX),
+        }
+    }
+
+    fn is_current(&self) -> bool {
+        self.wal.is_some()
+    }
+
+    fn is_live(&self) -> bool {
+        self.wal.as_deref().is_some_and(is_in_use)
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let snapshots = self.snapshots().unwrap_or_default().into_iter();
+        let is_there = |path: &PathBuf| path.exists() || self.snapshots.contains(path);
+        let ignored = snapshots.filter(|(path, position)| position.is_none() && is_there(path));
+        let note = |(path, _): (PathBuf, _)| {
+            let path = shown_path(&path);
+            format!("{path} is not a snapshot of this log, or its beginning is damaged")
+        };
+        ignored.map(note).collect()
     }
 }
 
-/// The last index that the files speak of, as far as that can be told.
-pub(crate) fn last_index(archived: &[ArchivedSegment], live: Option<&LogSummary>) -> Option<u64> {
-    let of_archive = || last_archived(archived);
-    let of_live = live.and_then(|summary| summary.indexes);
-    of_live.map(|(_, last)| last).or_else(of_archive)
+/// Whether a node has the log open. It needs no write access, and holds no lock afterwards.
+pub(super) fn is_in_use(wal: &Path) -> bool {
+    let lock = File::open(wal.join(LOCK));
+    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Whether the log's own directory is damaged where it was durable.
-pub(crate) fn is_damaged(live: Option<&LogSummary>) -> bool {
-    live.is_some_and(|summary| summary.end == End::Damaged)
+fn field_in<'i>(identity: &'i str, name: &str) -> Option<&'i str> {
+    let value = |line: &'i str| line.strip_prefix(name)?.strip_prefix(' ');
+    identity.lines().find_map(value)
 }
 
-fn refuse_if_in_use(wal: &Path) -> Result<(), DoctorError> {
-    match holdfast_wal::is_in_use(wal) {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(DoctorError::NothingDone {
-            path: wal.to_path_buf(),
-            what: "a server has this log open; stop it, or work on a copy".to_owned(),
-        }),
-        // Where nothing can be written, no server runs.
-        Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Ok(()),
-        Err(error) => Err(DoctorError::io("read", wal)(error)),
-    }
+fn log_id_in(identity: &str) -> Option<[u8; 16]> {
+    let id = u128::from_str_radix(field_in(identity, "log-id")?, 16).ok()?;
+    Some(id.to_be_bytes())
 }
 
 fn hex(id: &[u8; 16]) -> String {

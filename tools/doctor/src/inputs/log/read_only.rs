@@ -75,7 +75,11 @@ impl ReadOnly {
     /// The id of the log, by the first header that is whole.
     pub(crate) fn log_id(&self) -> io::Result<Option<[u8; 16]>> {
         for name in &self.names {
-            let file = File::open(self.path(name))?;
+            let file = match File::open(self.path(name)) {
+                // A running node has recycled it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                file => file?,
+            };
             let mut block = vec![0; HEADER_BYTES];
             if file.read_exact_at(&mut block, 0).is_ok()
                 && let Some(header) = SegmentHeader::decode(&block)

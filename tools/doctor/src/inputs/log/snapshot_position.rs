@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Seek as _};
 use std::path::Path;
 
 use holdfast_engine::batch::BatchId;
@@ -55,7 +55,12 @@ impl SnapshotFields {
 
 /// The place of a snapshot by the beginning of its file; `None` if it is none.
 pub(crate) fn place_of(path: &Path) -> Option<SnapshotPosition> {
-    let file = File::open(path).ok()?;
+    position_in(&File::open(path).ok()?)
+}
+
+/// The same for an open file. It moves the file's offset.
+pub(crate) fn position_in(mut file: &File) -> Option<SnapshotPosition> {
+    file.rewind().ok()?;
     let size = file.metadata().ok()?.len();
     let mut reader = RdbReader::new(BufReader::new(file), Some(size)).ok()?;
     let mut fields = SnapshotFields::default();

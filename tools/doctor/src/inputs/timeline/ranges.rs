@@ -1,0 +1,199 @@
+//! Finds the moments of a timeline that can be restored.
+//!
+//! A range begins with a base, or with the empty state before entry 1, and lasts as long as the
+//! committed entries after it are consecutive.
+
+use std::fmt;
+
+use holdfast_engine::batch::BatchId;
+use holdfast_engine::lineage::{Lineage, Verdict};
+use holdfast_wal::Entry;
+use serde::ser::{Serialize, SerializeStruct as _, Serializer};
+
+use super::{Base, Next, Timeline};
+use crate::base::clock::utc_text;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::Finding;
+use crate::inputs::log::KIND_PROPOSAL;
+
+/// A point in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Moment {
+    pub(crate) index: u64,
+    /// The log's time there, in Unix milliseconds. `None` before the first batch.
+    pub(crate) time_ms: Option<i64>,
+}
+
+/// Every moment from `earliest` to `latest` can be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+pub(crate) struct Range {
+    pub(crate) earliest: Moment,
+    pub(crate) latest: Moment,
+}
+
+/// The result of reading a whole timeline.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    /// Oldest first.
+    pub(crate) ranges: Vec<Range>,
+    /// The first and last index of the entries after the last range, which no base leads to.
+    pub(crate) without_base: Option<(u64, u64)>,
+    /// The damage in the log.
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// Reads all entries of a timeline. The `damaged` bases begin no range.
+pub(crate) fn survey(
+    timeline: &dyn Timeline,
+    damaged: &[Base],
+    interrupt: &Interrupt,
+) -> Result<Survey, DoctorError> {
+    let horizon = timeline.horizon(interrupt)?;
+    let mut walk = Walk {
+        timeline,
+        damaged,
+        interrupt,
+        survey: Survey::default(),
+        lineage: Lineage::default(),
+        next_index: 1,
+        next_base: None,
+    };
+    let mut entries = timeline.entries(1)?;
+    walk.begin_ranges_before(1)?;
+    while walk.next_index <= horizon {
+        match entries.next(interrupt)? {
+            Next::Entry(entry) => walk.add(&entry)?,
+            Next::Gap { resumes_at, .. } => walk.begin_ranges_before(resumes_at)?,
+            Next::End | Next::Damaged(_) => break,
+        }
+    }
+    // A running node may have saved a snapshot after the horizon, which is no gap.
+    walk.begin_ranges_before(match walk.next_index > horizon {
+        true if !walk.survey.ranges.is_empty() => walk.next_index,
+        _ => u64::MAX,
+    })?;
+    walk.survey.findings = entries.take_findings();
+    Ok(walk.survey)
+}
+
+impl Survey {
+    /// The ranges in one line, for errors.
+    pub(crate) fn summary(&self) -> String {
+        let ranges: Vec<String> = self.ranges.iter().map(Range::to_string).collect();
+        match (ranges.is_empty(), self.without_base) {
+            (false, _) => format!("restorable: {}", ranges.join(", and ")),
+            (true, None) => "nothing can be restored".to_owned(),
+            (true, Some((first, last))) => {
+                format!("nothing can be restored: {}", needs_snapshot(first, last))
+            }
+        }
+    }
+}
+
+/// What to do about entries that no base leads to.
+pub(crate) fn needs_snapshot(first: u64, last: u64) -> String {
+    format!(
+        "entries {first} to {last} need a snapshot at index {} or later; give one with --snapshot, or give the data directory with --archive",
+        first.saturating_sub(1)
+    )
+}
+
+struct Walk<'t> {
+    timeline: &'t dyn Timeline,
+    damaged: &'t [Base],
+    interrupt: &'t Interrupt,
+    survey: Survey,
+    /// The batch chain at the end of the last range.
+    lineage: Lineage,
+    next_index: u64,
+    /// The index of the first base that has not been considered.
+    next_base: Option<u64>,
+}
+
+impl Walk<'_> {
+    fn add(&mut self, entry: &Entry) -> Result<(), DoctorError> {
+        let index = entry.index;
+        if index == 1 && self.survey.ranges.is_empty() {
+            self.begin(0, None, BatchId::default());
+        }
+        self.next_index = index.saturating_add(1);
+        let range = self.survey.ranges.last_mut();
+        let Some(range) = range.filter(|range| range.latest.index.saturating_add(1) == index)
+        else {
+            let first = self.survey.without_base.map_or(index, |(first, _)| first);
+            self.survey.without_base = Some((first, index));
+            return match self.next_base.is_some_and(|base| base <= index) {
+                true => self.begin_ranges_before(self.next_index),
+                false => Ok(()),
+            };
+        };
+        range.latest.index = index;
+        // Index 0 is no target.
+        range.earliest.index = range.earliest.index.max(1);
+        if entry.kind.0 == KIND_PROPOSAL
+            && let Ok(Verdict::Valid { time_ms, .. }) = self.lineage.judge(&entry.payload)
+        {
+            range.earliest.time_ms.get_or_insert(time_ms);
+            range.latest.time_ms = range.latest.time_ms.max(Some(time_ms));
+        }
+        Ok(())
+    }
+
+    /// Begins a range at each base before `index` that no range covers.
+    fn begin_ranges_before(&mut self, index: u64) -> Result<(), DoctorError> {
+        self.next_index = index;
+        let bases = self.timeline.bases()?;
+        self.next_base = bases.iter().map(|base| base.index).find(|at| *at >= index);
+        for base in bases {
+            let covered = self.survey.ranges.last().map(|range| range.latest.index);
+            if base.index < index
+                && Some(base.index) > covered
+                && !self.damaged.contains(&base)
+                && let Some(batch) = self.timeline.last_batch(&base, self.interrupt)?
+            {
+                let time_ms = Some(base.time_ms).filter(|time_ms| *time_ms > 0);
+                self.begin(base.index, time_ms, batch);
+            }
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, index: u64, time_ms: Option<i64>, batch: BatchId) {
+        let moment = Moment { index, time_ms };
+        self.survey.ranges.push(Range {
+            earliest: moment,
+            latest: moment,
+        });
+        self.survey.without_base = None;
+        self.lineage = Lineage::from(batch);
+    }
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.time_ms {
+            Some(time_ms) => write!(f, "{} (index {})", utc_text(time_ms), self.index),
+            None => write!(f, "index {}", self.index),
+        }
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.earliest == self.latest {
+            true => write!(f, "exactly {}", self.latest),
+            false => write!(f, "from {} to {}", self.earliest, self.latest),
+        }
+    }
+}
+
+impl Serialize for Moment {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut moment = serializer.serialize_struct("Moment", 3)?;
+        moment.serialize_field("index", &self.index)?;
+        moment.serialize_field("time_ms", &self.time_ms)?;
+        moment.serialize_field("time", &self.time_ms.map(utc_text))?;
+        moment.end()
+    }
+}

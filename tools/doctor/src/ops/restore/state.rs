@@ -1,0 +1,166 @@
+//! `State`: a keyspace while it is rebuilt, starting from a base or from nothing.
+
+use std::io::{BufReader, Seek as _};
+
+use holdfast_engine::batch::BatchId;
+use holdfast_engine::digest::Digest;
+use holdfast_engine::hashing::HashSeed;
+use holdfast_engine::lineage::Lineage;
+use holdfast_formats::rdb::{Checksum, RdbReader};
+
+use super::report::Restored;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::output_file::private_folder;
+use crate::base::progress::{Interrupt, Progress};
+use crate::inputs::aof::build::Build;
+use crate::inputs::aof::replay::Replay;
+use crate::inputs::log::snapshot_position::{SnapshotFields, position_in};
+use crate::inputs::rdb::{self, Method, RepairPaths};
+use crate::inputs::timeline::{BaseFile, Timeline};
+use crate::model::{ImageError, Item, read_image_and_fields};
+
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// Gets a part of a state, and whether it is the first.
+type EachPart<'e> = &'e mut dyn FnMut(&Replay, bool) -> Result<(), DoctorError>;
+
+/// A state while it is built.
+pub(super) struct State {
+    pub(super) build: Build,
+    pub(super) lineage: Lineage,
+    /// The last entry that it contains.
+    pub(super) index: u64,
+}
+
+impl State {
+    pub(super) fn empty(bound: MemoryBound, interrupt: &Interrupt) -> Self {
+        Self {
+            build: Build::new(bound, interrupt),
+            lineage: Lineage::from(BatchId::default()),
+            index: 0,
+        }
+    }
+
+    /// Loads a whole snapshot.
+    ///
+    /// # Errors
+    /// In words, what is wrong with it; in the outer result, the wish to stop.
+    pub(super) fn load(
+        base: &BaseFile,
+        bound: MemoryBound,
+        interrupt: &Interrupt,
+    ) -> Result<Result<Self, String>, DoctorError> {
+        let Some(place) = position_in(&base.file) else {
+            return Ok(Err("its beginning is damaged".to_owned()));
+        };
+        let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
+        match load_into(&mut build, base, interrupt) {
+            Ok(()) => Ok(Ok(Self {
+                build,
+                lineage: Lineage::from(place.batch),
+                index: place.index,
+            })),
+            Err(ImageError::Format(error)) => Ok(Err(error.to_string())),
+            Err(ImageError::Doctor(
+                error @ (DoctorError::Interrupted | DoctorError::MemoryExceeded { .. }),
+            )) => Err(error),
+            Err(ImageError::Doctor(error)) => Ok(Err(error.with_causes())),
+        }
+    }
+
+    /// Loads a damaged snapshot whose checksum tells what was changed, so that nothing of it is lost.
+    pub(super) fn load_corrected(
+        base: &BaseFile,
+        bound: MemoryBound,
+        interrupt: &Interrupt,
+    ) -> Result<Option<Self>, DoctorError> {
+        let would_be = rdb::repair(base.path(), &RepairPaths::default(), interrupt);
+        if !matches!(would_be, Ok(report) if report.method == Method::Undone) {
+            return Ok(None);
+        }
+        let folder = private_folder().tempdir();
+        let folder = folder.map_err(DoctorError::io("make", "a folder".as_ref()))?;
+        let whole = folder.path().join("whole.rdb");
+        let paths = RepairPaths {
+            output: Some(whole.clone()),
+            ..RepairPaths::default()
+        };
+        rdb::repair(base.path(), &paths, interrupt)?;
+        match BaseFile::open(&whole)? {
+            Some(whole) => Ok(Self::load(&whole, bound, interrupt)?.ok()),
+            None => Ok(None),
+        }
+    }
+
+    /// Hands over all that it holds, in one part if it fits into memory, with whether that is the first one, and notes
+    /// what it comes to.
+    ///
+    /// # Errors
+    /// What `each` says; if the log is not of this state; if keys that must be together do not fit.
+    pub(super) fn finish(
+        self,
+        timeline: &dyn Timeline,
+        restored: &mut Restored,
+        each: EachPart<'_>,
+    ) -> Result<(), DoctorError> {
+        let mut digest = Digest::default();
+        self.build.finish()?.for_each_part(&mut |part| {
+            if let Some(why) = part.first_failure() {
+                return Err(DoctorError::NothingDone {
+                    path: timeline.location().to_path_buf(),
+                    what: format!("{why}; a larger --memory would identify the entry"),
+                });
+            }
+            let is_first = restored.parts == 0;
+            restored.parts += 1;
+            restored.keys = restored.keys.saturating_add(part.len());
+            // All parts have the same users.
+            digest = digest.plus(match is_first {
+                true => part.digest(),
+                false => part.digest_of_keys(),
+            });
+            each(part, is_first)
+        })?;
+        restored.digest = digest.to_string();
+        Ok(())
+    }
+}
+
+fn load_into(build: &mut Build, base: &BaseFile, interrupt: &Interrupt) -> Result<(), ImageError> {
+    let (path, mut file) = (base.path(), &base.file);
+    let wrong = |what: &str| {
+        ImageError::Doctor(DoctorError::NothingDone {
+            path: path.to_path_buf(),
+            what: what.to_owned(),
+        })
+    };
+    let doctor = ImageError::Doctor;
+    let size = file.rewind().and_then(|()| file.metadata());
+    let size = size.map_err(|error| doctor(DoctorError::io("read", path)(error)))?;
+    let size = size.len();
+    let stream = BufReader::with_capacity(BUFFER_BYTES, file);
+    let mut reader = RdbReader::new(stream, Some(size)).map_err(ImageError::Format)?;
+    let progress = Progress::new("Loading", size, interrupt);
+    let mut fields = SnapshotFields::default();
+    let mut keys = 0;
+    let mut put = |item| {
+        keys += u64::from(matches!(item, Item::Key(_)));
+        build.put_item(item)
+    };
+    let mut field = |name, value| fields.take(name, value);
+    read_image_and_fields(&mut reader, &mut |at| progress.at(at), &mut put, &mut field)?;
+    if reader.checksum() != Some(Checksum::Verified) || reader.position() != size {
+        return Err(wrong("the file has an invalid ending"));
+    }
+    let keys_said = fields.text("hf-keys").and_then(|text| text.parse().ok());
+    // What went to temporary files has its checksum and its number of keys to vouch for it.
+    let is_same = build.in_memory().is_none_or(|replay| {
+        let digest = replay.digest_of_keys().to_string();
+        replay.len() == keys && fields.text("hf-digest") == Some(&digest)
+    });
+    if keys_said != Some(keys) || !is_same {
+        return Err(wrong("its keys do not match its recorded count or digest"));
+    }
+    Ok(())
+}
