@@ -34,7 +34,7 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
     newer.retain(|name| !released.iter().any(|known| known == name));
     assert!(newer.contains(&"once"), "{newer:?}");
     let mut rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
-    rules.extend(["-ONCE", "+once|key", "(~k +get +once)"].map(String::from));
+    rules.extend(["(+@all -ONCE)", "+once|key", "(~k +get +once)"].map(String::from));
     for rule in &rules {
         let reply = client.ask(&["ACL", "SETUSER", "new", rule]).to_string();
         assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");

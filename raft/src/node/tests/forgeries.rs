@@ -230,7 +230,7 @@ fn a_leader_that_announces_no_timeout_is_promised_the_default() {
     cluster.stop(3);
     let last = applied_at(&cluster.nodes[&1]);
     let mut forger = Forger::of(&cluster, 1);
-    let calling = forger.fake_peer.connect_as_first_release(&cluster);
+    let calling = forger.fake_peer.connect_without_timeout(&cluster);
     forger.link = Some(forger.runtime.block_on(calling));
 
     let sent_at = Instant::now();

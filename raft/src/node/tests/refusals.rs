@@ -59,11 +59,15 @@ impl FakePeer {
         connecting.await.map(|(link, _)| link)
     }
 
-    /// Connects to node 1 with the announcement of release 0.1.0.
-    pub(super) async fn connect_as_first_release(&self, cluster: &Cluster) -> Link {
+    /// Connects to node 1 without announcing an election timeout, as release 0.1.0 does.
+    pub(super) async fn connect_without_timeout(&self, cluster: &Cluster) -> Link {
         let stream = TcpStream::connect(&cluster.list[0].peer_address).await;
         let mut link = Link::new(Box::new(stream.expect("the node is there")));
-        let own = (Announced::default(), self.local_node(cluster).info(None));
+        let announced = Announced {
+            level: u32::MAX,
+            ..Announced::default()
+        };
+        let own = (announced, self.local_node(cluster).info(None));
         let calling = handshake::call(&mut link, self.secret, (self.id, 1), Purpose::Append, own);
         calling.await.expect("welcome");
         link
