@@ -120,6 +120,8 @@ pub struct Upstream {
     is_known: bool,
     /// When the next command started to wait for a leader.
     pub(crate) waiting_since: Option<Instant>,
+    /// The client hung up while its commands waited for a leader.
+    pub(crate) has_left_while_waiting: bool,
     /// The last node that was unreachable or not the leader.
     backoff: Option<Backoff>,
     /// The read index for the parked read, or the error reply that came instead.

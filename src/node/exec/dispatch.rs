@@ -63,7 +63,7 @@ pub(crate) fn dispatch_renamed(
 /// releases the reply when a quorum has synced the entry. A read takes the same path, and is held
 /// only if it has seen an uncommitted write.
 pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> Flow {
-    if session.upstream.is_some() && route::awaits_session_change(core, session, arguments) {
+    if session.upstream.is_some() && route::awaits_replies(core, session, arguments) {
         return Flow::Park;
     }
 

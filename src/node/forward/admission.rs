@@ -14,6 +14,9 @@ use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
 use crate::node::exec::{call, transaction};
 
+/// A PING with a longer message is answered locally: thousands of replies may wait for the leader.
+const PING_BYTES_MAX: usize = 1024;
+
 /// Queues a command of a transaction, subject to the leader's admission check.
 pub(super) fn queue(
     core: &mut Core,
@@ -28,12 +31,8 @@ pub(super) fn queue(
         return Some(flow);
     }
     let reply_start = session.out.reply.len();
-    if session.upstream.as_ref().is_some_and(|one| one.has_room()) {
-        transaction::queue(core, session, command, arguments);
-        Some(request_admission(session, command, reply_start))
-    } else {
-        Some(Flow::Park)
-    }
+    transaction::queue(core, session, command, arguments);
+    Some(request_admission(session, command, reply_start))
 }
 
 /// PING shows whether commands are being served, so a session that is connected to the leader asks
@@ -45,8 +44,8 @@ pub(super) fn ping(
     arguments: &[&[u8]],
 ) -> Option<Flow> {
     let upstream = session.upstream.as_ref()?;
-    let may_ask =
-        upstream.is_connected() && upstream.has_room() && session.subscriptions.is_empty();
+    let is_short = arguments.iter().all(|word| word.len() <= PING_BYTES_MAX);
+    let may_ask = upstream.is_connected() && is_short && session.subscriptions.is_empty();
     may_ask.then(|| run_and_check(core, session, command, arguments))
 }
 

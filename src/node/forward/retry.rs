@@ -16,6 +16,9 @@ pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
     if session.has_hung_up && session.waits_for_keys() {
         return false;
     }
+    if let Some(upstream) = &mut session.upstream {
+        upstream.has_left_while_waiting |= session.has_hung_up && upstream.waiting_since.is_some();
+    }
     while let Some(next) = session
         .upstream
         .as_mut()

@@ -12,6 +12,7 @@ use super::read_index::{
 };
 use super::send::forward;
 use super::{retry, settings, step_down};
+use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
@@ -22,15 +23,15 @@ use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::replication::Phase;
 use crate::shard::{read_index, watch};
 
-/// Whether a command must wait for the reply to an earlier one that may change the session. Only
-/// subscription commands mean the same either way.
-pub(crate) fn awaits_session_change(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool {
+/// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
+/// one may change the session. Only subscription commands mean the same either way.
+pub(crate) fn awaits_replies(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool {
     let is_subscription = || {
         let found = core.execution.registry().find(arguments);
         matches!(found, Found::Command(command) if command.has(Flags::CHANGES_SUBSCRIPTIONS))
     };
     let upstream = session.upstream.as_deref();
-    upstream.is_some_and(Upstream::awaits_session_change) && !is_subscription()
+    upstream.is_some_and(|one| !one.has_room() || one.awaits_session_change() && !is_subscription())
 }
 
 /// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
@@ -40,10 +41,23 @@ pub(crate) fn route(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    let has_pending = session
-        .upstream
-        .as_deref()
-        .is_some_and(Upstream::has_pending);
+    let upstream = session.upstream.as_deref();
+    // The other retries come after a retried command, so it must not wait for them.
+    let has_pending = upstream.is_some_and(|one| match session.is_retrying {
+        true => !one.has_no_pending_replies(),
+        false => one.has_pending(),
+    });
+    // With a leader, this command would have blocked, and ended with its client.
+    if upstream.is_some_and(|one| one.has_left_while_waiting)
+        && session.transaction.is_none()
+        && blocked_timeout::is_present(arguments)
+    {
+        if has_pending {
+            return Some(Flow::Park);
+        }
+        session.close_after_replies();
+        return Some(Flow::Stop);
+    }
     if session.is_stale_forwarded(core.shard.leading_term()) {
         step_down::decline(session);
         return Some(Flow::Stop);

@@ -43,7 +43,7 @@ pub(super) fn forward(
         return Flow::Park;
     };
     upstream.end_command();
-    if !upstream.has_room() || !upstream.retries.is_empty() && !session.is_retrying {
+    if !upstream.retries.is_empty() && !session.is_retrying {
         session.upstream = Some(upstream);
         return Flow::Park; // The leader's replies wake the session.
     }
@@ -265,7 +265,7 @@ pub(crate) fn keep_in_order(session: &mut Session, reply_start: usize) {
     if !upstream.has_pending() {
         upstream.waiting_since = None;
     }
-    if !upstream.has_pending() || session.is_retrying && upstream.has_no_pending_replies() {
+    if upstream.has_no_pending_replies() {
         return;
     }
     let reply = Bytes::from(session.out.reply.bytes_from(reply_start).into_owned());

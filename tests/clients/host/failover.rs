@@ -177,3 +177,50 @@ fn a_node_without_a_quorum_fails_commands_and_closes_subscribers() {
     assert!(client.ask("GET k").starts_with("CLUSTERDOWN"));
     assert_eq!(subscriber.rest(), b"");
 }
+
+#[test]
+fn a_client_that_leaves_during_an_election_takes_nothing() {
+    let [mut leader, one, two] = cluster(&[]);
+    // Until the third node goes on, there can be no new leader.
+    signal(&two, Signal::STOP);
+    leader.kill();
+    let mut producer = one.client();
+    eventually("the leader is missed", || {
+        producer
+            .ask("INFO replication")
+            .contains("master_link_status:down")
+    });
+    let mut worker = one.client();
+    worker.tell("INCR started\r\nBLPOP jobs 0");
+    worker.hang_up();
+    producer.tell("RPUSH jobs job");
+    expect(&mut one.client(), &[("ECHO read", "read")]);
+    signal(&two, Signal::CONT);
+    assert_eq!(worker.rest(), b":1\r\n");
+    assert_eq!(producer.next(), "1");
+    expect(&mut producer, &[("LLEN jobs", "1")]);
+}
+
+#[test]
+fn retried_commands_do_not_wait_for_the_retries_behind_them() {
+    let [mut leader, one, two] = cluster(&["--busy-reply-threshold", "1"]);
+    let mut readers = [one.client(), two.client()];
+    let mut scripts = [one.client(), two.client()];
+    for (reader, script) in readers.iter_mut().zip(&mut scripts) {
+        expect(reader, &[("READONLY", "OK"), ("WATCH k", "OK")]);
+        expect(script, &[("GET k", "nil")]);
+    }
+    signal(&leader, Signal::STOP);
+    for (reader, script) in readers.iter_mut().zip(&mut scripts) {
+        reader.tell("GET a\r\nGET b");
+        script.tell("EVAL \"for i = 1, 1e6 do end\" 0\r\nGET c");
+    }
+    expect(&mut two.client(), &[("ECHO read", "read")]);
+    leader.kill();
+    // Whichever node wins, one script runs for a local client, and one reader stays on a follower.
+    for client in readers.iter_mut().chain(&mut scripts) {
+        for reply in [client.next(), client.next()] {
+            assert!(reply == "nil" || reply.starts_with("BUSY"), "{reply}");
+        }
+    }
+}

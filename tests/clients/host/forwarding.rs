@@ -124,3 +124,53 @@ fn client_list_and_kill_reach_the_clients_of_all_nodes() {
     expect(&mut admin, &[(&kill_self, "1")]);
     assert_eq!(admin.rest(), b"");
 }
+
+#[test]
+fn a_login_in_a_transaction_leaves_later_replies_in_step() {
+    let [_leader, follower, _other] = cluster(&[]);
+    let mut client = follower.client();
+    expect(
+        &mut client,
+        &[
+            ("ACL SETUSER u on >p +@all ~*", "OK"),
+            ("MSET a A b B", "OK"),
+        ],
+    );
+    client.tell("MULTI\r\nHELLO 3\r\nHELLO 2\r\nAUTH u p\r\nEXEC\r\nGET a\r\nGET b");
+    while client.next() != "A" {}
+    assert_eq!(client.next(), "B");
+}
+
+#[test]
+fn a_protocol_error_comes_after_the_replies_before_it() {
+    let [leader, follower, _other] = cluster(&[]);
+    for (count, malformed) in [("1", "*1\r\n$999999999999"), ("2", "\"unbalanced")] {
+        let mut client = follower.client();
+        assert_eq!(client.ask(&format!("INCR n\r\n{malformed}")), count);
+        assert!(client.next().starts_with("ERR Protocol error"));
+        assert_eq!(client.rest(), b"");
+    }
+    expect(
+        &mut leader.client(),
+        &[("CONFIG SET-LOCAL proto-max-bulk-len 1mb", "OK")],
+    );
+    let large = "x".repeat(3_000_000);
+    let set = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3000000\r\n{large}");
+    assert!(
+        follower
+            .client()
+            .ask(&set)
+            .starts_with("ERR Protocol error")
+    );
+    expect(&mut follower.client(), &[("GET n", "2")]);
+}
+
+#[test]
+fn local_replies_behind_a_blocked_command_are_bounded() {
+    let [_leader, follower, _other] = cluster(&["--client-query-buffer-limit", "1mb"]);
+    let (mut client, mut admin) = (follower.client(), follower.client());
+    client.tell("BLPOP none 0");
+    await_blocked(&follower, 1);
+    client.tell_if_open(&"unknown\r\n".repeat(300_000));
+    eventually("it is closed", || admin.info("connected_clients") == 1);
+}

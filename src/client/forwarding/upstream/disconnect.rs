@@ -13,8 +13,8 @@ use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
 
-/// Closes a session's link to the leader, because the client's identity changes. No reply is
-/// pending, since routing parks local commands until all have arrived.
+/// Closes a session's link to the leader, because the client's identity changes. The client awaits
+/// no reply, since routing parks local commands until all have arrived.
 pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
     if let Some(mut upstream) = session.upstream.take() {
         upstream.reset_link(host, session);
@@ -140,9 +140,10 @@ impl Upstream {
         self.reset_link(host, session);
     }
 
-    /// Closes the link. No reply may be pending.
+    /// Closes the link, and forgets the requests on it.
     pub(crate) fn reset_link(&mut self, host: &mut impl Host, session: &mut Session) {
         self.link = Link::None;
+        self.pending.clear();
         self.commands = BytesMut::new();
         self.sent = 0;
         self.input = BytesMut::new();

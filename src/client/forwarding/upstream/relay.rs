@@ -39,7 +39,6 @@ pub(crate) fn drive(
         Err(_) if session.closing == Closing::Now => {}
         // The leader has ended the blocked command of a client that has hung up.
         Err(Disconnect::Closed) if session.has_hung_up && upstream.is_blocked() => {
-            upstream.pending.clear();
             upstream.retries.clear();
             upstream.reset_link(host, session);
             session.close_after_replies();
@@ -241,11 +240,17 @@ impl Upstream {
         }
         if let Some(answered) = self.pending.pop_front() {
             self.commands.advance(answered.bytes);
-            self.sent -= answered.bytes;
+            // Only a protocol error answers a command before it is complete.
+            let is_rejected = self.sent < answered.bytes;
+            self.sent = self.sent.saturating_sub(answered.bytes);
             if self.commands.is_empty() && answered.bytes > IDLE_BUFFER_BYTES_MAX {
                 self.commands = BytesMut::new();
             }
             self.complete(answered.request, reply, host, session);
+            if is_rejected {
+                session.close_after_replies();
+                return Err(Disconnect::Closed);
+            }
         }
         while let Some(Pending {
             request: Request::Local(reply),

@@ -111,7 +111,7 @@ impl Connection {
                     Some(Next::Wait)
                 }
                 Rest::Malformed(error) => {
-                    refuse_input(core, session, &error);
+                    self.refuse_input(core, session, &error);
                     Some(Next::Wait)
                 }
             };
@@ -164,10 +164,28 @@ impl Connection {
                 Some(Next::Wait)
             }
             Err(error) => {
-                refuse_input(core, session, &error);
+                self.refuse_input(core, session, &error);
                 Some(Next::Wait)
             }
         }
+    }
+
+    /// Answers malformed input and closes the connection, once the leader has answered the
+    /// commands before it.
+    fn refuse_input(&mut self, core: &mut Core, session: &mut Session, error: &ProtocolError) {
+        if session
+            .upstream
+            .as_ref()
+            .is_some_and(|one| one.has_pending())
+        {
+            self.has_backlog = true;
+            self.parser.reset();
+            return;
+        }
+        debug!(id = session.id.0, %error, "connection closed: protocol error");
+        error.write_to(&mut session.out.reply);
+        completion::end_command(core, session, 0);
+        session.closing = Closing::AfterReplies;
     }
 }
 
@@ -230,11 +248,4 @@ pub(super) fn check_query_buffer(core: &Core, session: &mut Session, waiting_byt
         );
         session.closing = Closing::Now;
     }
-}
-
-fn refuse_input(core: &mut Core, session: &mut Session, error: &ProtocolError) {
-    debug!(id = session.id.0, %error, "connection closed: protocol error");
-    error.write_to(&mut session.out.reply);
-    completion::end_command(core, session, 0);
-    session.closing = Closing::AfterReplies;
 }
