@@ -6,6 +6,7 @@
 mod check;
 mod convert;
 mod diff;
+mod history;
 mod inspect;
 mod man;
 mod memory;
@@ -72,6 +73,8 @@ pub enum Command {
     Repair(repair::RepairArguments),
     /// Restore a point in time from a snapshot and Holdfast's log
     Restore(restore::RestoreArguments),
+    /// List the changes of keys in Holdfast's log, with their times
+    History(history::HistoryArguments),
 }
 
 /// Runs one command.
@@ -88,6 +91,7 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
         Command::Merge(arguments) => merge::merge(arguments, &interrupt),
         Command::Diff(arguments) => diff::run(arguments, &interrupt),
         Command::Memory(arguments) => memory::run(arguments, &interrupt),
+        Command::History(arguments) => history::run(arguments, &interrupt),
         Command::Man(arguments) => man::man(arguments),
         Command::Completions(arguments) => man::completions(arguments),
         Command::Repair(arguments) => repair::run(arguments, &interrupt),

@@ -7,10 +7,12 @@
 //! | `convert` | `convert`, `merge` and `split` |
 //! | `diff` | compares two inputs |
 //! | `memory` | reports memory use |
+//! | `history` | lists the changes of keys in Holdfast's log |
 //! | `restore` | point-in-time recovery from a snapshot and the log |
 
 pub mod convert;
 pub mod diff;
+pub(crate) mod history;
 pub mod memory;
 pub mod restore;
 pub mod selection;

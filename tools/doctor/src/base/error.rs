@@ -51,6 +51,9 @@ pub enum DoctorError {
         /// What that is.
         kind: &'static str,
     },
+    /// The value of an option is invalid.
+    #[error("{0}")]
+    Usage(String),
     /// Two outputs would be one file.
     #[error("{} is given for two different outputs", shown_path(path))]
     SameOutput {
@@ -122,7 +125,9 @@ impl DoctorError {
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Unsupported { .. } => Outcome::Unsupported,
-            Self::WrongOption { .. } | Self::SameOutput { .. } => Outcome::WrongUsage,
+            Self::WrongOption { .. } | Self::Usage(_) | Self::SameOutput { .. } => {
+                Outcome::WrongUsage
+            }
             Self::Io { .. }
             | Self::OutputExists { .. }
             | Self::NothingDone { .. }

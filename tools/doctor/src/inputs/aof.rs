@@ -16,7 +16,7 @@
 pub mod build;
 mod check;
 mod command_filter;
-mod command_names;
+pub(crate) mod command_names;
 mod inspect;
 pub mod item;
 mod key_groups;

@@ -194,7 +194,7 @@ pub(super) fn replaces(words: &[&[u8]]) -> bool {
 
 /// The other database that MOVE or COPY writes to, and whether it is MOVE, which has one key for both.
 #[must_use]
-pub(super) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
+pub(crate) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
     let (name, arguments) = words.split_first()?;
     let is_move = name.eq_ignore_ascii_case(b"move");
     let number = if is_move {
@@ -214,7 +214,7 @@ pub(super) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
 
 /// The databases that SWAPDB exchanges.
 #[must_use]
-pub(super) fn swapped(words: &[&[u8]]) -> Option<(u64, u64)> {
+pub(crate) fn swapped(words: &[&[u8]]) -> Option<(u64, u64)> {
     let [name, one, other] = words else {
         return None;
     };
@@ -262,7 +262,7 @@ pub(super) fn renames(name: &[u8]) -> bool {
 
 /// Whether a command empties databases.
 #[must_use]
-pub(super) fn is_flush(name: &[u8]) -> bool {
+pub(crate) fn is_flush(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"flushall") || name.eq_ignore_ascii_case(b"flushdb")
 }
 
@@ -353,7 +353,7 @@ pub(super) fn accepts(words: &[&[u8]]) -> bool {
 
 /// The keys that a command writes to: of those that the engine does not execute, all that it names.
 #[must_use]
-pub(super) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+pub(crate) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     let Some(spec) = spec(words) else {
         return keys(words);
     };
@@ -366,7 +366,7 @@ pub(super) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
 
 /// The keys that a command names.
 #[must_use]
-pub(super) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     let name = words.first().copied().unwrap_or_default();
     let at = |positions: Vec<usize>| {
         positions

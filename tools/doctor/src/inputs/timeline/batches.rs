@@ -1,7 +1,41 @@
-//! Splits the body of a batch into its effects.
+//! Finds the valid batches among entries, and splits them into their effects.
 
+use bytes::Bytes;
+use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
 use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
+use holdfast_engine::lineage::{Lineage, Verdict};
+
+/// The batch chain check, for a reader that may start without a base. It then assumes that the
+/// first batch is valid, as all are but a few around a change of leader.
+#[derive(Debug, Default)]
+pub(crate) struct Chain {
+    lineage: Option<Lineage>,
+    /// The batch that was assumed to be the last valid one before the start.
+    assumed: Option<BatchId>,
+}
+
+impl Chain {
+    /// Starts after a batch that is known to be the last valid one.
+    pub(crate) fn after(last: BatchId) -> Self {
+        Self {
+            lineage: Some(Lineage::from(last)),
+            assumed: None,
+        }
+    }
+
+    pub(crate) fn judge(&mut self, entry: &Bytes) -> Result<Verdict, BatchError> {
+        let (header, _) = BatchHeader::decode(entry)?;
+        // A new batch that continues from before the assumed one disproves the assumption.
+        self.lineage
+            .take_if(|lineage| header.id > lineage.last() && Some(header.prev) < self.assumed);
+        let lineage = self.lineage.get_or_insert_with(|| {
+            self.assumed = Some(header.prev);
+            Lineage::from(header.prev)
+        });
+        lineage.judge(entry)
+    }
+}
 
 /// Gets the database and the words of an effect.
 type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;

@@ -1,0 +1,118 @@
+//! `history`: lists the committed changes of keys, with their indexes and times.
+
+use std::ffi::OsString;
+use std::io::{BufWriter, Write, stdout};
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::unprintable;
+use crate::base::stdio::{OUTPUT, has_reader_gone, note};
+use crate::base::text_options::JsonOptions;
+use crate::inputs::timeline;
+use crate::model::json_text::TextLines;
+use crate::ops::history::{self, Filter, Format, Length, Query};
+use crate::ops::restore::parse_moment;
+
+const EXAMPLES: &str = "\
+Each line has the log index, the leader's time, the database and the command as it was logged.
+FLUSHALL, FLUSHDB and SWAPDB are listed for every key. Write KEY as it is printed: \\x00 stands for
+one byte. The range that was searched, and any gaps in it, go to standard error. The node may be
+running.
+
+Examples:
+  holdfast-doctor history /var/lib/holdfast acct:42
+  holdfast-doctor history /var/lib/holdfast --pattern 'acct:*' --since '2h ago' --json
+  holdfast-doctor history /var/lib/holdfast --since '10m ago' | grep FLUSHALL";
+
+/// Arguments of `history`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct HistoryArguments {
+    /// A data directory, a log archive or a backup
+    input: PathBuf,
+    /// Only changes of this key; without it or --pattern, all changes
+    #[arg(conflicts_with = "pattern")]
+    key: Option<OsString>,
+    /// Only changes of keys that match this glob pattern, as in KEYS
+    #[arg(long, value_name = "GLOB")]
+    pattern: Option<OsString>,
+    /// Only changes in this database
+    #[arg(long = "db", visible_alias = "database", value_name = "NUMBER")]
+    database: Option<u64>,
+    /// Only changes at or after this time, such as "10m ago" or 2026-11-25T03:29:59Z
+    #[arg(long, value_name = "TIME", value_parser = parse_moment)]
+    since: Option<i64>,
+    /// Only changes at or before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_moment)]
+    until: Option<i64>,
+    /// A log archive that the data directory does not name
+    #[arg(long, value_name = "DIRECTORY")]
+    archive: Option<PathBuf>,
+    /// Do not shorten long commands and values
+    #[arg(long)]
+    full: bool,
+    /// Print one JSON object per line
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    lines: JsonOptions,
+}
+
+pub(crate) fn run(
+    arguments: &HistoryArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let query = query_of(arguments)?;
+    let timeline = timeline::open(&arguments.input, arguments.archive.as_deref(), &[])?;
+    let out = BufWriter::new(stdout().lock());
+    let mut out: Box<dyn Write> = match arguments.json && arguments.lines.utf8 {
+        true => Box::new(TextLines::new(out)),
+        false => Box::new(out),
+    };
+    let listed = history::list(&*timeline, &query, interrupt, &mut out).and_then(|coverage| {
+        let flushed = out.flush();
+        flushed.map_err(DoctorError::io("write to", OUTPUT.as_ref()))?;
+        Ok(coverage)
+    });
+    match listed {
+        Ok(coverage) => {
+            note(&coverage.summary(query.format));
+            Ok(coverage.outcome())
+        }
+        Err(error) if has_reader_gone(&error) => Ok(Outcome::Good),
+        Err(error) => Err(error),
+    }
+}
+
+fn query_of(arguments: &HistoryArguments) -> Result<Query, DoctorError> {
+    if let (Some(since), Some(until)) = (arguments.since, arguments.until)
+        && since > until
+    {
+        return Err(DoctorError::Usage(
+            "--since is later than --until".to_owned(),
+        ));
+    }
+    let bytes = |text: &OsString| text.as_encoded_bytes().to_vec();
+    let key = |key: &OsString| key.to_str().map_or_else(|| bytes(key), unprintable);
+    Ok(Query {
+        filter: Filter {
+            key: arguments.key.as_ref().map(key),
+            pattern: arguments.pattern.as_ref().map(bytes),
+            database: arguments.database,
+        },
+        since_ms: arguments.since,
+        until_ms: arguments.until,
+        format: match arguments.json {
+            true => Format::Json,
+            false => Format::Text,
+        },
+        length: match arguments.full {
+            true => Length::Full,
+            false => Length::Short,
+        },
+    })
+}

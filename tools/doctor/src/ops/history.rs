@@ -1,0 +1,165 @@
+//! The audit trail: lists the committed changes of a timeline, in order and in bounded memory.
+//!
+//! | file | job |
+//! |---|---|
+//! | `filter` | which changes are listed |
+//! | `line` | one change as text or JSON |
+//! | `coverage` | which part of the log was searched, and its gaps |
+
+mod coverage;
+mod filter;
+mod line;
+
+use std::io::Write;
+
+use holdfast_engine::batch::BatchId;
+use holdfast_engine::lineage::Verdict;
+use holdfast_wal::Entry;
+
+pub(crate) use self::coverage::Coverage;
+pub(crate) use self::filter::Filter;
+use self::line::Change;
+pub(crate) use self::line::{Format, Length};
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::stdio::OUTPUT;
+use crate::inputs::log::KIND_PROPOSAL;
+use crate::inputs::newer;
+use crate::inputs::timeline::batches::{Chain, for_each_change};
+use crate::inputs::timeline::ranges::Moment;
+use crate::inputs::timeline::{Base, Next, Timeline};
+
+/// What to list, and how.
+#[derive(Debug)]
+pub(crate) struct Query {
+    pub(crate) filter: Filter,
+    /// The first and the last millisecond of the changes, both included.
+    pub(crate) since_ms: Option<i64>,
+    pub(crate) until_ms: Option<i64>,
+    pub(crate) format: Format,
+    pub(crate) length: Length,
+}
+
+/// Writes one line for each change that `query` selects.
+///
+/// # Errors
+/// If the timeline cannot be read, or `out` cannot be written.
+pub(crate) fn list(
+    timeline: &dyn Timeline,
+    query: &Query,
+    interrupt: &Interrupt,
+    out: &mut dyn Write,
+) -> Result<Coverage, DoctorError> {
+    let horizon = timeline.horizon(interrupt)?;
+    let is_earlier = |base: &Base| query.since_ms.is_some_and(|since| base.time_ms < since);
+    let start = timeline.bases()?.into_iter().rfind(is_earlier);
+    let mut listing = Listing {
+        timeline,
+        query,
+        out,
+        chain: Chain::default(),
+        next_base: None,
+        coverage: Coverage::default(),
+    };
+    let mut index = start.map_or(1, |base| base.index.saturating_add(1));
+    let mut entries = timeline.entries(index)?;
+    listing.resume_at(index)?;
+    while index <= horizon {
+        match entries.next(interrupt)? {
+            Next::Entry(entry) => {
+                if !listing.add(&entry, interrupt)? {
+                    break;
+                }
+                index = entry.index.saturating_add(1);
+            }
+            Next::Gap { resumes_at, damage } => {
+                let last = resumes_at.saturating_sub(1);
+                listing.coverage.add_gap(index, Some(last), damage);
+                index = resumes_at;
+                listing.resume_at(index)?;
+            }
+            Next::Damaged(what) => {
+                listing.coverage.add_gap(index, None, Some(what));
+                break;
+            }
+            Next::End => break,
+        }
+    }
+    Ok(listing.coverage)
+}
+
+struct Listing<'l> {
+    timeline: &'l dyn Timeline,
+    query: &'l Query,
+    out: &'l mut dyn Write,
+    chain: Chain,
+    /// The first base since the last gap. It tells which batch is the last valid one.
+    next_base: Option<Base>,
+    coverage: Coverage,
+}
+
+impl Listing<'_> {
+    fn resume_at(&mut self, index: u64) -> Result<(), DoctorError> {
+        self.chain = match index {
+            1 => Chain::after(BatchId::default()),
+            _ => Chain::default(),
+        };
+        let mut bases = self.timeline.bases()?.into_iter();
+        self.next_base = bases.find(|base| base.index.saturating_add(1) >= index);
+        Ok(())
+    }
+
+    /// Lists the changes in an entry. Returns false if it is later than the query's end.
+    fn add(&mut self, entry: &Entry, interrupt: &Interrupt) -> Result<bool, DoctorError> {
+        let index = entry.index;
+        newer::check_entry(self.timeline.location(), entry)?;
+        if let Some(base) = self.next_base.take_if(|base| base.index < index)
+            && let Some(batch) = self.timeline.last_batch(&base, interrupt)?
+        {
+            self.chain = Chain::after(batch);
+        }
+        if entry.kind.0 != KIND_PROPOSAL {
+            return Ok(true);
+        }
+        let (time_ms, body) = match self.chain.judge(&entry.payload) {
+            Ok(Verdict::Valid { time_ms, body, .. }) => (time_ms, body.joined()),
+            Ok(Verdict::Incomplete | Verdict::Void(_)) => return Ok(true),
+            Err(error) => {
+                let damage = Some(error.to_string());
+                self.coverage.add_gap(index, Some(index), damage);
+                return Ok(true);
+            }
+        };
+        if self.query.until_ms.is_some_and(|until| time_ms > until) {
+            return Ok(false);
+        }
+        if self.query.since_ms.is_some_and(|since| time_ms < since) {
+            self.coverage.skip_gaps_before_start();
+            return Ok(true);
+        }
+        self.coverage.add_batch(Moment {
+            index,
+            time_ms: Some(time_ms),
+        });
+        let (query, coverage, out) = (self.query, &mut self.coverage, &mut *self.out);
+        let is_intact = for_each_change(&body, &mut |database, words| {
+            let Some(keys) = query.filter.select(database.into(), words) else {
+                return Ok(());
+            };
+            let change = Change {
+                index,
+                time_ms,
+                database,
+                words,
+                keys: &keys,
+            };
+            coverage.add_change(&change);
+            writeln!(out, "{}", change.line(query.format, query.length))
+        });
+        if !is_intact.map_err(DoctorError::io("write to", OUTPUT.as_ref()))? {
+            let damage = Some("its effects are malformed".to_owned());
+            self.coverage.add_gap(index, Some(index), damage);
+        }
+        Ok(true)
+    }
+}
