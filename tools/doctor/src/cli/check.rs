@@ -16,19 +16,27 @@ use crate::base::target::{Action, Target};
 use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
+use crate::inputs::timeline::ranges::Restorable;
 use crate::inputs::{aof, log, payload, rdb};
 
 const EXAMPLES: &str = "\
 Examples:
   holdfast-doctor check /var/lib/redis/dump.rdb
+  holdfast-doctor check /var/lib/holdfast
   holdfast-doctor check --json dump.rdb | jq .verdicts";
 
 /// Arguments of `check`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct CheckArguments {
-    /// The file to check
+    /// The file or directory to check; a node may be running on a data directory
     pub input: PathBuf,
+    /// A log archive that the data directory does not name
+    #[arg(long, value_name = "DIRECTORY")]
+    archive: Option<PathBuf>,
+    /// A snapshot from which a data directory or an archive can be replayed; repeatable
+    #[arg(long, value_name = "FILE")]
+    snapshot: Vec<PathBuf>,
     /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
@@ -44,6 +52,8 @@ struct Checked<'r> {
     #[serde(flatten)]
     report: &'r Report,
     may_lack_more: LostKeys,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable: Option<&'r Restorable>,
 }
 
 pub(crate) fn run(
@@ -52,10 +62,27 @@ pub(crate) fn run(
 ) -> Result<Outcome, DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
+    if !kind.is_of_log() && (arguments.archive.is_some() || !arguments.snapshot.is_empty()) {
+        return Err(DoctorError::WrongOption {
+            option: "--archive or --snapshot",
+            path: arguments.input.clone(),
+            kind: kind.name(),
+        });
+    }
+    let mut restorable = None;
     let (mut report, lost_keys) = match input.cause {
         // What a search finds in such a file would only mislead.
         Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => {
             (Report::new(path, "a damaged file"), LostKeys::Unknown)
+        }
+        _ if kind.is_of_log() => {
+            let archive = arguments.archive.as_deref();
+            let (report, ranges) = log::assess(path, kind, archive, &arguments.snapshot, interrupt)
+                .map_err(|error| input.rename(error))?;
+            restorable = ranges.map(Restorable::from);
+            // A log does not say how many keys its damaged entries wrote.
+            let is_unknown = has_repairable_damage(&report, kind, restorable.as_ref());
+            (report, is_unknown.into())
         }
         _ => {
             examine(path, kind, arguments.bound, interrupt).map_err(|error| input.rename(error))?
@@ -68,6 +95,24 @@ pub(crate) fn run(
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
     }
+    print(&render(arguments, &report, lost_keys, restorable.as_ref()))?;
+    let can_be_repaired = match kind {
+        _ if kind.is_of_log() => has_repairable_damage(&report, kind, restorable.as_ref()),
+        _ => kind != InputKind::DumpPayload && report.outcome() == Outcome::Damaged,
+    };
+    if can_be_repaired && !input.is_beyond_repair() && !arguments.json {
+        print(&next_step::after_check(&input, &report)?)?;
+    }
+    Ok(report.outcome())
+}
+
+/// The report as text or JSON.
+fn render(
+    arguments: &CheckArguments,
+    report: &Report,
+    lost_keys: LostKeys,
+    restorable: Option<&Restorable>,
+) -> String {
     let (verdict, explanation) = match report.outcome() {
         Outcome::Good => ("intact", ""),
         Outcome::Unsupported => (
@@ -77,23 +122,35 @@ pub(crate) fn run(
         _ => ("damaged", ""),
     };
     if arguments.json {
-        let json = serde_json::to_string_pretty(&Checked {
+        let checked = Checked {
             verdict,
-            report: &report,
+            report,
             may_lack_more: lost_keys,
-        })
-        .expect("a report has no odd keys");
-        print(&(json + "\n"))?;
-    } else {
-        let mut text = format!("{} is {verdict}{explanation}\n", shown_path(&report.input));
-        text += &report.text_with(lost_keys);
-        let can_be_repaired = kind != InputKind::DumpPayload && !input.is_beyond_repair();
-        if report.outcome() == Outcome::Damaged && can_be_repaired {
-            text += &next_step::after_check(&input, &report)?;
-        }
-        print(&text)?;
+            restorable,
+        };
+        return serde_json::to_string_pretty(&checked).expect("a report has no odd keys") + "\n";
     }
-    Ok(report.outcome())
+    let input = shown_path(&report.input);
+    let findings = report.text_with(lost_keys);
+    let ranges = restorable.map(Restorable::to_string).unwrap_or_default();
+    format!("{input} is {verdict}{explanation}\n{findings}{ranges}")
+}
+
+/// Whether a log is damaged so that `repair` is of use. Damage in the history of a data directory
+/// costs past moments, but no current key.
+fn has_repairable_damage(
+    report: &Report,
+    kind: InputKind,
+    restorable: Option<&Restorable>,
+) -> bool {
+    let mut damage = report.findings.iter();
+    damage.any(|finding| {
+        finding.severity == Severity::Damage
+            && match kind {
+                InputKind::DataDirectory => log::is_of_node(&report.input, &finding.file),
+                _ => !restorable.is_some_and(Restorable::is_empty),
+            }
+    })
 }
 
 fn examine(
@@ -113,11 +170,7 @@ fn examine(
         InputKind::Aof | InputKind::AofDirectory => {
             return aof::assess(path, Severity::Unsupported, bound, interrupt);
         }
-        InputKind::Segment | InputKind::Log | InputKind::DataDirectory => {
-            log::check(path, interrupt)
-        }
         InputKind::DumpPayload => payload::check(path, interrupt),
-        InputKind::Archive => log::check_archive(path, interrupt),
         _ => Err(DoctorError::Unsupported {
             path: path.to_path_buf(),
             what: format!(
@@ -127,9 +180,7 @@ fn examine(
             ),
         }),
     }?;
-    // A log does not say how many keys its damaged entries wrote.
-    let is_unknown = kind.is_of_log() && report.has(Severity::Damage);
-    Ok((report, is_unknown.into()))
+    Ok((report, LostKeys::Counted))
 }
 
 /// Only Holdfast decompresses a file or restores its line ends.

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `origin`, `snapshot_position` | find the snapshots, archive and live log that belong together |
 //! | `cursor`, `committed` | read the committed entries, also while a node writes them |
-//! | `summary` | counts the records, and classifies the end of the log |
-//! | `check`, `archive` | validate a data directory and an archive |
+//! | `summary`, `archive` | count the records of a log or an archive, and classify its end |
+//! | `check`, `restorable` | validate a node's own files, and its history |
 //! | `commands` | lists the logged commands |
 //! | `read_only` | a disk for the log's reader that refuses writes |
 
@@ -16,11 +16,13 @@ mod committed;
 mod cursor;
 pub(crate) mod origin;
 mod read_only;
+mod restorable;
 pub(crate) mod snapshot_position;
 mod summary;
 
-pub use archive::{check_archive, summary_of_archive};
-pub use check::check;
+pub use archive::summary_of_archive;
+pub(crate) use check::{assess, is_of_node};
+pub use check::{check, check_archive};
 pub use commands::list_commands;
 pub(crate) use commands::list_commands_of;
 pub use origin::Origin;

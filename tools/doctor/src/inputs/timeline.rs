@@ -5,7 +5,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `batches` | splits a batch into its effects |
+//! | `batches` | finds the valid batches, and their effects |
 //! | `ranges` | finds the moments that can be restored |
 
 pub(crate) mod batches;
@@ -171,8 +171,8 @@ impl BaseFile {
         &self.path
     }
 
-    /// Whether it was removed since it was opened. A node truncates the snapshots that it removes,
-    /// so a failed read is then no sign of damage.
+    /// Whether it was removed since it was opened. A read by its path then fails, which is no
+    /// sign of damage.
     pub(crate) fn was_removed(&self) -> bool {
         matches!(self.path.try_exists(), Ok(false))
     }

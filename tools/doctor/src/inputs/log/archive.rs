@@ -2,18 +2,15 @@
 
 use std::path::Path;
 
+use holdfast_wal::WalError;
 use holdfast_wal::archive::{ArchivedSegment, History};
-use holdfast_wal::{GroupId, WalError};
 
+use super::origin::GROUP;
 use super::summary::{End, LogSummary};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Finding, Report, Severity};
 use crate::inputs::log::Origin;
 use crate::inputs::newer;
-
-/// The group of Raft's own log.
-const GROUP: GroupId = GroupId(0);
 
 /// What an archive holds.
 ///
@@ -32,35 +29,6 @@ pub fn summary_of_archive(path: &Path, interrupt: &Interrupt) -> Result<LogSumma
         ..summary
     })
 }
-
-/// Checks an archive.
-///
-/// # Errors
-/// As `summary_of_archive`.
-pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
-    let (_, gaps) = read(path, interrupt)?;
-    let mut report = Report::new(path, "an archive of Holdfast's log");
-    report.counts_keys = false;
-    for Gap { is_open_end, what } in gaps {
-        let (severity, expected) = match is_open_end {
-            true => (Severity::Note, OPEN_END),
-            false => (Severity::Damage, "contiguous entries"),
-        };
-        report.add(Finding {
-            file: path.to_path_buf(),
-            offset: 0,
-            end: None,
-            severity,
-            expected: expected.to_owned(),
-            found: what,
-            keys: Vec::new(),
-        });
-    }
-    Ok(report)
-}
-
-/// The last frame of nearly every segment goes on in the next.
-const OPEN_END: &str = "the end of the archive; its last entries normally continue in the live log";
 
 /// Entries that the archive does not give.
 struct Gap {

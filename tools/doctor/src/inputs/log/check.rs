@@ -1,24 +1,89 @@
 //! `check` for Holdfast's own files: finds what a starting node would refuse or skip.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::Origin;
 use super::read_only::ReadOnly;
+use super::restorable::check_history;
 use super::summary::{End, summary};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, Report, Severity};
+use crate::inputs::detect::InputKind;
 use crate::inputs::rdb;
+use crate::inputs::timeline::ranges::Range;
 
 const IDENTITY: &str = "identity";
 const CHECKSUM: &str = "crc32 ";
 const REFUSES: &str = "a node refuses to start without it";
 
-/// Checks a segment, a log's directory, or a data directory with its identity and snapshots.
+/// Checks a segment, a log's directory, or a data directory with its identity, snapshots and
+/// history. A node may be running on it.
 ///
 /// # Errors
 /// If it cannot be read, or no segment is one.
 pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    let kind = match path.join("wal").is_dir() {
+        true => InputKind::DataDirectory,
+        false => InputKind::Log,
+    };
+    Ok(assess(path, kind, None, &[], interrupt)?.0)
+}
+
+/// Checks an archive.
+///
+/// # Errors
+/// If it cannot be read, or holds several logs.
+pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
+    Ok(assess(path, InputKind::Archive, None, &[], interrupt)?.0)
+}
+
+/// Checks any of them. For a data directory or an archive, it also says what can be restored, with
+/// the help of `archive` and `snapshots`.
+pub(crate) fn assess(
+    path: &Path,
+    kind: InputKind,
+    archive: Option<&Path>,
+    snapshots: &[PathBuf],
+    interrupt: &Interrupt,
+) -> Result<(Report, Option<Vec<Range>>), DoctorError> {
+    let mut report = match kind {
+        InputKind::Archive => Report {
+            counts_keys: false,
+            ..Report::new(path, kind.name())
+        },
+        InputKind::DataDirectory => check_node(path, interrupt)?,
+        _ => return Ok((check_node(path, interrupt)?, None)),
+    };
+    let origin = Origin::open(path, archive, snapshots)?;
+    let ranges = check_history(&origin, &mut report, interrupt)?;
+    Ok((report, Some(ranges)))
+}
+
+/// Whether a file is one that a node reads when it starts on the data directory `dir`.
+pub(crate) fn is_of_node(dir: &Path, file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let is_own = name == IDENTITY || is_snapshot_name(&name);
+    (is_own && file.parent() == Some(dir)) || file.starts_with(dir.join("wal"))
+}
+
+/// Checks a snapshot. `None` if a running node has removed it.
+pub(super) fn check_snapshot(
+    path: &Path,
+    interrupt: &Interrupt,
+) -> Result<Option<Report>, DoctorError> {
+    match rdb::check(path, interrupt) {
+        Err(DoctorError::Io { .. }) if path.symlink_metadata().is_err() => Ok(None),
+        checked => checked.map(Some),
+    }
+}
+
+fn is_snapshot_name(name: &str) -> bool {
+    name.starts_with("snapshot-") && name.ends_with(".rdb")
+}
+
+fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
     let mut report = Report::new(path, "Holdfast's log");
     if path.join("wal").is_dir() {
         check_identity(&path.join(IDENTITY), &mut report)?;
@@ -114,14 +179,16 @@ fn check_snapshots(
     for entry in fs::read_dir(folder).map_err(failed())? {
         let path = entry.map_err(failed())?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with("snapshot-") && name.ends_with(".rdb") {
+        if is_snapshot_name(&name) {
             paths.push(path);
         }
     }
     paths.sort();
     let has_any = !paths.is_empty();
     for path in paths {
-        let of_snapshot = rdb::check(&path, interrupt)?;
+        let Some(of_snapshot) = check_snapshot(&path, interrupt)? else {
+            continue;
+        };
         for mut finding in of_snapshot.findings {
             let notes = "; a node skips this snapshot if its log reaches back to an older one";
             if finding.severity == Severity::Damage {

@@ -5,9 +5,9 @@ use std::io::Write;
 use std::path::Path;
 
 use holdfast_engine::effects::{Piece, next_piece};
-use holdfast_wal::{Entry, GroupId, WalError};
+use holdfast_wal::Entry;
 
-use super::summary::{Batch, KIND_BLANK, KIND_PROPOSAL, is_shown, summary};
+use super::summary::{Batch, KIND_BLANK, KIND_PROPOSAL, is_shown};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
@@ -16,9 +16,7 @@ use crate::base::stdio::OUTPUT;
 use crate::inputs::aof::CommandFilter;
 use crate::inputs::log::Origin;
 use crate::inputs::newer;
-
-/// The group of Raft's own log.
-const GROUP: GroupId = GroupId(0);
+use crate::inputs::timeline::{Next, Timeline as _};
 
 /// Lists the entries of a log, or of an archive and the log behind it.
 ///
@@ -39,32 +37,31 @@ pub(crate) fn list_commands_of(
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Outcome, DoctorError> {
-    let history = Origin::open(path, None, &[])?.history()?;
-    let archived = history.archived().iter();
-    let mut starts = archived.filter_map(|one| one.indexes.as_ref().map(|range| *range.start()));
-    let first = match starts.next() {
-        Some(first) => Some(first),
-        None => summary(path, interrupt)?.indexes.map(|(first, _)| first),
-    };
-    let Some(first) = first else {
-        return Ok(Outcome::Good);
-    };
-    let mut failed = None;
-    let visited = history.for_each_entry(GROUP, first..=u64::MAX, |entry| {
-        let printed = interrupt.check().and_then(|()| {
-            newer::check_entry(path, &entry)?;
-            print(&entry, filter, out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
-        });
-        printed.map_err(|error| {
-            failed = Some(error);
-            WalError::Closed
-        })
-    });
-    match (failed, visited) {
-        (Some(error), _) => Err(error),
-        (None, Ok(_)) => Ok(Outcome::Good),
-        (None, Err(error)) => Err(newer::log_error(path, &error)),
+    let origin = Origin::open(path, None, &[])?;
+    let failed = || DoctorError::io("write to", OUTPUT.as_ref());
+    let horizon = origin.horizon(interrupt)?;
+    let mut entries = origin.entries(0)?;
+    let mut last = None;
+    while last < Some(horizon) {
+        match entries.next(interrupt)? {
+            Next::Entry(entry) => {
+                newer::check_entry(path, &entry)?;
+                print(&entry, filter, out).map_err(failed())?;
+                last = Some(entry.index);
+            }
+            Next::Gap { resumes_at, .. } if last.is_some() => {
+                writeln!(out, "(the entries before {resumes_at} are missing)").map_err(failed())?;
+            }
+            Next::Gap { .. } => {}
+            Next::End | Next::Damaged(_) => break,
+        }
     }
+    if !origin.is_live() {
+        for entry in entries.take_uncommitted() {
+            print(&entry, filter, out).map_err(failed())?;
+        }
+    }
+    Ok(Outcome::Good)
 }
 
 fn print(entry: &Entry, filter: &CommandFilter, out: &mut dyn Write) -> std::io::Result<()> {

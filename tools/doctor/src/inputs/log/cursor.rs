@@ -40,12 +40,11 @@ struct Damage {
 
 impl<'o> LogCursor<'o> {
     pub(super) fn open(origin: &'o Origin, first: u64) -> Result<Self, DoctorError> {
-        let first = first.max(1);
         // From the start of the log, the memberships tell.
         let seems_single_node = origin.is_single_node()?.is_none()
             && match origin.owner_of_newest_base() {
                 Some(owner) => owner == origin.log_id(),
-                None => first == 1,
+                None => first <= 1,
             };
         Ok(Self {
             origin,
@@ -114,7 +113,7 @@ impl<'o> LogCursor<'o> {
                     self.damage.take_if(|_| entry.index < self.due);
                 }
                 // The memberships before this segment are unknown, and no base has told.
-                Record::Checkpoint(checkpoint) if self.due == 1 => {
+                Record::Checkpoint(checkpoint) if self.due <= 1 => {
                     self.seems_single_node &= checkpoint.last_index <= self.tracker.last_index();
                 }
                 _ => {}

@@ -8,9 +8,9 @@ use holdfast_wal::archive::{
     self, FrameCursor, HISTORY_DIRECTORY, History, directory_of, logs, of_data_directory,
 };
 
-use super::ReadOnly;
 use super::cursor::LogCursor;
 use super::snapshot_position::{SnapshotPosition, place_of};
+use super::{ReadOnly, is_of_node};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::progress::Interrupt;
@@ -196,6 +196,11 @@ impl Origin {
         archives.extend(self.archive.clone());
         archives.dedup();
         Ok(archives)
+    }
+
+    /// Whether a file is one of the node's own snapshots or live segments.
+    pub(super) fn is_needed_to_start(&self, file: &Path) -> bool {
+        self.is_data_directory() && is_of_node(&self.path, file)
     }
 
     fn is_data_directory(&self) -> bool {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use holdfast_wal::SegmentHeader;
 use holdfast_wal::storage::{PlainSegment, ReadableStorage, SegmentFile};
 
+use super::origin::is_in_use;
+
 /// How much of a segment is its header.
 const HEADER_BYTES: usize = 4096;
 const SEGMENT_ENDING: &str = ".seg";
@@ -18,6 +20,7 @@ const SEGMENT_ENDING: &str = ".seg";
 pub(crate) struct ReadOnly {
     folder: PathBuf,
     names: Vec<String>,
+    is_whole_log: bool,
 }
 
 impl ReadOnly {
@@ -27,7 +30,8 @@ impl ReadOnly {
             inner if inner.is_dir() => inner,
             _ => path.to_path_buf(),
         };
-        let (folder, mut names) = if folder.is_dir() {
+        let is_whole_log = folder.is_dir();
+        let (folder, mut names) = if is_whole_log {
             let mut names = Vec::new();
             for entry in folder.read_dir()? {
                 names.push(entry?.file_name().to_string_lossy().into_owned());
@@ -40,7 +44,26 @@ impl ReadOnly {
         };
         names.retain(|name| name.ends_with(SEGMENT_ENDING));
         names.sort();
-        Ok(Self { folder, names })
+        Ok(Self {
+            folder,
+            names,
+            is_whole_log,
+        })
+    }
+
+    /// The directory of the segments.
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The name of the newest file.
+    pub(super) fn last_name(&self) -> Option<&str> {
+        self.names.last().map(String::as_str)
+    }
+
+    /// Whether a node is writing to all of these segments. A single one is taken as it is.
+    pub(super) fn is_live(&self) -> bool {
+        self.is_whole_log && is_in_use(&self.folder)
     }
 
     /// How many segments there are.
@@ -64,8 +87,11 @@ impl ReadOnly {
         let mut cut = Vec::new();
         for name in &self.names {
             let path = self.path(name);
-            let segment = PlainSegment::open(&path)?;
-            if segment.is_cut() {
+            let segment = match PlainSegment::open(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                segment => segment?,
+            };
+            if segment.is_cut() && path.exists() {
                 cut.push((path, segment.found_bytes, segment.whole_bytes));
             }
         }

@@ -9,10 +9,12 @@ use std::path::Path;
 use holdfast_engine::comparison;
 use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
+use holdfast_wal::archive::{FrameCursor, Step};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
 use holdfast_wal::{Entry, Fault, Record, WalError};
 use serde::Serialize;
 
+use super::origin::GROUP;
 use super::read_only::ReadOnly;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
@@ -108,12 +110,79 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
         path: path.to_path_buf(),
         what: "no segment has an intact header".to_owned(),
     })?;
+    if !storage.is_live() {
+        let scanned = scan(path, &storage, id, interrupt);
+        let is_clean = matches!(&scanned, Ok(summary) if summary.end == End::Clean);
+        // A node may have started meanwhile.
+        if is_clean || !storage.is_live() {
+            return scanned;
+        }
+    }
+    follow(path, &storage, id, interrupt)
+}
+
+/// Reads a log that a node is writing. Its end is no damage, wherever it is.
+fn follow(
+    path: &Path,
+    storage: &ReadOnly,
+    id: [u8; 16],
+    interrupt: &Interrupt,
+) -> Result<LogSummary, DoctorError> {
+    let failed = |error: WalError| newer::log_error(path, &error);
+    let mut summary = LogSummary {
+        segments: storage.len(),
+        fault: "a node is writing to it".to_owned(),
+        ..LogSummary::default()
+    };
+    let cursor = FrameCursor::open(&[], id, Some(storage.folder()), (GROUP, 0));
+    let mut cursor = cursor.map_err(failed)?;
+    // The node may write faster than this reads.
+    while Some(summary.place.0.as_str()) <= storage.last_name() {
+        interrupt.check()?;
+        let fault = match cursor.next_step().map_err(failed)? {
+            Step::Frame(frame) => {
+                for record in frame.records() {
+                    let (_, record) = record.map_err(failed)?;
+                    newer::check_record(path, &record)?;
+                    summary.add(&record);
+                }
+                let (name, offset) = frame.place();
+                summary.place = (name.to_owned(), offset + frame.header().extent());
+                summary.frames += 1;
+                continue;
+            }
+            Step::Overtaken => continue,
+            Step::End => break,
+            Step::Missing(sequences) => format!("segment {:016x} is missing", sequences.start()),
+            Step::Damage {
+                path,
+                offset,
+                fault,
+            } => {
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                summary.place = (name.into_owned(), offset);
+                fault_text(&fault)
+            }
+        };
+        (summary.end, summary.fault) = (End::Damaged, fault);
+        break;
+    }
+    Ok(summary)
+}
+
+/// Reads a log as a starting node would.
+fn scan(
+    path: &Path,
+    storage: &ReadOnly,
+    id: [u8; 16],
+    interrupt: &Interrupt,
+) -> Result<LogSummary, DoctorError> {
     let failed = |error: WalError| newer::log_error(path, &error);
     let mut summary = LogSummary {
         segments: storage.len(),
         ..LogSummary::default()
     };
-    let scan = Scan::open(&storage, id).map_err(failed)?;
+    let scan = Scan::open(storage, id).map_err(failed)?;
     let size = storage.bytes().map_err(DoctorError::io("read", path))?;
     let progress = Progress::new("Reading the log", size, interrupt);
     let (mut broken, mut read, mut stopped) = (None, 0, None);
@@ -251,16 +320,7 @@ impl LogSummary {
             (false, true) => End::Clean,
             (false, false) => End::Torn,
         };
-        self.fault = match &end.fault {
-            Fault::Blank => "unwritten space".to_owned(),
-            Fault::Stale => "a stale frame in a recycled segment".to_owned(),
-            Fault::Broken {
-                what,
-                expected,
-                found,
-                ..
-            } => format!("{what}: expected {expected}, found {found}"),
-        };
+        self.fault = fault_text(&end.fault);
     }
 
     /// Whether a node would refuse it.
@@ -313,6 +373,19 @@ impl LogSummary {
         };
         let _ = writeln!(text, "{end} at byte {at} of {segment} ({})", self.fault);
         text
+    }
+}
+
+fn fault_text(fault: &Fault) -> String {
+    match fault {
+        Fault::Blank => "unwritten space".to_owned(),
+        Fault::Stale => "a stale frame in a recycled segment".to_owned(),
+        Fault::Broken {
+            what,
+            expected,
+            found,
+            ..
+        } => format!("{what}: expected {expected}, found {found}"),
     }
 }
 

@@ -32,6 +32,47 @@ pub(crate) struct Range {
     pub(crate) latest: Moment,
 }
 
+/// What `check` says about the ranges.
+#[derive(Debug, serde::Serialize)]
+pub(crate) struct Restorable {
+    earliest: Option<Moment>,
+    latest: Option<Moment>,
+    ranges: Vec<Range>,
+}
+
+impl From<Vec<Range>> for Restorable {
+    fn from(ranges: Vec<Range>) -> Self {
+        Self {
+            earliest: ranges.first().map(|range| range.earliest),
+            latest: ranges.last().map(|range| range.latest),
+            ranges,
+        }
+    }
+}
+
+impl Restorable {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.ranges.is_empty()
+    }
+}
+
+impl fmt::Display for Restorable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Some(earliest), Some(latest)) = (self.earliest, self.latest) else {
+            return writeln!(f, "nothing can be restored");
+        };
+        writeln!(f, "earliest restorable moment: {earliest}")?;
+        writeln!(f, "latest restorable moment: {latest}")?;
+        if self.ranges.len() > 1 {
+            writeln!(f, "the history has gaps; these ranges can be restored:")?;
+            for range in &self.ranges {
+                writeln!(f, "  {range}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
 /// The result of reading a whole timeline.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {

@@ -143,6 +143,13 @@ impl Rebuild<'_> {
         }
         restored.last_index = state.index;
         restored.missing.extend(self.shortfall(&end, &restored));
+        if let (ReplayEnd::Exhausted, Until::TimeMs(time_ms)) = (&end, self.options.until)
+            && restored.is_complete()
+            && restored.time_ms < Some(time_ms)
+        {
+            let note = "this log has no later change, so this is its newest committed state";
+            restored.notes.push(note.to_owned());
+        }
         if !state.lineage.is_between_batches() {
             let note = "the last batch is incomplete and was omitted";
             restored.notes.push(note.to_owned());
