@@ -146,6 +146,15 @@ impl FrameCursor {
         }
     }
 
+    /// Whether every segment from this cursor's to that of `later` has a file.
+    ///
+    /// # Errors
+    /// `Io` if a directory cannot be read.
+    pub fn has_segments_up_to(&mut self, later: &Self) -> Result<bool, WalError> {
+        let sequences = self.files.list()?;
+        Ok((self.sequence..=later.sequence).all(|sequence| sequences.contains(&sequence)))
+    }
+
     /// Makes the delivered frames durable, in case the writer has not synced the last one yet.
     ///
     /// # Errors

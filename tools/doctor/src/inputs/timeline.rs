@@ -13,6 +13,7 @@ pub(crate) mod ranges;
 
 use std::fs::File;
 use std::io::ErrorKind;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -73,6 +74,16 @@ pub(crate) trait Timeline {
     /// waits briefly for them to commit.
     fn horizon(&self, _interrupt: &Interrupt) -> Result<u64, DoctorError> {
         Ok(u64::MAX)
+    }
+
+    /// Whether no entry of a range seems to be missing, judging by a few reads. If in doubt, false.
+    /// It spares an error message the reading of the whole log.
+    fn seems_complete(
+        &self,
+        _indexes: RangeInclusive<u64>,
+        _interrupt: &Interrupt,
+    ) -> Result<bool, DoctorError> {
+        Ok(false)
     }
 
     /// Whether it includes a node's current log, so that its last state also holds for later times.

@@ -1,6 +1,7 @@
 //! `Origin`: the snapshots, archive and live log from which a state can be restored.
 
 use std::fs::{self, File, TryLockError};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use holdfast_wal::GroupId;
@@ -17,7 +18,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::inputs::detect::{InputKind, recognise};
 use crate::inputs::newer;
-use crate::inputs::timeline::{Base, BaseFile, Entries, Timeline};
+use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline};
 
 /// The group of Raft's own log.
 pub(super) const GROUP: GroupId = GroupId(0);
@@ -300,6 +301,21 @@ impl Timeline for Origin {
             Some(_) => LogCursor::open(self, u64::MAX)?.horizon(interrupt),
             None => Ok(u64::MAX),
         }
+    }
+
+    /// A gap is either missing segments, or a snapshot install, which ends at a base.
+    fn seems_complete(
+        &self,
+        indexes: RangeInclusive<u64>,
+        interrupt: &Interrupt,
+    ) -> Result<bool, DoctorError> {
+        let (first, last) = indexes.into_inner();
+        let has_segments = self.frames(first)?.has_segments_up_to(&self.frames(last)?);
+        let has_entry = |index| {
+            let next = self.entries(index)?.next(interrupt)?;
+            Ok::<_, DoctorError>(matches!(next, Next::Entry(_)))
+        };
+        Ok(has_segments.unwrap_or(false) && has_entry(first)? && has_entry(last)?)
     }
 
     fn is_current(&self) -> bool {

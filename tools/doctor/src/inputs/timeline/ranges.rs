@@ -90,6 +90,26 @@ pub(crate) fn survey(
     damaged: &[Base],
     interrupt: &Interrupt,
 ) -> Result<Survey, DoctorError> {
+    walk(timeline, damaged, None, interrupt)
+}
+
+/// The same, but it skips from base to base where nothing seems to be missing, and so overlooks
+/// damage there. It never skips the entry `doubtful`.
+pub(crate) fn outline(
+    timeline: &dyn Timeline,
+    damaged: &[Base],
+    doubtful: u64,
+    interrupt: &Interrupt,
+) -> Result<Survey, DoctorError> {
+    walk(timeline, damaged, Some(doubtful), interrupt)
+}
+
+fn walk(
+    timeline: &dyn Timeline,
+    damaged: &[Base],
+    doubtful: Option<u64>,
+    interrupt: &Interrupt,
+) -> Result<Survey, DoctorError> {
     let horizon = timeline.horizon(interrupt)?;
     let mut walk = Walk {
         timeline,
@@ -99,10 +119,17 @@ pub(crate) fn survey(
         lineage: Lineage::default(),
         next_index: 1,
         next_base: None,
+        read_through: 0,
     };
     let mut entries = timeline.entries(1)?;
     walk.begin_ranges_before(1)?;
     while walk.next_index <= horizon {
+        if let Some(doubtful) = doubtful
+            && walk.skip(doubtful)?
+        {
+            entries = timeline.entries(walk.next_index)?;
+            continue;
+        }
         match entries.next(interrupt)? {
             Next::Entry(entry) => walk.add(&entry)?,
             Next::Gap { resumes_at, .. } => walk.begin_ranges_before(resumes_at)?,
@@ -150,6 +177,8 @@ struct Walk<'t> {
     next_index: u64,
     /// The index of the first base that has not been considered.
     next_base: Option<u64>,
+    /// Nothing up to this index may be skipped.
+    read_through: u64,
 }
 
 impl Walk<'_> {
@@ -179,6 +208,39 @@ impl Walk<'_> {
             range.latest.time_ms = range.latest.time_ms.max(Some(time_ms));
         }
         Ok(())
+    }
+
+    /// Extends the last range to the next base without reading the entries, if that seems safe.
+    fn skip(&mut self, doubtful: u64) -> Result<bool, DoctorError> {
+        let first = self.next_index;
+        // A range from entry 1 gets its earliest time from its first batch.
+        let is_open = |range: &&mut Range| {
+            range.latest.index.saturating_add(1) == first && range.earliest.time_ms.is_some()
+        };
+        let range = self.survey.ranges.last_mut().filter(is_open);
+        let Some(range) = range.filter(|_| first > self.read_through) else {
+            return Ok(false);
+        };
+        let mut bases = self.timeline.bases()?.into_iter();
+        let Some(base) = bases.find(|base| base.index >= first) else {
+            self.read_through = u64::MAX;
+            return Ok(false);
+        };
+        self.read_through = base.index;
+        let indexes = first..=base.index;
+        if indexes.contains(&doubtful) || !self.timeline.seems_complete(indexes, self.interrupt)? {
+            return Ok(false);
+        }
+        let Some(batch) = self.timeline.last_batch(&base, self.interrupt)? else {
+            return Ok(false);
+        };
+        range.latest = Moment {
+            index: base.index,
+            time_ms: Some(base.time_ms),
+        };
+        self.lineage = Lineage::from(batch);
+        self.next_index = base.index.saturating_add(1);
+        Ok(true)
     }
 
     /// Begins a range at each base before `index` that no range covers.

@@ -9,7 +9,7 @@ use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
-use crate::inputs::timeline::ranges::survey;
+use crate::inputs::timeline::ranges::outline;
 use crate::inputs::timeline::{Base, Timeline};
 
 /// How often to start again when a running node has removed what was being read.
@@ -65,7 +65,8 @@ pub(super) fn reach_with(
     }
     let mut reasons = restored.missing;
     reasons.extend(restored.notes);
-    reasons.push(survey(timeline, &rebuild.damaged, interrupt)?.summary());
+    let failed_at = restored.last_index.saturating_add(1);
+    reasons.push(outline(timeline, &rebuild.damaged, failed_at, interrupt)?.summary());
     if options.until == Until::End && restored.last_index > 0 {
         reasons.push("`--to-index` or `repair` writes an earlier state".to_owned());
     }
