@@ -3,6 +3,7 @@
 //! Each subcommand has a file with its arguments, its help text and its function. `--help`, the
 //! manual pages and the shell completions are generated from these definitions.
 
+mod backup;
 mod check;
 mod convert;
 mod diff;
@@ -75,6 +76,8 @@ pub enum Command {
     Restore(restore::RestoreArguments),
     /// List the changes of keys in Holdfast's log, with their times
     History(history::HistoryArguments),
+    /// Copy a Holdfast node's history to a directory or to S3
+    Backup(backup::BackupArguments),
 }
 
 /// Runs one command.
@@ -96,6 +99,7 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
         Command::Completions(arguments) => man::completions(arguments),
         Command::Repair(arguments) => repair::run(arguments, &interrupt),
         Command::Restore(arguments) => restore::run(arguments, &interrupt),
+        Command::Backup(arguments) => backup::run(arguments, &interrupt),
     }
 }
 

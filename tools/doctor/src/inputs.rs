@@ -8,10 +8,12 @@
 //! | `aof` | append-only files |
 //! | `log` | Holdfast's Raft log, its archives and data directories |
 //! | `timeline` | the bases and committed entries of a data directory, archive or backup |
+//! | `backup` | backups in a directory or in S3 |
 //! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
 
 pub mod aof;
+pub(crate) mod backup;
 pub mod detect;
 pub mod log;
 pub(crate) mod newer;

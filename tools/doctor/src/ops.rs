@@ -8,8 +8,10 @@
 //! | `diff` | compares two inputs |
 //! | `memory` | reports memory use |
 //! | `history` | lists the changes of keys in Holdfast's log |
+//! | `backup` | copies history to a directory or to S3 |
 //! | `restore` | point-in-time recovery from a snapshot and the log |
 
+pub(crate) mod backup;
 pub mod convert;
 pub mod diff;
 pub(crate) mod history;

@@ -13,11 +13,12 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
 use crate::base::stdio::print;
 use crate::base::target::{Action, Target};
+use crate::inputs::backup::reader::Backup;
 use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::timeline::ranges::Restorable;
-use crate::inputs::{aof, log, payload, rdb};
+use crate::inputs::{aof, backup, log, payload, rdb};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -29,7 +30,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct CheckArguments {
-    /// The file or directory to check; a node may be running on a data directory
+    /// The file, directory or backup (a path or s3://bucket/prefix) to check; a node may be running on a data directory
     pub input: PathBuf,
     /// A log archive that the data directory does not name
     #[arg(long, value_name = "DIRECTORY")]
@@ -60,6 +61,9 @@ pub(crate) fn run(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
+    if backup::is_backup(&arguments.input) {
+        return check_backup(arguments, interrupt);
+    }
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
     if !kind.is_of_log() && (arguments.archive.is_some() || !arguments.snapshot.is_empty()) {
@@ -102,6 +106,28 @@ pub(crate) fn run(
     };
     if can_be_repaired && !input.is_beyond_repair() && !arguments.json {
         print(&next_step::after_check(&input, &report)?)?;
+    }
+    Ok(report.outcome())
+}
+
+/// A backup has no local file to recognize, and nothing to repair.
+fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it replaces what the node still has.\n";
+    let backup = Backup::open_alone(
+        &arguments.input,
+        arguments.archive.as_deref(),
+        &arguments.snapshot,
+    )?;
+    let (report, ranges) = backup::check::check(&backup, interrupt)?;
+    let is_damaged = report.has(Severity::Damage);
+    print(&render(
+        arguments,
+        &report,
+        is_damaged.into(),
+        Some(&ranges.into()),
+    ))?;
+    if is_damaged && !arguments.json {
+        print(ADVICE)?;
     }
     Ok(report.outcome())
 }

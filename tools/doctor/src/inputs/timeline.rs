@@ -21,18 +21,24 @@ use holdfast_engine::batch::BatchId;
 use holdfast_wal::Entry;
 use tempfile::TempPath;
 
+use super::backup::is_backup;
+use super::backup::reader::Backup;
 use super::log::Origin;
 use super::log::snapshot_position::position_in;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::Finding;
 
-/// Opens a data directory or an archive. `archive` and `snapshots` add to what it finds by itself.
+/// Opens a data directory, an archive or a backup. `archive` and `snapshots` add to what it finds
+/// by itself.
 pub(crate) fn open(
     location: &Path,
     archive: Option<&Path>,
     snapshots: &[PathBuf],
 ) -> Result<Box<dyn Timeline>, DoctorError> {
+    if is_backup(location) {
+        return Ok(Box::new(Backup::open_alone(location, archive, snapshots)?));
+    }
     Ok(Box::new(Origin::open(location, archive, snapshots)?))
 }
 

@@ -86,6 +86,17 @@ impl World {
 
     /// Lets a node live for so many batches.
     pub(crate) fn live(folder: &Path, seed: u64, batches: u64) -> Self {
+        Self::live_with_pause(folder, seed, batches, u64::MAX, &mut |_| {})
+    }
+
+    /// The same, but before the batch `pause_at` it calls `pause` with the last durable index.
+    pub(crate) fn live_with_pause(
+        folder: &Path,
+        seed: u64,
+        batches: u64,
+        pause_at: u64,
+        pause: &mut dyn FnMut(u64),
+    ) -> Self {
         let (data, archive) = (folder.join("data"), folder.join("archive"));
         fs::create_dir_all(&data).expect("made");
         fs::create_dir_all(&archive).expect("made");
@@ -98,6 +109,10 @@ impl World {
         fs::write(data.join("identity"), identity).expect("written");
         let mut node = Node::new(&data, &archive, seed);
         for turn in 0..batches {
+            if turn == pause_at {
+                node.sync();
+                pause(node.terms.len() as u64);
+            }
             node.turn(turn);
         }
         let states = node.end();

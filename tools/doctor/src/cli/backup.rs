@@ -1,0 +1,91 @@
+//! `backup`: copies a node's history to a directory or to S3.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::stdio::print;
+use crate::ops::backup::{self, BackupOptions};
+
+const EXAMPLES: &str = "\
+Uploads the base snapshots and committed log entries that the backup lacks, reads them back, and
+deletes what --keep no longer needs. The node keeps running. Any node of the same cluster can
+continue a backup. `check`, `restore` and `history` take the same path or URL.
+
+S3 is configured by the environment:
+  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN  credentials
+  AWS_REGION                         the bucket's region (default us-east-1)
+  AWS_ENDPOINT_URL                   another S3 server, such as http://127.0.0.1:8333
+  HOLDFAST_INSTANCE_CREDENTIALS=yes  use the role of the EC2 instance
+
+Examples:
+  holdfast-doctor backup /var/lib/holdfast --to /mnt/backup/holdfast
+  holdfast-doctor backup /var/lib/holdfast --to s3://backups/ledger --follow --keep 30d";
+
+/// Arguments of `backup`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct BackupArguments {
+    /// The data directory of a Holdfast node, running or stopped
+    input: PathBuf,
+    /// The backup: a directory, or s3://bucket/prefix
+    #[arg(long, value_name = "PATH|URL")]
+    to: PathBuf,
+    /// Keep uploading new entries until SIGTERM or SIGINT
+    #[arg(long)]
+    follow: bool,
+    /// The time between uploads with --follow
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration, requires = "follow")]
+    interval: Duration,
+    /// How far back the backup can restore; older objects are deleted
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration)]
+    keep: Duration,
+    /// The least time between two uploaded bases; --keep, if that is shorter
+    #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration)]
+    base_interval: Duration,
+    /// The size at which a chunk of the log is complete; smaller ones are merged
+    #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
+    chunk_bytes: u64,
+    /// The log archive, if the data directory does not name it
+    #[arg(long, value_name = "DIRECTORY")]
+    archive: Option<PathBuf>,
+    /// Print the report as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// A positive duration such as `500ms` or `7d`. A plain number is in seconds.
+fn duration(text: &str) -> Result<Duration, String> {
+    let seconds = text
+        .parse()
+        .ok()
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let parsed = seconds.or_else(|| humantime::parse_duration(text).ok());
+    let positive = parsed.filter(|duration| !duration.is_zero());
+    positive.ok_or_else(|| "expected a positive duration such as 500ms, 90s, 12h or 7d".to_owned())
+}
+
+pub(crate) fn run(
+    arguments: &BackupArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let options = BackupOptions {
+        source: arguments.input.clone(),
+        archive: arguments.archive.clone(),
+        to: arguments.to.clone(),
+        follow: arguments.follow.then_some(arguments.interval),
+        keep: arguments.keep,
+        base_interval: arguments.base_interval,
+        chunk_bytes: arguments.chunk_bytes,
+    };
+    let report = backup::backup(&options, interrupt)?;
+    print(&match arguments.json {
+        true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
+        false => report.to_text(),
+    })?;
+    Ok(report.outcome())
+}

@@ -1,0 +1,135 @@
+//! Verifies every object of a backup, and finds what the intact ones can restore.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::PathBuf;
+
+use super::base_object;
+use super::catalog::Catalog;
+use super::error::BackupError;
+use super::manifest::{MANIFEST_NAME, ROOT_NAME};
+use super::reader::Backup;
+use crate::base::error::DoctorError;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::{Finding, Report, Severity};
+use crate::inputs::newer;
+use crate::inputs::timeline::ranges::Range;
+
+/// How often the backup is listed while a concurrent run keeps removing listed objects.
+const PASSES_MAX: usize = 16;
+const INTACT: &str = "an intact object";
+const MISSING: &str = "that the object is missing";
+
+/// The damage of each object that was read, by name; `None` if it is intact.
+type Verdicts = HashMap<String, Option<String>>;
+
+/// Returns the findings, and the ranges that can be restored.
+pub(crate) fn check(
+    backup: &Backup,
+    interrupt: &Interrupt,
+) -> Result<(Report, Vec<Range>), DoctorError> {
+    let mut verdicts = Verdicts::new();
+    for _ in 0..PASSES_MAX {
+        let catalog = Catalog::load(&*backup.store)?;
+        if verify_all(backup, &catalog, &mut verdicts, interrupt)? {
+            return Ok(report(backup, catalog, &verdicts));
+        }
+    }
+    let path = backup.store.location().to_path_buf();
+    Err(BackupError::Conflict { path }.into())
+}
+
+/// Reads the objects that have no verdict yet. Returns whether all of them still existed.
+fn verify_all(
+    backup: &Backup,
+    catalog: &Catalog,
+    verdicts: &mut Verdicts,
+    interrupt: &Interrupt,
+) -> Result<bool, DoctorError> {
+    let store = &*backup.store;
+    let bytes = catalog.bases.values().chain(catalog.chunks.values()).sum();
+    let progress = Progress::new("Checking", bytes, interrupt);
+    let (mut done_bytes, mut is_complete) = (0, true);
+    let mut verify = |name: String, bytes: u64, read: &dyn Fn() -> Result<(), BackupError>| {
+        progress.at(done_bytes)?;
+        done_bytes += bytes;
+        if verdicts.contains_key(&name) {
+            return Ok(());
+        }
+        match read() {
+            Ok(()) => drop(verdicts.insert(name, None)),
+            Err(BackupError::Damaged { what, .. }) => drop(verdicts.insert(name, Some(what))),
+            Err(error) if error.is_race() => is_complete = false,
+            Err(error) => return Err(DoctorError::from(error)),
+        }
+        Ok(())
+    };
+    for (&base, &bytes) in &catalog.bases {
+        verify(base_object::name_of(base), bytes, &|| {
+            base_object::download(store, base, &mut io::sink(), interrupt).map(drop)
+        })?;
+    }
+    for (chunk, &bytes) in &catalog.chunks {
+        verify(chunk.name(), bytes, &|| {
+            let mut entries = chunk.fetch(store, &backup.log_id)?;
+            Ok(entries.try_for_each(|entry| newer::check_entry(store.location(), &entry))?)
+        })?;
+    }
+    Ok(is_complete)
+}
+
+fn report(backup: &Backup, mut catalog: Catalog, verdicts: &Verdicts) -> (Report, Vec<Range>) {
+    let store = &*backup.store;
+    let (bases, chunks) = (catalog.bases.len(), catalog.chunks.len());
+    let kind = format!("a Holdfast backup (bases: {bases}, log chunks: {chunks})");
+    let mut report = Report::new(store.location(), kind);
+    report.counts_keys = false;
+    let mut add = |file: PathBuf, expected: &str, found: &str| {
+        report.add(Finding {
+            file,
+            offset: 0,
+            end: None,
+            severity: Severity::Damage,
+            expected: expected.to_owned(),
+            found: found.to_owned(),
+            keys: Vec::new(),
+        });
+    };
+    let is_root_missing = matches!(backup.root_damage, Some(BackupError::Missing { .. }));
+    let lacks_manifest = catalog.manifest.is_none() && !catalog.is_empty();
+    for (name, is_bad, is_missing) in [
+        (ROOT_NAME, backup.root_damage.is_some(), is_root_missing),
+        (MANIFEST_NAME, lacks_manifest, catalog.version.is_none()),
+    ] {
+        if is_bad {
+            let found = if is_missing {
+                MISSING
+            } else {
+                "a wrong checksum"
+            };
+            add(store.path_of(name), INTACT, found);
+        }
+    }
+    for lack in catalog.lacks() {
+        add(store.location().to_path_buf(), &lack.to_string(), MISSING);
+    }
+    let mut is_intact = |name: String| {
+        let damage = verdicts.get(&name).and_then(Option::as_ref);
+        if let Some(what) = damage {
+            add(store.path_of(&name), INTACT, &format!("damage: {what}"));
+        }
+        damage.is_none()
+    };
+    (catalog.bases).retain(|base, _| is_intact(base_object::name_of(*base)));
+    catalog.chunks.retain(|chunk, _| is_intact(chunk.name()));
+    let ranges = catalog.ranges();
+    if ranges.is_empty() {
+        let expected = "a base, or the log from entry 1";
+        add(
+            store.location().to_path_buf(),
+            expected,
+            "nothing to restore",
+        );
+    }
+    (report, ranges)
+}

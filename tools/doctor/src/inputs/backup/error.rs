@@ -1,0 +1,75 @@
+//! Why an operation on a backup failed, sorted by what the caller can do about it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::base::error::DoctorError;
+use crate::base::report::shown_path;
+
+/// Why an operation on a backup failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BackupError {
+    /// An object does not exist. A concurrent run may have merged or expired it.
+    #[error("{} is missing", shown_path(path))]
+    Missing { path: PathBuf },
+    /// An object is truncated or corrupt.
+    #[error("{} is damaged: {what}", shown_path(path))]
+    Damaged { path: PathBuf, what: String },
+    /// A concurrent run replaced an object.
+    #[error("{} was changed by another run", shown_path(path))]
+    Conflict { path: PathBuf },
+    /// The destination must not take this log. Trying again does not help.
+    #[error("{}: {what}", shown_path(path))]
+    Refused { path: PathBuf, what: String },
+    /// Any other failure, such as an outage of the store.
+    #[error("{}", .0.with_causes())]
+    Doctor(DoctorError),
+}
+
+impl BackupError {
+    /// An error of the operating system or the network, with its place.
+    pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+        let error = DoctorError::io(doing, path);
+        move |source| Self::Doctor(error(source))
+    }
+
+    /// Whether a concurrent run can be the cause, so that a fresh listing may help.
+    pub(crate) fn is_race(&self) -> bool {
+        matches!(self, Self::Missing { .. } | Self::Conflict { .. })
+    }
+
+    /// Passes this error through a reader or writer. `of_stream` gets it back.
+    pub(super) fn into_io(self) -> io::Error {
+        io::Error::other(self)
+    }
+
+    /// The error that `into_io` wrapped. Any other is the decoder's, and means damage.
+    pub(super) fn of_stream(path: PathBuf, error: io::Error) -> Self {
+        error.downcast().unwrap_or_else(|error: io::Error| {
+            let what = match error.kind() {
+                io::ErrorKind::UnexpectedEof => "it is truncated".to_owned(),
+                _ => error.to_string(),
+            };
+            Self::Damaged { path, what }
+        })
+    }
+}
+
+impl From<DoctorError> for BackupError {
+    fn from(error: DoctorError) -> Self {
+        Self::Doctor(error)
+    }
+}
+
+impl From<BackupError> for DoctorError {
+    fn from(error: BackupError) -> Self {
+        let (path, what) = match error {
+            BackupError::Doctor(error) => return error,
+            BackupError::Missing { path } => (path, "the object is missing".to_owned()),
+            BackupError::Damaged { path, what } => (path, format!("the object is damaged: {what}")),
+            BackupError::Conflict { path } => (path, "another run keeps changing it".to_owned()),
+            BackupError::Refused { path, what } => (path, what),
+        };
+        Self::NothingDone { path, what }
+    }
+}

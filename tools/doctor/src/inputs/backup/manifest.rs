@@ -1,0 +1,162 @@
+//! The two small objects of a backup.
+//!
+//! The root object names the format version and the log, and never changes. The manifest says what
+//! the backup should hold, so that a missing object is noticed. Runs replace it by compare-and-swap,
+//! which is how they notice each other. A restore needs neither.
+
+use holdfast_engine::level::NewerFormat;
+use holdfast_wal::Entry;
+use holdfast_wal::archive::Base;
+use serde::{Deserialize, Serialize};
+
+use super::error::BackupError;
+use super::store::Store;
+use crate::base::error::DoctorError;
+
+pub(crate) const ROOT_NAME: &str = "holdfast-backup";
+pub(crate) const MANIFEST_NAME: &str = "holdfast-manifest";
+const VERSION: u32 = 1;
+
+/// The root object for the log of a cluster or a single node.
+pub(crate) fn root_text(log_id: &str) -> String {
+    sealed(&format!("{ROOT_NAME} {VERSION}\nlog-id {log_id}\n"))
+}
+
+/// Reads the log id from the root object. `None` if there is no such object.
+pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError> {
+    let Some((bytes, _)) = store.get(ROOT_NAME)? else {
+        return Ok(None);
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let field = |text: &'_ str, name: &str| {
+        let value = |line: &str| Some(line.strip_prefix(name)?.strip_prefix(' ')?.to_owned());
+        text.lines().find_map(value)
+    };
+    let version = field(&text, ROOT_NAME).and_then(|version| version.parse().ok());
+    if let Some(version) = version.filter(|version| *version > VERSION) {
+        return Err(BackupError::Doctor(DoctorError::Unsupported {
+            path: store.location().to_path_buf(),
+            what: NewerFormat::new("backup format version", version).to_string(),
+        }));
+    }
+    let log_id = unsealed(&bytes).and_then(|body| field(body, "log-id"));
+    let log_id = log_id.ok_or_else(|| BackupError::Damaged {
+        path: store.path_of(ROOT_NAME),
+        what: "its checksum does not match".to_owned(),
+    });
+    log_id.map(Some)
+}
+
+/// What a backup should hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    /// The newest position that any run has begun to upload. Only a log that agrees with it may
+    /// continue the backup.
+    pub(crate) tip: Option<Tip>,
+    /// Retention has given up the states before this index. It only rises.
+    pub(crate) floor: u64,
+    /// The index and log time of each base, in order.
+    bases: Vec<(u64, i64)>,
+    /// The first and last index of each unbroken run of entries, in order.
+    entries: Vec<(u64, u64)>,
+}
+
+/// A position in the log, with enough to tell a diverged log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tip {
+    pub(crate) index: u64,
+    pub(crate) term: u64,
+    /// The CRC-32 of the entry's payload; `None` for the position of a base. Two copies of a data
+    /// directory can reach the same index and term with different writes.
+    pub(crate) checksum: Option<u32>,
+}
+
+impl Tip {
+    pub(crate) fn of(entry: &Entry) -> Self {
+        Self {
+            index: entry.index,
+            term: entry.term,
+            checksum: Some(crc32fast::hash(&entry.payload)),
+        }
+    }
+
+    /// Whether the two can be positions in one log.
+    pub(crate) fn agrees_with(self, other: Self) -> bool {
+        match self.index.cmp(&other.index) {
+            std::cmp::Ordering::Less => self.term <= other.term,
+            std::cmp::Ordering::Greater => self.term >= other.term,
+            std::cmp::Ordering::Equal => {
+                let checksums = self.checksum.zip(other.checksum);
+                self.term == other.term && checksums.is_none_or(|(one, two)| one == two)
+            }
+        }
+    }
+}
+
+impl Manifest {
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_str(unsealed(bytes)?).ok()
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let json = serde_json::to_string(self).expect("numbers always serialize");
+        sealed(&(json + "\n"))
+    }
+
+    pub(crate) fn bases(&self) -> impl Iterator<Item = Base> {
+        let base = |&(index, log_time_ms)| Base { index, log_time_ms };
+        self.bases.iter().map(base)
+    }
+
+    pub(crate) fn entries(&self) -> &[(u64, u64)] {
+        &self.entries
+    }
+
+    /// The index of the oldest state that the backup should restore. 0 is the empty state.
+    pub(crate) fn start(&self) -> Option<u64> {
+        let of_entries = self.entries.first().map(|run| run.0.saturating_sub(1));
+        let of_bases = self.bases.first().map(|base| base.0);
+        of_entries.into_iter().chain(of_bases).min()
+    }
+
+    /// Adds bases and runs of entries, and drops what is below the floor.
+    pub(crate) fn expect(
+        &mut self,
+        bases: impl Iterator<Item = Base>,
+        entries: impl Iterator<Item = (u64, u64)>,
+    ) {
+        let floor = self.floor;
+        self.bases
+            .extend(bases.map(|base| (base.index, base.log_time_ms)));
+        self.bases.retain(|base| base.0 >= floor);
+        self.bases.sort_unstable();
+        self.bases.dedup();
+        let runs = self.entries.iter().copied().chain(entries);
+        let kept = runs.filter(|run| run.1 > floor);
+        self.entries = joined(kept.map(|(first, last)| (first.max(floor + 1), last)));
+    }
+}
+
+/// Sorts runs of indexes, and joins those that overlap or touch.
+pub(super) fn joined(runs: impl Iterator<Item = (u64, u64)>) -> Vec<(u64, u64)> {
+    let mut runs: Vec<_> = runs.collect();
+    runs.sort_unstable();
+    runs.dedup_by(|next, run| {
+        let touches = next.0 <= run.1.saturating_add(1);
+        if touches {
+            run.1 = run.1.max(next.1);
+        }
+        touches
+    });
+    runs
+}
+
+fn sealed(body: &str) -> String {
+    format!("{body}crc32 {:08x}\n", crc32fast::hash(body.as_bytes()))
+}
+
+fn unsealed(bytes: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    let (body, _) = text.rsplit_once("crc32 ")?;
+    (sealed(body) == text).then_some(body)
+}

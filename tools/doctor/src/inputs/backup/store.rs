@@ -1,0 +1,82 @@
+//! `Store`: the named objects of a backup, in a directory or under a prefix of an S3 bucket.
+//!
+//! An object appears under its name only when it is complete and durable.
+
+mod local;
+mod s3;
+mod s3_settings;
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::error::BackupError;
+use crate::base::error::DoctorError;
+
+const S3_SCHEME: &str = "s3://";
+
+/// An object in a listing.
+pub(crate) struct Listed {
+    /// Its name within the folder.
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+}
+
+/// Identifies the contents of a small object, for `Store::swap`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Version(Vec<u8>);
+
+/// Where a backup is kept. Names are relative to its root, such as `log/...`.
+pub(crate) trait Store: Send + Sync {
+    /// The root, as the user gave it.
+    fn location(&self) -> &Path;
+
+    /// The objects directly in a folder, in any order.
+    fn list(&self, folder: &str) -> Result<Vec<Listed>, BackupError>;
+
+    /// Streams an object. The reader's errors wrap a `BackupError`.
+    fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError>;
+
+    /// Writes or replaces an object of about `bytes` bytes, in bounded memory. If `content` fails,
+    /// nothing is written.
+    fn put(&self, name: &str, content: &mut dyn Read, bytes: u64) -> Result<(), BackupError>;
+
+    /// Reads a small object, if it exists.
+    fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError>;
+
+    /// Writes a small object if it is still at version `old`, or still absent for `None`.
+    /// Otherwise fails with `Conflict`.
+    fn swap(&self, name: &str, old: Option<&Version>, new: &[u8]) -> Result<Version, BackupError>;
+
+    /// Removes objects. An absent one is no error.
+    fn delete(&self, names: &[String]) -> Result<(), BackupError>;
+
+    /// Removes what interrupted writes left behind, and returns their count. A store that cannot
+    /// tell whether the writer still runs asks `is_needless` with the object's name.
+    fn clear_leftovers(&self, is_needless: &dyn Fn(&str) -> bool) -> Result<u64, BackupError>;
+
+    /// An object's path or URL, for messages.
+    fn path_of(&self, name: &str) -> PathBuf {
+        self.location().join(name)
+    }
+}
+
+/// Whether a location is an S3 URL.
+pub(crate) fn is_s3(location: &Path) -> bool {
+    let bytes = location.as_os_str().as_encoded_bytes();
+    bytes.starts_with(S3_SCHEME.as_bytes())
+}
+
+/// Opens a directory or an S3 URL without touching it.
+pub(crate) fn open(location: &Path) -> Result<Arc<dyn Store>, DoctorError> {
+    let text = location.to_string_lossy();
+    match text.split_once("://") {
+        Some((_, rest)) if is_s3(location) => Ok(Arc::new(s3::S3Store::new(location, rest)?)),
+        // The rest of such a URL may hold a password.
+        Some((scheme, _)) if !scheme.contains('/') => Err(DoctorError::Unsupported {
+            path: format!("{scheme}://").into(),
+            what: "a backup is in a directory or at s3://bucket/prefix".to_owned(),
+        }),
+        _ => Ok(Arc::new(local::LocalStore::new(location))),
+    }
+}

@@ -1,0 +1,297 @@
+//! A store under a prefix of an S3 bucket.
+//!
+//! A large object is uploaded and downloaded one part at a time. S3 keeps the parts of an
+//! interrupted upload out of sight, so each multipart upload has a marker in `uploads/` with its
+//! id, by which a later run aborts it.
+
+use std::io::{self, Cursor, Read};
+use std::path::{Path, PathBuf};
+
+use object_store::aws::AmazonS3;
+use object_store::multipart::MultipartStore as _;
+use object_store::path::Path as Key;
+use object_store::{
+    Error, GetOptions, GetRange, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode,
+    UpdateVersion,
+};
+use tokio::runtime::Runtime;
+
+use super::s3_settings::S3Settings;
+use super::{Listed, S3_SCHEME, Store, Version};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::inputs::backup::error::BackupError;
+
+const PART_BYTES_MIN: u64 = 8 << 20;
+/// S3 allows 10,000 parts. The rest is for content that is larger than announced.
+const PARTS_PLANNED_MAX: u64 = 9000;
+const DELETES_AT_ONCE: usize = 16;
+const UPLOADS_FOLDER: &str = "uploads";
+const MARKER_SUFFIX: &str = ".holdfast-upload";
+/// An upload of this age is aborted even if its object is still wanted.
+const UPLOAD_AGE_MS_MAX: i64 = 24 * 3600 * 1000;
+
+pub(super) struct S3Store {
+    location: PathBuf,
+    prefix: Key,
+    client: AmazonS3,
+    settings: S3Settings,
+    runtime: Runtime,
+}
+
+impl S3Store {
+    /// `address` is the URL without its scheme.
+    pub(super) fn new(location: &Path, address: &str) -> Result<Self, DoctorError> {
+        let (bucket, prefix) = address.split_once('/').unwrap_or((address, ""));
+        let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        let is_bucket = bucket.starts_with(char::is_alphanumeric) && bucket.bytes().all(is_of_name);
+        let Some(prefix) = Key::parse(prefix).ok().filter(|_| is_bucket) else {
+            // The URL is not repeated, because it may hold a password.
+            return Err(DoctorError::NothingDone {
+                path: S3_SCHEME.into(),
+                what: "expected s3://bucket/prefix; the endpoint and the credentials come from the AWS_* variables".to_owned(),
+            });
+        };
+        let location = location.to_path_buf();
+        let settings = S3Settings::from_environment();
+        let client = settings.client(bucket).map_err(|what| {
+            let path = location.clone();
+            DoctorError::NothingDone { path, what }
+        })?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(DoctorError::io("start a client for", &location))?;
+        Ok(Self {
+            location,
+            prefix,
+            client,
+            settings,
+            runtime,
+        })
+    }
+
+    fn key(&self, name: &str) -> Key {
+        let parts = name.split('/');
+        parts.fold(self.prefix.clone(), Key::join)
+    }
+
+    /// Runs a request about the object `name`.
+    fn call<T>(
+        &self,
+        doing: &'static str,
+        name: &str,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, BackupError> {
+        self.runtime.block_on(request).map_err(|error| {
+            let (path, what) = (self.path_of(name), self.settings.describe(&error));
+            match error {
+                Error::NotFound { .. } if !what.contains("NoSuchBucket") => {
+                    BackupError::Missing { path }
+                }
+                Error::Precondition { .. } | Error::AlreadyExists { .. } => {
+                    BackupError::Conflict { path }
+                }
+                _ => BackupError::io(doing, &path)(io::Error::other(what)),
+            }
+        })
+    }
+
+    fn objects(&self, folder: &str) -> Result<Vec<ObjectMeta>, BackupError> {
+        let key = self.key(folder);
+        let listing = self.client.list_with_delimiter(Some(&key));
+        Ok(self.call("list", folder, listing)?.objects)
+    }
+
+    fn put_whole(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        let key = self.key(name);
+        self.call("upload", name, self.client.put(&key, bytes.into()))?;
+        Ok(())
+    }
+
+    fn put_in_parts(
+        &self,
+        name: &str,
+        mut part: Vec<u8>,
+        next_part: &mut dyn FnMut() -> Result<Vec<u8>, BackupError>,
+    ) -> Result<(), BackupError> {
+        let key = self.key(name);
+        let id = self.call("upload", name, self.client.create_multipart(&key))?;
+        let tag = crc32fast::hash(id.as_bytes());
+        let marker = format!("{UPLOADS_FOLDER}/{tag:08x}{MARKER_SUFFIX}");
+        let upload = || {
+            self.put_whole(&marker, format!("{name}\n{id}").into_bytes())?;
+            let mut parts = Vec::new();
+            while !part.is_empty() {
+                let request = self.client.put_part(&key, &id, parts.len(), part.into());
+                parts.push(self.call("upload", name, request)?);
+                part = next_part()?;
+            }
+            let request = self.client.complete_multipart(&key, &id, parts);
+            self.call("upload", name, request)
+        };
+        match upload() {
+            Ok(_) => self.delete(&[marker]),
+            Err(error) => {
+                // If this fails too, the marker stays for a later run.
+                drop(self.abort(name, &id, marker));
+                Err(error)
+            }
+        }
+    }
+
+    fn abort(&self, name: &str, id: &String, marker: String) -> Result<(), BackupError> {
+        let key = self.key(name);
+        let request = self.client.abort_multipart(&key, id);
+        match self.call("abort the upload of", name, request) {
+            Ok(()) | Err(BackupError::Missing { .. }) => self.delete(&[marker]),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Store for S3Store {
+    fn location(&self) -> &Path {
+        &self.location
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<Listed>, BackupError> {
+        let listed = |object: ObjectMeta| {
+            let (name, bytes) = (object.location.filename()?.to_owned(), object.size);
+            Some(Listed { name, bytes })
+        };
+        Ok(self
+            .objects(folder)?
+            .into_iter()
+            .filter_map(listed)
+            .collect())
+    }
+
+    fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
+        let key = self.key(name);
+        let object = self.call("read", name, self.client.head(&key))?;
+        Ok(Box::new(Download {
+            store: self,
+            name: name.to_owned(),
+            object,
+            fetched_bytes: 0,
+            part: Cursor::default(),
+        }))
+    }
+
+    fn put(&self, name: &str, content: &mut dyn Read, bytes: u64) -> Result<(), BackupError> {
+        let part_bytes = PART_BYTES_MIN.max(bytes / PARTS_PLANNED_MAX);
+        let mut next_part = || {
+            let mut part = Vec::new();
+            match content.take(part_bytes).read_to_end(&mut part) {
+                Ok(_) => Ok(part),
+                Err(error) => Err(BackupError::of_stream(self.path_of(name), error)),
+            }
+        };
+        let first = next_part()?;
+        match (first.len() as u64) < part_bytes {
+            true => self.put_whole(name, first),
+            false => self.put_in_parts(name, first, &mut next_part),
+        }
+    }
+
+    fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {
+        let request = async {
+            let response = self.client.get(&self.key(name)).await?;
+            let version = version_of(response.meta.e_tag.clone());
+            Ok((response.bytes().await?.to_vec(), version))
+        };
+        match self.call("read", name, request) {
+            Err(BackupError::Missing { .. }) => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    fn swap(&self, name: &str, old: Option<&Version>, new: &[u8]) -> Result<Version, BackupError> {
+        let mode = old.map_or(PutMode::Create, |old| {
+            PutMode::Update(UpdateVersion {
+                e_tag: String::from_utf8(old.0.clone()).ok(),
+                version: None,
+            })
+        });
+        let (key, payload) = (self.key(name), || new.to_vec().into());
+        let request = async {
+            match self.client.put_opts(&key, payload(), mode.into()).await {
+                // AWS_CONDITIONAL_PUT=disabled, for a server without conditional writes.
+                Err(Error::NotImplemented { .. }) => self.client.put(&key, payload()).await,
+                result => result,
+            }
+        };
+        Ok(version_of(self.call("upload", name, request)?.e_tag))
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), BackupError> {
+        let delete = async |name: &String| match self.client.delete(&self.key(name)).await {
+            Err(Error::NotFound { .. }) => Ok(()),
+            result => result,
+        };
+        for group in names.chunks(DELETES_AT_ONCE) {
+            let requests = futures_util::future::try_join_all(group.iter().map(&delete));
+            self.call("delete", &group[0], requests)?;
+        }
+        Ok(())
+    }
+
+    fn clear_leftovers(&self, is_needless: &dyn Fn(&str) -> bool) -> Result<u64, BackupError> {
+        let mut count = 0;
+        for object in self.objects(UPLOADS_FOLDER)? {
+            let file = object.location.filename();
+            let Some(file) = file.filter(|file| file.ends_with(MARKER_SUFFIX)) else {
+                continue;
+            };
+            let marker = format!("{UPLOADS_FOLDER}/{file}");
+            let (text, _) = self.get(&marker)?.unzip();
+            let text = String::from_utf8(text.unwrap_or_default()).unwrap_or_default();
+            let age_ms = now_ms() - object.last_modified.timestamp_millis();
+            if let Some((name, id)) = text.split_once('\n')
+                && (is_needless(name) || age_ms > UPLOAD_AGE_MS_MAX)
+            {
+                self.abort(name, &id.to_owned(), marker)?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+}
+
+fn version_of(e_tag: Option<String>) -> Version {
+    Version(e_tag.unwrap_or_default().into_bytes())
+}
+
+/// Reads an object by ranges, so that the request timeout applies to one part.
+struct Download<'s> {
+    store: &'s S3Store,
+    name: String,
+    object: ObjectMeta,
+    fetched_bytes: u64,
+    part: Cursor<Vec<u8>>,
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.part.read(buffer)?;
+        if count > 0 || buffer.is_empty() || self.fetched_bytes >= self.object.size {
+            return Ok(count);
+        }
+        let end = self.object.size.min(self.fetched_bytes + PART_BYTES_MIN);
+        let options = GetOptions {
+            range: Some(GetRange::Bounded(self.fetched_bytes..end)),
+            // Parts of two versions of the object would look like damage.
+            if_match: self.object.e_tag.clone(),
+            ..GetOptions::default()
+        };
+        let request = async {
+            let response = self.store.client.get_opts(&self.object.location, options);
+            response.await?.bytes().await
+        };
+        let part = self.store.call("read", &self.name, request);
+        self.part = Cursor::new(part.map_err(BackupError::into_io)?.into());
+        self.fetched_bytes = end;
+        self.part.read(buffer)
+    }
+}

@@ -1,0 +1,193 @@
+//! Configures the S3 client from the `AWS_*` environment variables, and keeps secrets out of its
+//! errors.
+//!
+//! Without credentials `object_store` would ask the instance metadata service and wait for it. That
+//! happens here only if the user asks for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::{env, fs};
+
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::{Certificate, ClientOptions, RetryConfig};
+
+const INSTANCE_CREDENTIALS: &str = "HOLDFAST_INSTANCE_CREDENTIALS";
+/// Each of these sets of variables selects a source of credentials.
+const CREDENTIALS: [&[&str]; 4] = [
+    &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+    &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+    &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+    &[
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    ],
+];
+/// In order of precedence.
+const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+const SECRET_WORDS: [&str; 3] = ["SECRET", "TOKEN", "KEY"];
+/// A shorter value is no secret, and hiding it would garble messages.
+const SECRET_BYTES_MIN: usize = 6;
+
+/// Retries of one request. `backup --follow` has its own backoff for longer outages.
+const RETRIES_MAX: usize = 5;
+const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The variables that concern S3. It has no `Debug`, because it holds secrets.
+pub(super) struct S3Settings(BTreeMap<String, String>);
+
+impl S3Settings {
+    pub(super) fn from_environment() -> Self {
+        let as_text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+            name.into_string().ok().zip(value.into_string().ok())
+        };
+        Self::new(env::vars_os().filter_map(as_text))
+    }
+
+    fn new(variables: impl Iterator<Item = (String, String)>) -> Self {
+        let counts = |(name, value): &(String, String)| {
+            (name.starts_with("AWS_") || name == INSTANCE_CREDENTIALS) && !value.is_empty()
+        };
+        Self(variables.filter(counts).collect())
+    }
+
+    /// Builds a client. This sends no request.
+    pub(super) fn client(&self, bucket: &str) -> Result<AmazonS3, String> {
+        self.check_credentials()?;
+        let endpoint = self.endpoint()?;
+        #[expect(deprecated, reason = "the alternative is a second crypto library")]
+        let provider = rustls::crypto::ring::default_provider();
+        // An error means that one is installed already.
+        drop(provider.install_default());
+        let is_plain = endpoint.is_some_and(|url| url.starts_with("http://"));
+        // A machine without root certificates can still use a plain endpoint.
+        let needs_roots = !is_plain || self.0.contains_key("AWS_WEB_IDENTITY_TOKEN_FILE");
+        let options = self.client_options()?.with_allow_http(is_plain);
+        let mut builder = AmazonS3Builder::new()
+            .with_client_options(options.with_no_system_certificates(!needs_roots))
+            .with_retry(RetryConfig {
+                max_retries: RETRIES_MAX,
+                retry_timeout: RETRY_TIME_MAX,
+                ..RetryConfig::default()
+            });
+        for (name, value) in &self.0 {
+            if let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() {
+                builder = builder.with_config(key, value);
+            }
+        }
+        let built = builder.with_bucket_name(bucket).build();
+        built.map_err(|error| self.describe(&error))
+    }
+
+    fn check_credentials(&self) -> Result<(), String> {
+        let is_set = |name: &&str| self.0.contains_key(*name);
+        let instance = self.0.get(INSTANCE_CREDENTIALS);
+        if CREDENTIALS.iter().any(|names| names.iter().all(is_set))
+            || instance.is_some_and(|value| value == "yes")
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "no S3 credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or {INSTANCE_CREDENTIALS}=yes to use the role of this EC2 instance"
+        ))
+    }
+
+    fn endpoint(&self) -> Result<Option<&str>, String> {
+        let set = |name| self.0.get(name).map(|url| (name, url));
+        let Some((name, url)) = ENDPOINTS.into_iter().find_map(set) else {
+            return Ok(None);
+        };
+        let has_scheme = url.starts_with("http://") || url.starts_with("https://");
+        let is_plain_text = url.bytes().all(|byte| byte.is_ascii_graphic());
+        match has_scheme && is_plain_text && !url.contains('@') && reqwest::Url::parse(url).is_ok()
+        {
+            true => Ok(Some(url)),
+            false => Err(format!(
+                "{name} must be a URL such as https://host:port, without a user name or password"
+            )),
+        }
+    }
+
+    fn client_options(&self) -> Result<ClientOptions, String> {
+        let Some(path) = self.0.get("AWS_CA_BUNDLE") else {
+            return Ok(ClientOptions::new());
+        };
+        let pem = fs::read(path).map_err(|error| format!("cannot read AWS_CA_BUNDLE: {error}"))?;
+        let certificates = Certificate::from_pem_bundle(&pem)
+            .map_err(|error| format!("cannot load AWS_CA_BUNDLE: {error}"))?;
+        let roots = certificates.into_iter();
+        Ok(roots.fold(ClientOptions::new(), ClientOptions::with_root_certificate))
+    }
+
+    /// An error in one line, without secrets. S3's error documents can repeat the request's
+    /// headers, so only their code and message are kept.
+    pub(super) fn describe(&self, error: &(dyn std::error::Error + 'static)) -> String {
+        let mut text = error.to_string();
+        if let Some(code) = element(&text, "Code") {
+            text = format!("{code}: {}", element(&text, "Message").unwrap_or_default());
+        } else if let Some(cause) = std::iter::successors(error.source(), |e| e.source()).last() {
+            let cause = cause.to_string();
+            if !text.contains(&cause) {
+                text = format!("{text}: {cause}");
+            }
+        }
+        for (name, value) in &self.0 {
+            let is_secret = SECRET_WORDS.iter().any(|word| name.contains(word));
+            if is_secret && value.len() >= SECRET_BYTES_MIN {
+                text = text.replace(value, "(hidden)");
+            }
+        }
+        text.replace(char::is_control, " ")
+    }
+}
+
+/// The text of an XML element.
+fn element<'t>(document: &'t str, name: &str) -> Option<&'t str> {
+    let (_, rest) = document.split_once(&format!("<{name}>"))?;
+    Some(rest.split_once('<')?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(variables: &str) -> S3Settings {
+        let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        S3Settings::new(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
+    }
+
+    #[test]
+    fn credentials_must_be_given_or_asked_for() {
+        for (variables, is_enough) in [
+            ("", false),
+            ("AWS_ACCESS_KEY_ID=a", false),
+            ("AWS_ACCESS_KEY_ID= AWS_SECRET_ACCESS_KEY=", false),
+            ("AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b", true),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE=f", false),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE=f AWS_ROLE_ARN=r", true),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI=u", false),
+            ("HOLDFAST_INSTANCE_CREDENTIALS=no", false),
+            ("HOLDFAST_INSTANCE_CREDENTIALS=yes", true),
+        ] {
+            let checked = settings(variables).check_credentials();
+            assert_eq!(checked.is_ok(), is_enough, "{variables}");
+        }
+    }
+
+    #[test]
+    fn an_endpoint_is_a_url_without_a_password() {
+        for url in ["127.0.0.1:1", "http://", "http://a:sesame@127.0.0.1:1"] {
+            let settings = settings(&format!("AWS_ENDPOINT_URL={url}"));
+            let error = settings.endpoint().expect_err(url);
+            assert!(!error.contains("sesame"), "{error}");
+        }
+    }
+
+    #[test]
+    fn errors_hold_no_secrets() {
+        let settings = settings("AWS_SESSION_TOKEN=open-sesame");
+        let describe = |text: &str| settings.describe(&std::io::Error::other(text));
+        assert_eq!(describe("bad\nopen-sesame"), "bad (hidden)");
+        let document = "403: <Error><Code>Denied</Code><Message>No</Message><Request>x</Request>";
+        assert_eq!(describe(document), "Denied: No");
+    }
+}

@@ -1,0 +1,236 @@
+//! Copies a timeline to a backup, once or continuously.
+//!
+//! The work is done in sessions. A session opens the source, lists the backup and checks that the
+//! two agree. Any failure ends it, and the next one starts from what the backup really holds.
+//!
+//! | module | job |
+//! |---|---|
+//! | `destination` | the backup as a session knows it, and the order of writes to it |
+//! | `agreement` | refuses another cluster's log, or a diverged one |
+//! | `copier` | uploads new entries, and the base after a gap |
+//! | `plan`, `upkeep` | choose and run further bases, merges and retention |
+//! | `report` | what a run has done |
+
+mod agreement;
+mod copier;
+mod destination;
+mod plan;
+mod report;
+mod upkeep;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use self::agreement::Agreement;
+use self::copier::{Copier, Extent};
+use self::destination::Destination;
+pub(crate) use self::report::BackupReport;
+use self::upkeep::Upkeep;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::store::{self, Store};
+use crate::inputs::timeline::{self, Timeline};
+
+/// After this many sessions in a row that a concurrent run has disturbed, that counts as a failure.
+const RACES_MAX: u32 = 30;
+const RACE_PAUSE: Duration = Duration::from_millis(20);
+/// The pause after a failure doubles from the interval up to this.
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
+const SIGNAL_POLL: Duration = Duration::from_millis(50);
+
+/// What to copy, and how.
+#[derive(Clone, Debug)]
+pub(crate) struct BackupOptions {
+    pub(crate) source: PathBuf,
+    pub(crate) archive: Option<PathBuf>,
+    pub(crate) to: PathBuf,
+    /// The time between uploads; `None` for a single run.
+    pub(crate) follow: Option<Duration>,
+    pub(crate) keep: Duration,
+    pub(crate) base_interval: Duration,
+    pub(crate) chunk_bytes: u64,
+}
+
+impl BackupOptions {
+    fn open_source(&self) -> Result<Box<dyn Timeline>, DoctorError> {
+        timeline::open(&self.source, self.archive.as_deref(), &[])
+    }
+
+    /// Later on, a source that is not recognized may be a node that is rejoining its cluster.
+    fn reopen_source(&self) -> Result<Box<dyn Timeline>, DoctorError> {
+        self.open_source().map_err(|error| match error {
+            DoctorError::Unsupported { path, what } => DoctorError::NothingDone { path, what },
+            error => error,
+        })
+    }
+
+    /// The start of the retention period that ends at `end_ms`.
+    fn cutoff_ms(&self, end_ms: i64) -> i64 {
+        end_ms.saturating_sub(i64::try_from(self.keep.as_millis()).unwrap_or(i64::MAX))
+    }
+}
+
+/// Brings the backup up to date, and with `follow` keeps it so until a signal arrives.
+pub(crate) fn backup(
+    options: &BackupOptions,
+    interrupt: &Interrupt,
+) -> Result<BackupReport, DoctorError> {
+    let store = store::open(&options.to)?;
+    // A mistyped source is an error at once, also with `follow`.
+    options.open_source()?;
+    if options.to.join("identity").exists() && options.to.join("wal").exists() {
+        return Err(DoctorError::NothingDone {
+            path: options.to.clone(),
+            what: "this is a data directory; give the backup a directory of its own".to_owned(),
+        });
+    }
+    let mut run = Run {
+        options,
+        upkeep: Upkeep::new(Arc::clone(&store), interrupt),
+        store,
+        report: BackupReport::new(options),
+        failures: 0,
+        races: 0,
+    };
+    let result = match options.follow {
+        Some(interval) => run.follow(interval, interrupt),
+        None => run.once(interrupt),
+    };
+    match result {
+        Ok(()) => Ok(run.report),
+        Err(BackupError::Doctor(DoctorError::Interrupted)) => Err(DoctorError::NothingDone {
+            path: options.to.clone(),
+            what: "interrupted; the backup is valid, and the next run completes it".to_owned(),
+        }),
+        Err(error) => Err(error.into()),
+    }
+}
+
+struct Run<'o> {
+    options: &'o BackupOptions,
+    store: Arc<dyn Store>,
+    upkeep: Upkeep,
+    report: BackupReport,
+    /// Sessions that have failed in a row.
+    failures: u32,
+    /// Sessions in a row that a concurrent run has disturbed.
+    races: u32,
+}
+
+impl Run<'_> {
+    fn once(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
+        for races in 0..RACES_MAX {
+            match self.complete_session(interrupt) {
+                Err(error) if error.is_race() => pause(RACE_PAUSE * races, interrupt)?,
+                result => return result,
+            }
+        }
+        self.complete_session(interrupt)
+    }
+
+    fn follow(&mut self, interval: Duration, interrupt: &Interrupt) -> Result<(), BackupError> {
+        while interrupt.check().is_ok() {
+            let Err(error) = self.following_session(interval, interrupt);
+            let wait = match error {
+                BackupError::Doctor(DoctorError::Interrupted) => break,
+                BackupError::Refused { .. }
+                | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
+                _ if error.is_race() && self.races < RACES_MAX => {
+                    self.races += 1;
+                    RACE_PAUSE * self.races
+                }
+                _ => {
+                    let backoff = interval.saturating_mul(1 << self.failures.min(16));
+                    let backoff = backoff.min(BACKOFF_MAX.max(interval));
+                    self.failures += 1;
+                    let text = humantime::format_duration(backoff);
+                    self.report
+                        .note_failure(&format!("{error}; retrying in {text}"));
+                    backoff
+                }
+            };
+            drop(pause(wait, interrupt));
+        }
+        self.report.log("stopping after a last upload");
+        self.upkeep.stop();
+        // A second signal ends the process at once.
+        self.once(&Interrupt::default())
+    }
+
+    /// Copies everything that the source has now, and finishes the upkeep.
+    fn complete_session(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
+        let source = self.options.reopen_source()?;
+        let mut destination = Destination::open(&self.store, self.options, &*source, interrupt)?;
+        match agreement::compare(&*source, &destination, interrupt)? {
+            Agreement::Behind => self.report.note_behind(),
+            Agreement::Continues => {
+                let mut copier = Copier::new(&*source, self.options, &destination)?;
+                copier.copy(&mut destination, Extent::All, &mut self.report, interrupt)?;
+                let context = (&*source, self.options);
+                while self
+                    .upkeep
+                    .step(context, &mut destination, &mut self.report)?
+                {
+                    self.upkeep.wait();
+                }
+                destination.write_manifest()?;
+                self.report.leftovers_removed += destination.clear_leftovers()?;
+            }
+        }
+        self.report.describe(destination.catalog());
+        match destination.catalog().is_empty() {
+            true => Err(agreement::nothing_yet(&*source)),
+            false => Ok(()),
+        }
+    }
+
+    /// Uploads what is new every `interval`, until something fails or a signal arrives.
+    fn following_session(
+        &mut self,
+        interval: Duration,
+        interrupt: &Interrupt,
+    ) -> Result<std::convert::Infallible, BackupError> {
+        let source = self.options.reopen_source()?;
+        let mut destination = Destination::open(&self.store, self.options, &*source, interrupt)?;
+        while agreement::compare(&*source, &destination, interrupt)? == Agreement::Behind {
+            self.report.note_behind();
+            pause(interval, interrupt)?;
+            destination.check_source()?;
+        }
+        let mut copier = Copier::new(&*source, self.options, &destination)?;
+        let mut bases_cleared = None;
+        loop {
+            let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
+            copier.copy(&mut destination, Extent::Ready, &mut self.report, interrupt)?;
+            let context = (&*source, self.options);
+            self.upkeep
+                .step(context, &mut destination, &mut self.report)?;
+            // Under steady writes the next upload does this.
+            if self.report.chunks_uploaded == chunks {
+                destination.write_manifest()?;
+            }
+            let bases = Some(self.report.bases_uploaded);
+            if std::mem::replace(&mut bases_cleared, bases) != bases {
+                self.report.leftovers_removed += destination.clear_leftovers()?;
+            }
+            (self.failures, self.races) = (0, 0);
+            self.report.note_current(destination.catalog());
+            pause(interval.saturating_sub(began.elapsed()), interrupt)?;
+        }
+    }
+}
+
+/// Sleeps, unless a signal arrives.
+fn pause(time: Duration, interrupt: &Interrupt) -> Result<(), DoctorError> {
+    let began = Instant::now();
+    loop {
+        interrupt.check()?;
+        match time.checked_sub(began.elapsed()) {
+            Some(left) if !left.is_zero() => thread::sleep(left.min(SIGNAL_POLL)),
+            _ => return Ok(()),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Decides whether a log may continue a backup.
+//!
+//! By Raft's log matching property, two logs of a cluster that agree on one entry agree on all
+//! before it. So one comparison, at the newest index that both have, is enough.
+
+use super::destination::Destination;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::manifest::{ROOT_NAME, Tip};
+use crate::inputs::backup::store::Store;
+use crate::inputs::timeline::{Next, Timeline};
+
+const ADVICE: &str = "Keep this backup for restores, and give --to a new directory or prefix";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Agreement {
+    /// The source has reached the backup's tip.
+    Continues,
+    /// The source ends before the tip, as a lagging follower does. It may not write yet.
+    Behind,
+}
+
+/// Compares the source with the backup's tip. After a gap, `Destination::claim` compares terms.
+pub(super) fn compare(
+    source: &dyn Timeline,
+    destination: &Destination<'_>,
+    interrupt: &Interrupt,
+) -> Result<Agreement, BackupError> {
+    let Some(tip) = destination.tip() else {
+        return Ok(Agreement::Continues);
+    };
+    let check = |stored: Tip, own: Tip| match stored.agrees_with(own) {
+        true => Ok(()),
+        false => Err(diverged(&*destination.store, stored, own)),
+    };
+    match source.entries(tip.index)?.next(interrupt)? {
+        Next::Entry(entry) => return check(tip, Tip::of(&entry)).map(|()| Agreement::Continues),
+        Next::Gap { .. } => return Ok(Agreement::Continues),
+        Next::End | Next::Damaged(_) => {}
+    }
+    if source.bases()?.iter().any(|base| base.index >= tip.index) {
+        return Ok(Agreement::Continues);
+    }
+    let last = source.horizon(interrupt)?.clamp(1, tip.index.max(1));
+    if let Next::Entry(entry) = source.entries(last)?.next(interrupt)? {
+        let own = Tip::of(&entry);
+        check(tip, own)?;
+        if last == tip.index {
+            return Ok(Agreement::Continues);
+        }
+        if let Some(chunk) = destination.catalog().chunks_with(last).next() {
+            let mut entries = chunk.fetch(&*destination.store, &destination.log_id)?;
+            let stored = entries.find(|stored| stored.index == last);
+            stored.map_or(Ok(()), |stored| check(Tip::of(&stored), own))?;
+        }
+    }
+    Ok(Agreement::Behind)
+}
+
+pub(super) fn diverged(store: &dyn Store, stored: Tip, own: Tip) -> BackupError {
+    let difference = match (stored.index, stored.term) == (own.index, own.term) {
+        true => format!("entry {} has other contents", own.index),
+        false => format!(
+            "the backup has entry {} of term {}, and the log has entry {} of term {}",
+            stored.index, stored.term, own.index, own.term
+        ),
+    };
+    refusal(
+        store,
+        &format!(
+            "this log has diverged from the backup ({difference}), as after --accept-data-loss or a start from an older copy of the data directory"
+        ),
+    )
+}
+
+/// The error for a backup of the log `stored_id`. A node that is still joining its cluster has
+/// no cluster id yet, so an empty source is not refused for good.
+pub(super) fn of_other_log(
+    source: &dyn Timeline,
+    destination: &Destination<'_>,
+    stored_id: &str,
+    interrupt: &Interrupt,
+) -> BackupError {
+    let check = || {
+        if source.bases()?.is_empty() && source.entries(1)?.next(interrupt)? == Next::End {
+            return Err(nothing_yet(source));
+        }
+        destination.check_source()
+    };
+    check().err().unwrap_or_else(|| {
+        let (stored_id, own_id) = (stored_id.escape_debug(), &destination.log_id);
+        refusal(&*destination.store, &format!(
+            "this is the backup of another cluster ({stored_id}, not {own_id}). A cluster gets a new id from --force-new-cluster, from an import of a backup, and when a single node becomes a cluster"
+        ))
+    })
+}
+
+pub(super) fn without_root(store: &dyn Store) -> BackupError {
+    let what =
+        format!("the object {ROOT_NAME} is missing or damaged, so the backup's cluster is unknown");
+    refusal(store, &what)
+}
+
+pub(super) fn nothing_yet(source: &dyn Timeline) -> BackupError {
+    BackupError::Doctor(DoctorError::NothingDone {
+        path: source.location().to_path_buf(),
+        what: "there is no snapshot and no committed entry to back up yet".to_owned(),
+    })
+}
+
+fn refusal(store: &dyn Store, why: &str) -> BackupError {
+    BackupError::Refused {
+        path: store.location().to_path_buf(),
+        what: format!("{why}. {ADVICE}"),
+    }
+}

@@ -1,0 +1,224 @@
+//! `Copier`: uploads the entries that a backup lacks.
+//!
+//! It walks from the backup's oldest state to the end of the source, and skips what is stored. So
+//! the same walk appends new entries and replaces lost ones. Where the source has a gap, it goes on
+//! from the next base.
+
+use super::destination::{self, Destination};
+use super::{BackupOptions, BackupReport};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::base_object;
+use crate::inputs::backup::chunk::ChunkWriter;
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::manifest::Tip;
+use crate::inputs::backup::reader::stored;
+use crate::inputs::timeline::{Base, Entries, Next, Timeline};
+
+/// How far one call copies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Extent {
+    /// Every write that the node has logged before the call.
+    All,
+    /// What is known to be committed, without waiting.
+    Ready,
+}
+
+/// Why no more entries were copied.
+enum Stop {
+    Limit,
+    End,
+    /// The source has no entries until this index.
+    Gap {
+        resumes_at: u64,
+    },
+}
+
+pub(super) struct Copier<'s> {
+    source: &'s dyn Timeline,
+    options: &'s BackupOptions,
+    /// The walk has come to this index.
+    at: u64,
+    /// A gap after `at` that no base has bridged yet.
+    gap_until: Option<u64>,
+    /// At the entry after `at`.
+    cursor: Option<Box<dyn Entries + 's>>,
+}
+
+impl<'s> Copier<'s> {
+    pub(super) fn new(
+        source: &'s dyn Timeline,
+        options: &'s BackupOptions,
+        destination: &Destination<'_>,
+    ) -> Result<Self, DoctorError> {
+        let start = match destination.manifest().start() {
+            Some(start) => start,
+            None => {
+                let cutoff_ms = options.cutoff_ms(now_ms());
+                let bases = source.bases()?;
+                let old = bases.iter().rfind(|base| base.time_ms <= cutoff_ms);
+                old.map_or(0, |base| base.index)
+            }
+        };
+        Ok(Self {
+            source,
+            options,
+            at: start.saturating_sub(1),
+            gap_until: (start > 0).then_some(start),
+            cursor: None,
+        })
+    }
+
+    pub(super) fn copy(
+        &mut self,
+        destination: &mut Destination<'_>,
+        extent: Extent,
+        report: &mut BackupReport,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        let (newest_base, horizon) = match extent {
+            Extent::All => (self.source.bases()?.pop(), self.source.horizon(interrupt)?),
+            Extent::Ready => (None, u64::MAX),
+        };
+        loop {
+            if let Some(resumes_at) = self.gap_until {
+                self.bridge(resumes_at, destination, report, interrupt)?;
+            }
+            let catalog = destination.catalog();
+            self.move_to(catalog.reach(self.at));
+            let next_stored = catalog.next_chunk_start(self.at).unwrap_or(u64::MAX);
+            let limit = horizon.min(next_stored - 1);
+            let stop = match self.at < limit {
+                true => self.copy_chunk(limit, destination, report, interrupt)?,
+                false => Stop::End,
+            };
+            // After a snapshot install, the log may have no entry yet.
+            let later_base = newest_base.as_ref().filter(|base| base.index > self.at);
+            self.gap_until = match (stop, later_base) {
+                (Stop::Limit, _) => None,
+                (Stop::Gap { resumes_at }, _) => Some(resumes_at),
+                (Stop::End, Some(base)) => Some(base.index + 1),
+                (Stop::End, None) => return Ok(()),
+            };
+        }
+    }
+
+    fn move_to(&mut self, index: u64) {
+        if index != self.at {
+            (self.at, self.cursor) = (index, None);
+        }
+    }
+
+    /// Uploads at most one chunk, up to the entry `limit`.
+    fn copy_chunk(
+        &mut self,
+        limit: u64,
+        destination: &mut Destination<'_>,
+        report: &mut BackupReport,
+        interrupt: &Interrupt,
+    ) -> Result<Stop, BackupError> {
+        let cursor = match &mut self.cursor {
+            Some(cursor) => cursor,
+            none => none.insert(self.source.entries(self.at + 1)?),
+        };
+        let failed = || destination::compression_error(&*destination.store);
+        let mut writer = ChunkWriter::new(&destination.log_id).map_err(failed())?;
+        let mut last = None;
+        let stop = loop {
+            match cursor.next(interrupt)? {
+                Next::Entry(entry) => {
+                    writer.push(&entry).map_err(|error| failed()(error))?;
+                    let is_full =
+                        entry.index >= limit || writer.bytes() >= self.options.chunk_bytes;
+                    last = Some(entry);
+                    if is_full {
+                        break Stop::Limit;
+                    }
+                }
+                Next::Gap { resumes_at, damage } => {
+                    damage.inspect(|what| report.note_damage(what));
+                    break Stop::Gap { resumes_at };
+                }
+                Next::Damaged(what) => {
+                    report.note_damage(&what);
+                    break Stop::End;
+                }
+                Next::End => break Stop::End,
+            }
+        };
+        if let Some(last) = last {
+            destination.claim(Tip::of(&last))?;
+            let (chunk, bytes) =
+                destination::put_chunk(&*destination.store, &destination.log_id, writer)?;
+            destination.update(|catalog| catalog.chunks.extend([(chunk, bytes)]));
+            report.count_chunk(chunk, bytes);
+            self.at = chunk.last;
+        }
+        Ok(stop)
+    }
+
+    /// Moves to the first base after a gap, and uploads it unless the backup has it.
+    fn bridge(
+        &mut self,
+        resumes_at: u64,
+        destination: &mut Destination<'_>,
+        report: &mut BackupReport,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        let at = self.at;
+        let mut indexes = destination.catalog().bases.keys().map(|base| base.index);
+        let of_backup = indexes.find(|index| *index > at);
+        let is_useful = |base: &Base| {
+            base.index > at
+                && base.index + 1 >= resumes_at
+                && of_backup.is_none_or(|index| base.index < index)
+        };
+        let mut uploaded = None;
+        for base in self.source.bases()?.into_iter().filter(is_useful) {
+            let is_first = destination.catalog().is_empty();
+            match self.upload_base(&base, destination, interrupt) {
+                Ok(bytes) => report.count_base(bytes),
+                Err(error @ BackupError::Damaged { .. }) => {
+                    report.note_damage(&error.to_string());
+                    continue;
+                }
+                Err(error) => return Err(error),
+            }
+            if !is_first && of_backup.is_none() {
+                report.note_gap(at, base.index);
+            }
+            uploaded = Some(base.index);
+            break;
+        }
+        self.at = uploaded.or(of_backup).ok_or_else(|| DoctorError::NothingDone {
+            path: self.source.location().to_path_buf(),
+            what: format!(
+                "entry {} is gone, and there is no intact snapshot to continue from; run BGSAVE on the node",
+                at + 1
+            ),
+        })?;
+        (self.gap_until, self.cursor) = (None, None);
+        Ok(())
+    }
+
+    fn upload_base(
+        &self,
+        base: &Base,
+        destination: &mut Destination<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<u64, BackupError> {
+        let file = self.source.fetch(base, interrupt)?;
+        let file = file.ok_or_else(|| BackupError::Missing {
+            path: base.location.clone(),
+        })?;
+        destination.claim(Tip {
+            index: base.index,
+            term: base_object::term_of(&file)?,
+            checksum: None,
+        })?;
+        let bytes = destination::put_base(&*destination.store, stored(base), &file, interrupt)?;
+        destination.update(|catalog| catalog.bases.extend([(stored(base), bytes)]));
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,227 @@
+//! `Destination`: a backup as one session knows it.
+//!
+//! The order of writes keeps the backup valid at every step, also under concurrent runs:
+//!
+//! 1. The manifest's tip moves to the end of what is about to be uploaded. Only one run can win
+//!    that compare-and-swap, and the others must first compare their log with the new tip.
+//! 2. The object is uploaded and read back.
+//! 3. A later manifest names it. Retention drops an object from the manifest before deleting it.
+
+use std::io;
+use std::sync::Arc;
+
+use holdfast_wal::archive::Base;
+
+use super::{BackupOptions, agreement};
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::base_object;
+use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Tip};
+use crate::inputs::backup::store::Store;
+use crate::inputs::timeline::{BaseFile, Timeline};
+
+pub(super) struct Destination<'o> {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) log_id: String,
+    options: &'o BackupOptions,
+    has_root: bool,
+    /// Its manifest is the stored one.
+    catalog: Catalog,
+    /// The manifest to write next.
+    manifest: Manifest,
+}
+
+impl<'o> Destination<'o> {
+    /// Lists the backup, and refuses it if it is of another log.
+    pub(super) fn open(
+        store: &Arc<dyn Store>,
+        options: &'o BackupOptions,
+        source: &dyn Timeline,
+        interrupt: &Interrupt,
+    ) -> Result<Self, BackupError> {
+        let root = match manifest::read_root(&**store) {
+            Err(BackupError::Damaged { .. }) => return Err(agreement::without_root(&**store)),
+            root => root?,
+        };
+        let catalog = Catalog::load(&**store)?;
+        let mut destination = Self {
+            store: Arc::clone(store),
+            log_id: source.data_set_id(),
+            options,
+            has_root: root.is_some(),
+            manifest: catalog.manifest.clone().unwrap_or_default(),
+            catalog,
+        };
+        match root {
+            Some(log_id) if log_id != destination.log_id => {
+                return Err(agreement::of_other_log(
+                    source,
+                    &destination,
+                    &log_id,
+                    interrupt,
+                ));
+            }
+            None if destination.catalog.version.is_some() || !destination.catalog.is_empty() => {
+                return Err(match manifest::read_root(&**store)? {
+                    Some(_) => destination.conflict(),
+                    None => agreement::without_root(&**store),
+                });
+            }
+            _ => {}
+        }
+        destination.expect_listed();
+        destination.recover_tip()?;
+        Ok(destination)
+    }
+
+    /// Takes the tip from the newest chunk, if the manifest was lost.
+    fn recover_tip(&mut self) -> Result<(), BackupError> {
+        let newest = self.catalog.chunks.keys().max_by_key(|chunk| chunk.last);
+        if let Some(chunk) =
+            newest.filter(|chunk| self.tip().is_none_or(|tip| tip.index < chunk.last))
+        {
+            let last = chunk.fetch(&*self.store, &self.log_id)?.last();
+            self.manifest.tip = last.as_ref().map(Tip::of);
+        }
+        Ok(())
+    }
+
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    pub(super) fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    pub(super) fn tip(&self) -> Option<Tip> {
+        self.manifest.tip
+    }
+
+    /// Ends the session if the source has got another id, which a cursor does not notice.
+    pub(super) fn check_source(&self) -> Result<(), BackupError> {
+        match self.options.reopen_source()?.data_set_id() == self.log_id {
+            true => Ok(()),
+            false => Err(self.conflict()),
+        }
+    }
+
+    fn conflict(&self) -> BackupError {
+        let path = self.store.location().to_path_buf();
+        BackupError::Conflict { path }
+    }
+
+    /// Announces an upload that ends at `position`.
+    pub(super) fn claim(&mut self, position: Tip) -> Result<(), BackupError> {
+        self.check_source()?;
+        match self.tip() {
+            Some(tip) if !tip.agrees_with(position) => {
+                return Err(agreement::diverged(&*self.store, tip, position));
+            }
+            Some(tip) if (tip.index, tip.checksum) >= (position.index, position.checksum) => {}
+            _ => self.manifest.tip = Some(position),
+        }
+        self.write_manifest()
+    }
+
+    /// Gives up the states before the base at `index`.
+    pub(super) fn raise_floor(&mut self, index: u64) -> Result<(), BackupError> {
+        self.manifest.floor = self.manifest.floor.max(index);
+        self.expect_listed();
+        self.write_manifest()
+    }
+
+    /// Records a change of the backup's objects.
+    pub(super) fn update(&mut self, change: impl FnOnce(&mut Catalog)) {
+        change(&mut self.catalog);
+        self.expect_listed();
+    }
+
+    fn expect_listed(&mut self) {
+        let bases = self.catalog.bases.keys().copied();
+        self.manifest.expect(bases, self.catalog.runs().into_iter());
+    }
+
+    /// Stores the manifest if it has changed. The first one creates the backup.
+    pub(super) fn write_manifest(&mut self) -> Result<(), BackupError> {
+        let is_blank = self.manifest == Manifest::default();
+        if is_blank || self.catalog.manifest.as_ref() == Some(&self.manifest) {
+            return Ok(());
+        }
+        if !self.has_root {
+            let root = manifest::root_text(&self.log_id);
+            self.store.swap(ROOT_NAME, None, root.as_bytes())?;
+            self.has_root = true;
+        }
+        let (old, text) = (self.catalog.version.as_ref(), self.manifest.to_text());
+        self.catalog.version = Some(self.store.swap(MANIFEST_NAME, old, text.as_bytes())?);
+        self.catalog.manifest = Some(self.manifest.clone());
+        Ok(())
+    }
+
+    /// Removes the remains of uploads that the backup no longer needs, and returns their count.
+    pub(super) fn clear_leftovers(&self) -> Result<u64, BackupError> {
+        let newest = self.catalog.bases.keys().next_back();
+        let is_needless = |name: &str| match (base_object::of_name(name), Chunk::of_name(name)) {
+            (Some(base), _) => newest.is_some_and(|newest| newest.index >= base.index),
+            (_, Some(chunk)) => {
+                chunk.last <= self.manifest.floor.max(self.catalog.reach(chunk.first - 1))
+            }
+            _ => false,
+        };
+        match self.has_root {
+            true => self.store.clear_leftovers(&is_needless),
+            false => Ok(0),
+        }
+    }
+}
+
+/// Uploads a chunk, reads it back, and returns it with its size.
+pub(super) fn put_chunk(
+    store: &dyn Store,
+    log_id: &str,
+    writer: ChunkWriter,
+) -> Result<(Chunk, u64), BackupError> {
+    let (chunk, content) = writer.finish().map_err(compression_error(store))?;
+    let (name, bytes) = (chunk.name(), content.len() as u64);
+    store.put(&name, &mut &content[..], bytes)?;
+    discard_if_damaged(store, name, chunk.fetch(store, log_id))?;
+    Ok((chunk, bytes))
+}
+
+/// Uploads a base, reads it back, and returns its size. `Damaged` is about the source file.
+pub(super) fn put_base(
+    store: &dyn Store,
+    base: Base,
+    file: &BaseFile,
+    interrupt: &Interrupt,
+) -> Result<u64, BackupError> {
+    base_object::upload(store, base, file, interrupt).map_err(|error| match error {
+        BackupError::Damaged { path, .. } if file.was_removed() => BackupError::Missing { path },
+        error => error,
+    })?;
+    let read_back = base_object::download(store, base, &mut io::sink(), interrupt);
+    discard_if_damaged(store, base_object::name_of(base), read_back)
+}
+
+pub(super) fn compression_error(
+    store: &dyn Store,
+) -> impl FnOnce(io::Error) -> BackupError + use<> {
+    BackupError::io("compress entries for", store.location())
+}
+
+fn discard_if_damaged<T>(
+    store: &dyn Store,
+    name: String,
+    read_back: Result<T, BackupError>,
+) -> Result<T, BackupError> {
+    let Err(BackupError::Damaged { path, what }) = read_back else {
+        return read_back;
+    };
+    store.delete(&[name])?;
+    let what = format!("the object was damaged when it was read back, and was removed: {what}");
+    Err(DoctorError::NothingDone { path, what }.into())
+}

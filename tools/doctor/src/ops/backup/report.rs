@@ -1,0 +1,167 @@
+//! What a run of `backup` has done, and its log lines while it follows.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::BackupOptions;
+use crate::base::clock::{now_ms, utc_text};
+use crate::base::outcome::Outcome;
+use crate::base::report::{FINDINGS_MAX, shown_path};
+use crate::base::stdio::note;
+use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::chunk::Chunk;
+use crate::inputs::timeline::ranges::Restorable;
+
+/// The result of a run.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct BackupReport {
+    destination: String,
+    pub(super) bases_uploaded: u64,
+    pub(super) chunks_uploaded: u64,
+    entries_uploaded: u64,
+    bytes_uploaded: u64,
+    pub(super) chunks_merged: u64,
+    pub(super) objects_expired: u64,
+    pub(super) leftovers_removed: u64,
+    /// Gaps that this run had to leave.
+    gaps: Vec<Gap>,
+    /// Damage in the source or the backup.
+    damage: Vec<String>,
+    /// Whether the backup is newer than the source.
+    source_is_behind: bool,
+    restorable: Option<Restorable>,
+    #[serde(skip)]
+    is_following: bool,
+    /// Whether the last log line said that the backup is up to date.
+    #[serde(skip)]
+    is_current: bool,
+}
+
+/// The states between two indexes, which cannot be restored.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Gap {
+    after_index: u64,
+    resumes_at_index: u64,
+}
+
+impl Gap {
+    fn text(self) -> String {
+        format!(
+            "gap: the node no longer has the entries after {}; the backup continues with a base at index {}",
+            self.after_index, self.resumes_at_index
+        )
+    }
+}
+
+const BEHIND: &str = "the backup is ahead of this node, so there is nothing to upload";
+
+impl BackupReport {
+    pub(super) fn new(options: &BackupOptions) -> Self {
+        Self {
+            destination: shown_path(&options.to),
+            is_following: options.follow.is_some(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn outcome(&self) -> Outcome {
+        match self.damage.is_empty() {
+            true => Outcome::Good,
+            false => Outcome::Damaged,
+        }
+    }
+
+    /// Writes a line to standard error, with `--follow` only.
+    pub(super) fn log(&self, text: &str) {
+        if self.is_following {
+            note(&format!("{} {text}", utc_text(now_ms())));
+        }
+    }
+
+    pub(super) fn count_base(&mut self, bytes: u64) {
+        self.bases_uploaded += 1;
+        self.bytes_uploaded += bytes;
+        self.log(&format!("uploaded a base of {bytes} bytes"));
+    }
+
+    pub(super) fn count_chunk(&mut self, chunk: Chunk, bytes: u64) {
+        self.chunks_uploaded += 1;
+        self.entries_uploaded += chunk.last - chunk.first + 1;
+        self.bytes_uploaded += bytes;
+        self.source_is_behind = false;
+    }
+
+    pub(super) fn note_gap(&mut self, after_index: u64, resumes_at_index: u64) {
+        let gap = Gap {
+            after_index,
+            resumes_at_index,
+        };
+        self.log(&gap.text());
+        self.gaps.push(gap);
+    }
+
+    pub(super) fn note_damage(&mut self, what: &str) {
+        if self.damage.len() < FINDINGS_MAX && !self.damage.iter().any(|known| known == what) {
+            self.log(&format!("damage: {what}"));
+            self.damage.push(what.to_owned());
+        }
+    }
+
+    pub(super) fn note_behind(&mut self) {
+        // Between two runs that follow, each is often behind for a moment.
+        if !self.source_is_behind && !self.is_current {
+            self.log(BEHIND);
+        }
+        self.source_is_behind = true;
+    }
+
+    pub(super) fn note_failure(&mut self, what: &str) {
+        self.is_current = false;
+        self.log(what);
+    }
+
+    /// Logs the first success, and the first one after each failure.
+    pub(super) fn note_current(&mut self, catalog: &Catalog) {
+        if !self.is_current {
+            self.describe(catalog);
+            if let Some(range) = catalog.ranges().last() {
+                self.is_current = true;
+                let (to, index) = (&self.destination, range.latest.index);
+                self.log(&format!("{to} is up to date at index {index}; following"));
+            }
+        }
+    }
+
+    /// Records what the backup holds now.
+    pub(super) fn describe(&mut self, catalog: &Catalog) {
+        self.restorable = Some(catalog.ranges().into());
+        for lack in catalog.lacks() {
+            self.note_damage(&format!("the backup has lost {lack}"));
+        }
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let mut text = format!(
+            "{}: uploaded and verified {} bytes (bases: {}, log entries: {})\n",
+            self.destination, self.bytes_uploaded, self.bases_uploaded, self.entries_uploaded
+        );
+        for (count, what) in [
+            (self.chunks_merged, "small chunks merged"),
+            (self.objects_expired, "expired objects deleted"),
+            (self.leftovers_removed, "interrupted uploads removed"),
+        ] {
+            if count > 0 {
+                let _ = writeln!(text, "{what}: {count}");
+            }
+        }
+        let behind = self.source_is_behind.then(|| BEHIND.to_owned());
+        let gaps = self.gaps.iter().map(|gap| gap.text());
+        let damage = self.damage.iter().map(|what| format!("damage: {what}"));
+        for line in behind.into_iter().chain(gaps).chain(damage) {
+            let _ = writeln!(text, "{line}");
+        }
+        text.extend(self.restorable.as_ref().map(Restorable::to_string));
+        text
+    }
+}

@@ -1,0 +1,290 @@
+//! `Upkeep`: uploads further bases, merges small chunks and applies the retention.
+//!
+//! It runs one job at a time on a thread of its own, so that a large base does not delay new
+//! entries. Nothing is deleted until the object that replaces it has been read and found intact.
+
+use std::collections::HashSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use holdfast_wal::archive::Base;
+
+use super::destination::{self, Destination};
+use super::{BackupOptions, BackupReport, plan};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::base_object;
+use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::reader::stored;
+use crate::inputs::backup::store::Store;
+use crate::inputs::timeline::{BaseFile, Timeline};
+
+/// With `--follow`, upkeep rests this long after a failure.
+const FAILURE_PAUSE: Duration = Duration::from_secs(30);
+
+type Context<'c> = (&'c dyn Timeline, &'c BackupOptions);
+
+enum Job {
+    Upload(Base, BaseFile),
+    /// Reads the base that is to become the oldest.
+    Verify(Base),
+    Expire(Vec<Base>, Vec<Chunk>),
+    Merge(Vec<Chunk>),
+    /// Deletes the parts of an interrupted or concurrent merge.
+    Supersede(Chunk, Vec<Chunk>),
+}
+
+enum Done {
+    Uploaded(Base, u64),
+    Verified(Base),
+    Expired(Vec<Base>, Vec<Chunk>),
+    Merged(Option<(Chunk, u64)>, Vec<Chunk>),
+}
+
+pub(super) struct Upkeep {
+    store: Arc<dyn Store>,
+    interrupt: Interrupt,
+    running: Option<JoinHandle<Result<Done, BackupError>>>,
+    finished: Option<Result<Done, BackupError>>,
+    /// Files and objects that turned out to be damaged.
+    damaged: HashSet<PathBuf>,
+    failed_at: Option<Instant>,
+    is_stopped: bool,
+}
+
+impl Upkeep {
+    pub(super) fn new(store: Arc<dyn Store>, interrupt: &Interrupt) -> Self {
+        Self {
+            store,
+            interrupt: interrupt.clone(),
+            running: None,
+            finished: None,
+            damaged: HashSet::new(),
+            failed_at: None,
+            is_stopped: false,
+        }
+    }
+
+    /// Records a finished job and starts the next one. Returns whether a job is running.
+    pub(super) fn step(
+        &mut self,
+        context: Context<'_>,
+        destination: &mut Destination<'_>,
+        report: &mut BackupReport,
+    ) -> Result<bool, BackupError> {
+        match &self.running {
+            Some(thread) if !thread.is_finished() => return Ok(true),
+            _ => self.wait(),
+        }
+        let mut job = None;
+        match self.finished.take() {
+            None => {}
+            Some(Ok(done)) => job = record(done, destination, report)?,
+            Some(Err(error)) => self.note_failure(error, context.1, report)?,
+        }
+        if self.is_stopped
+            || self
+                .failed_at
+                .is_some_and(|at| at.elapsed() < FAILURE_PAUSE)
+        {
+            return Ok(false);
+        }
+        if job.is_none() {
+            job = self.choose(context, destination)?;
+        }
+        self.running = job.map(|job| {
+            let (store, interrupt) = (Arc::clone(&self.store), self.interrupt.clone());
+            let log_id = destination.log_id.clone();
+            thread::spawn(move || job.run(&*store, &log_id, &interrupt))
+        });
+        Ok(self.running.is_some())
+    }
+
+    /// Waits for the running job.
+    pub(super) fn wait(&mut self) {
+        if let Some(thread) = self.running.take() {
+            let joined = thread.join();
+            self.finished = Some(joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+    }
+
+    /// Starts no more jobs.
+    pub(super) fn stop(&mut self) {
+        self.is_stopped = true;
+    }
+
+    fn note_failure(
+        &mut self,
+        error: BackupError,
+        options: &BackupOptions,
+        report: &mut BackupReport,
+    ) -> Result<(), BackupError> {
+        match &error {
+            BackupError::Damaged { path, .. } => {
+                report.note_damage(&error.to_string());
+                self.damaged.insert(path.clone());
+            }
+            _ if self.is_stopped => {}
+            BackupError::Doctor(DoctorError::Interrupted) => return Err(error),
+            BackupError::Doctor(_) if options.follow.is_some() => {
+                report.log(&format!(
+                    "{error}; bases, merges and retention are postponed"
+                ));
+                self.failed_at = Some(Instant::now());
+            }
+            _ => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn choose(
+        &self,
+        (source, options): Context<'_>,
+        destination: &Destination<'_>,
+    ) -> Result<Option<Job>, BackupError> {
+        let (catalog, manifest) = (destination.catalog(), destination.manifest());
+        let interval = options.base_interval.min(options.keep);
+        for base in source.bases()? {
+            if !self.damaged.contains(&base.location)
+                && plan::is_due(catalog, stored(&base), interval)
+                && let Some(file) = source.fetch(&base, &self.interrupt)?
+            {
+                return Ok(Some(Job::Upload(stored(&base), file)));
+            }
+        }
+        let is_intact = |name: String| !self.damaged.contains(&self.store.path_of(&name));
+        // The log's own time counts too, so that a wrong clock here expires nothing.
+        let cutoff_ms = options.cutoff_ms(now_ms().min(catalog.newest_time_ms()));
+        let oldest = catalog.bases.keys().rfind(|base| {
+            (base.log_time_ms <= cutoff_ms || base.index == manifest.floor)
+                && base.index >= manifest.floor
+                && is_intact(base_object::name_of(**base))
+        });
+        if let Some(&base) = oldest {
+            let (bases, chunks) = plan::expired(catalog, base.index);
+            let is_expected = manifest.start().is_some_and(|start| start < base.index);
+            if is_expected || !bases.is_empty() || !chunks.is_empty() {
+                return Ok(Some(Job::Verify(base)));
+            }
+        }
+        let mut chunks: Vec<_> = catalog
+            .chunks
+            .iter()
+            .map(|(c, bytes)| (*c, *bytes))
+            .collect();
+        if !self.damaged.is_empty() {
+            chunks.retain(|(chunk, _)| is_intact(chunk.name()));
+        }
+        if let Some((larger, parts)) = plan::superseded(&chunks) {
+            return Ok(Some(Job::Supersede(larger, parts)));
+        }
+        let bases: Vec<u64> = catalog.bases.keys().map(|base| base.index).collect();
+        Ok(plan::merge(&chunks, &bases, options.chunk_bytes).map(Job::Merge))
+    }
+}
+
+/// Updates the catalog, and returns the job that must follow.
+fn record(
+    done: Done,
+    destination: &mut Destination<'_>,
+    report: &mut BackupReport,
+) -> Result<Option<Job>, BackupError> {
+    match done {
+        Done::Uploaded(base, bytes) => {
+            report.count_base(bytes);
+            destination.update(|catalog| catalog.bases.extend([(base, bytes)]));
+        }
+        Done::Verified(base) if destination.catalog().bases.contains_key(&base) => {
+            destination.raise_floor(base.index)?;
+            let (bases, chunks) = plan::expired(destination.catalog(), base.index);
+            return Ok(Some(Job::Expire(bases, chunks)));
+        }
+        Done::Verified(_) => {}
+        Done::Expired(bases, chunks) => {
+            report.objects_expired += (bases.len() + chunks.len()) as u64;
+            destination.update(|catalog| {
+                catalog.bases.retain(|base, _| !bases.contains(base));
+                catalog
+                    .chunks
+                    .retain(|chunk, _| chunks.binary_search(chunk).is_err());
+            });
+        }
+        Done::Merged(merged, parts) => {
+            report.chunks_merged += parts.len() as u64;
+            destination.update(|catalog| {
+                catalog
+                    .chunks
+                    .retain(|chunk, _| parts.binary_search(chunk).is_err());
+                catalog.chunks.extend(merged);
+            });
+        }
+    }
+    Ok(None)
+}
+
+impl Job {
+    fn run(
+        self,
+        store: &dyn Store,
+        log_id: &str,
+        interrupt: &Interrupt,
+    ) -> Result<Done, BackupError> {
+        let delete = |chunks: &[Chunk]| {
+            let names: Vec<_> = chunks.iter().map(|chunk| chunk.name()).collect();
+            store.delete(&names)
+        };
+        interrupt.check()?;
+        Ok(match self {
+            Self::Upload(base, file) => {
+                Done::Uploaded(base, destination::put_base(store, base, &file, interrupt)?)
+            }
+            Self::Verify(base) => {
+                base_object::download(store, base, &mut io::sink(), interrupt)?;
+                Done::Verified(base)
+            }
+            Self::Expire(bases, chunks) => {
+                let names: Vec<_> = bases.iter().copied().map(base_object::name_of).collect();
+                store.delete(&names)?;
+                delete(&chunks)?;
+                Done::Expired(bases, chunks)
+            }
+            Self::Merge(parts) => {
+                let writer = join(store, log_id, &parts, interrupt)?;
+                let merged = destination::put_chunk(store, log_id, writer)?;
+                delete(&parts)?;
+                Done::Merged(Some(merged), parts)
+            }
+            Self::Supersede(larger, parts) => {
+                larger.fetch(store, log_id)?;
+                delete(&parts)?;
+                Done::Merged(None, parts)
+            }
+        })
+    }
+}
+
+/// The entries of consecutive or overlapping chunks, each once.
+fn join(
+    store: &dyn Store,
+    log_id: &str,
+    parts: &[Chunk],
+    interrupt: &Interrupt,
+) -> Result<ChunkWriter, BackupError> {
+    let mut writer = ChunkWriter::new(log_id).map_err(destination::compression_error(store))?;
+    let mut last = 0;
+    for part in parts {
+        interrupt.check()?;
+        let mut new = part
+            .fetch(store, log_id)?
+            .filter(|entry| entry.index > last);
+        let pushed = new.try_for_each(|entry| writer.push(&entry));
+        pushed.map_err(destination::compression_error(store))?;
+        last = part.last;
+    }
+    Ok(writer)
+}
