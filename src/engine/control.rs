@@ -9,6 +9,7 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
 use crate::settings::Change;
+use crate::source::Source;
 
 /// Raises the format level. Its argument is the new level.
 pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
@@ -18,8 +19,10 @@ pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
 pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 /// Changes the replicated settings. Since format level 2.
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
+/// Replaces the [`Source`]. Since format level 2.
+pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
 
-const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, CONFIG];
+const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, CONFIG, SOURCE];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
 #[must_use]
@@ -41,6 +44,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
     match words {
         [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
         [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
+        [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -55,6 +59,7 @@ pub(crate) fn apply(
         [comparison::EFFECT, ..] => comparison::check(keyspace, database, words)?,
         [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
         [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
+        [SOURCE, arguments @ ..] => keyspace.source = Some(source_of(arguments)?),
         _ => {}
     }
     Ok(())
@@ -63,6 +68,16 @@ pub(crate) fn apply(
 fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {
     Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
         name: String::from_utf8_lossy(CONFIG).into_owned(),
+    })
+}
+
+fn source_of(arguments: &[&[u8]]) -> Result<Source, ReplayError> {
+    let source = match arguments {
+        [text] => Source::parse(text),
+        _ => None,
+    };
+    source.ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(SOURCE).into_owned(),
     })
 }
 

@@ -54,6 +54,7 @@ use crate::notify::{Notice, NotifyClasses};
 use crate::number;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
+use crate::source::Source;
 use crate::users::UserStore;
 use crate::value::{Value, ValueRef};
 use crate::values::encodings::Encodings;
@@ -163,6 +164,8 @@ pub struct Keyspace {
     pub users: UserStore,
     /// The replicated settings.
     pub settings: SettingStore,
+    /// The state of a cluster's import or REPLICAOF, if it ever had one.
+    pub source: Option<Source>,
     /// How often a key, or a database as a whole, was changed by commands.
     pub changes_count: u64,
     /// Counters for INFO.
@@ -206,6 +209,7 @@ impl Keyspace {
             scripts: ScriptStore::default(),
             users: UserStore::default(),
             settings: SettingStore::default(),
+            source: None,
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
             capture: None,
@@ -709,6 +713,7 @@ impl Keyspace {
         self.scripts.clear_libraries();
         self.users.replace_by(UserStore::default());
         self.settings = SettingStore::default();
+        self.source = None;
         self.format_level = FormatLevel::ONE;
         self.dirty.clear();
         self.notices.clear();

@@ -275,6 +275,13 @@ async fn initialize(
     let supported = others.map(|id| levels.of_peer(*id).unwrap_or(1));
     let raised = levels.raise(supported.fold(FORMAT_LEVEL_MAX, u32::min));
     raised.map_err(|error| RaftError::Directory(error.into()))?;
+    if local.options.belonging.cluster().is_none() {
+        let import = local.initial_import();
+        let has_source =
+            import.has_source() || members.keys().any(|id| import.peer_has_source(*id));
+        let noted = import.set_required(has_source);
+        noted.map_err(|error| RaftError::Directory(error.into()))?;
+    }
     let cluster = local.own_or_new_cluster()?;
     tracing::info!(%cluster, nodes = members.len(), "bootstrapping a new cluster");
     match raft.initialize(members).await {

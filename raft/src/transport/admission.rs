@@ -150,7 +150,7 @@ impl Admission {
 
     /// Admits a caller, or returns the reason for refusing it. An uninitialized node may join the
     /// caller's cluster here.
-    pub(crate) fn admit(&self, caller: &Caller) -> Result<(), String> {
+    pub(crate) fn admit(&self, caller: &Caller, announced: &Announced) -> Result<(), String> {
         let local = &self.local;
         if caller.to != local.id {
             return Err(format!("this is node {}, not node {}", local.id, caller.to));
@@ -182,7 +182,11 @@ impl Admission {
             // A caller that names this exact directory has it in its membership, so this node
             // joins.
             (Some(theirs), None) if caller.info.expected_dir_id.is_some() => {
-                local.adopt(theirs).map_err(|error| error.to_string())
+                let noted = local
+                    .initial_import()
+                    .set_required(announced.initial_import);
+                let adopted = noted.and_then(|()| local.adopt(theirs));
+                adopted.map_err(|error| error.to_string())
             }
             _ => Err(format!("node {} is in no cluster", caller.id)),
         }
@@ -192,7 +196,7 @@ impl Admission {
     /// directory to the caller's level, before any entry or snapshot of that level can arrive.
     pub(crate) fn adopt_level(&self, caller: &Caller, announced: &Announced) -> Result<(), String> {
         let levels = self.local.format_levels();
-        levels.note_peer(caller.id, announced.level);
+        self.local.note_announced(caller.id, announced);
         let cluster = self.local.options.belonging.cluster();
         if cluster.is_none() || cluster != caller.info.cluster {
             return Ok(());

@@ -21,6 +21,12 @@ pub(crate) struct Announced {
     /// Where the node serves Sentinel clients, once the server has said so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sentinel_ports: Option<SentinelPorts>,
+    /// Whether the node has a source for an initial import.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_source: bool,
+    /// Whether its cluster was bootstrapped for an import.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) initial_import: bool,
 }
 
 impl Announced {
@@ -54,6 +60,8 @@ impl Default for Announced {
             election_timeout_ms: None,
             sentinel_ports: None,
             required_level: 1,
+            has_source: false,
+            initial_import: false,
         }
     }
 }

@@ -16,11 +16,17 @@ use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
-use crate::{ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, Node, RaftError, SnapshotPosition};
+use crate::{
+    ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, InitialImport, Node, RaftError,
+    SnapshotPosition,
+};
 
 /// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
 /// a TLS handshake too.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+
+/// The format level that has initial imports.
+const INITIAL_IMPORT_LEVEL: u32 = 2;
 
 /// This node's identity and what it knows about its peers. Clones share all state.
 #[derive(Clone)]
@@ -57,11 +63,27 @@ impl LocalNode {
         &self.options.belonging.format_levels
     }
 
+    pub(crate) fn initial_import(&self) -> &InitialImport {
+        &self.options.belonging.initial_import
+    }
+
+    /// Records what a peer has announced in a handshake.
+    pub(super) fn note_announced(&self, id: u64, announced: &Announced) {
+        self.format_levels().note_peer(id, announced.level);
+        self.initial_import().note_peer(id, announced.has_source);
+    }
+
     /// What this node announces in every handshake.
     pub(super) fn announced(&self) -> Announced {
+        let import = self.initial_import();
+        // An older node would bootstrap or lead the cluster without waiting for the import.
+        let is_founder = import.has_source() && self.options.belonging.cluster().is_none();
+        let level_min = if is_founder { INITIAL_IMPORT_LEVEL } else { 1 };
         Announced {
+            has_source: import.has_source(),
+            initial_import: import.is_required(),
             level: FORMAT_LEVEL_MAX,
-            required_level: self.format_levels().directory(),
+            required_level: self.format_levels().directory().max(level_min),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
             sentinel_ports: self.sentinel_ports.get().copied(),
         }
@@ -194,7 +216,7 @@ impl LocalNode {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
             self.note_peer(to, &answerer);
-            self.format_levels().note_peer(to, link.announced().level);
+            self.note_announced(to, &link.announced());
             Ok((link, answerer))
         };
         let connected = tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting)

@@ -136,7 +136,7 @@ impl Service {
             .local
             .announced()
             .check_peer(self.local.id, caller.id, &announced);
-        let admitted = match supported.and_then(|()| self.admission.admit(&caller)) {
+        let admitted = match supported.and_then(|()| self.admission.admit(&caller, &announced)) {
             Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,
         };

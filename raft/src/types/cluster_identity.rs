@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use crate::FormatLevels;
+use crate::{FormatLevels, InitialImport};
 
 /// Identifies a cluster, and carries the seed that all its members share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,7 @@ pub struct Belonging {
     cluster: Mutex<Option<ClusterId>>,
     persist: Persist,
     pub(crate) format_levels: FormatLevels,
+    pub(crate) initial_import: InitialImport,
 }
 
 impl std::fmt::Debug for Belonging {
@@ -52,6 +53,7 @@ impl Belonging {
             cluster: Mutex::new(cluster),
             persist,
             format_levels: FormatLevels::default(),
+            initial_import: InitialImport::default(),
         }
     }
 
@@ -60,6 +62,15 @@ impl Belonging {
     pub fn with_format_levels(self, format_levels: FormatLevels) -> Self {
         Self {
             format_levels,
+            ..self
+        }
+    }
+
+    /// Uses what the directory and the options say about an initial import.
+    #[must_use]
+    pub fn with_initial_import(self, initial_import: InitialImport) -> Self {
+        Self {
+            initial_import,
             ..self
         }
     }

@@ -10,6 +10,7 @@ use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
+use crate::source::Source;
 use crate::users::UserStore;
 use crate::value::Value;
 
@@ -95,6 +96,11 @@ impl Replacement {
         self.0.settings = settings;
     }
 
+    /// Puts the state of an import or of REPLICAOF.
+    pub fn put_source(&mut self, source: Option<Source>) {
+        self.0.source = source;
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)
@@ -121,6 +127,7 @@ impl Keyspace {
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
         self.settings = fresh.settings;
+        self.source = fresh.source;
         for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {
             self.let_go(index, database);
         }

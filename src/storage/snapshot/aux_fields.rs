@@ -1,5 +1,5 @@
-//! The contents of a snapshot other than keys: scripts, function libraries, ACL users and
-//! replicated settings. Redis reads the first two, and skips the fields that hold the others.
+//! The contents of a snapshot other than keys: scripts, function libraries, ACL users, replicated
+//! settings and the source. Redis reads the first two, and skips the fields that hold the others.
 
 use std::io::{self, Write};
 
@@ -8,6 +8,7 @@ use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
 use holdfast_engine::settings::SettingStore;
+use holdfast_engine::source::{self, Source};
 use holdfast_engine::users::UserStore;
 use holdfast_formats::rdb::{RdbWriter, Record};
 
@@ -26,6 +27,7 @@ pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
     pub(crate) users: UserStore,
     pub(crate) settings: SettingStore,
+    pub(crate) source: Option<Source>,
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
 }
@@ -37,6 +39,7 @@ impl AuxFields {
             scripts: keyspace.scripts.clone(),
             users: keyspace.users.clone(),
             settings: keyspace.settings.clone(),
+            source: keyspace.source.clone(),
             format_level: keyspace.format_level(),
         }
     }
@@ -60,6 +63,9 @@ impl AuxFields {
         }
         for (name, value) in self.settings.fields() {
             writer.aux(name, &value)?;
+        }
+        if let Some(source) = &self.source {
+            writer.aux(source::FIELD, source.to_string().as_bytes())?;
         }
         Ok(())
     }
@@ -89,6 +95,9 @@ impl AuxFields {
                 let put = self.settings.put_field(&name, &value);
                 put.ok_or(InstallError::Field("hf-config"))?;
             }
+            Record::Aux { name, value } if name == source::FIELD => {
+                self.source = Some(Source::parse(&value).ok_or(InstallError::Field("hf-source"))?);
+            }
             other => return Ok(Some(other)),
         }
         Ok(None)
@@ -108,6 +117,9 @@ impl AuxFields {
         if self.settings != other.settings {
             return Err(InstallError::Field("hf-config"));
         }
+        if self.source != other.source {
+            return Err(InstallError::Field("hf-source"));
+        }
         Ok(())
     }
 
@@ -116,6 +128,7 @@ impl AuxFields {
         into.put_scripts(self.scripts);
         into.put_users(self.users);
         into.put_settings(self.settings);
+        into.put_source(self.source);
     }
 }
 
