@@ -5,6 +5,7 @@
 //! | `survey`, `check`, `verdict` | validate a file in one pass, and predict what each server would do |
 //! | `unsupported` | tells a newer format from damage |
 //! | `inspect`, `show`, `fields` | summaries and key listings, and the fields at one offset |
+//! | `secrets` | hides a password in listings |
 //! | `repair` | tries the repair methods in order, and writes the result |
 //! | `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
 //! | `collect`, `walk`, `database`, `findings` | find the intact records of a damaged file |
@@ -31,6 +32,7 @@ mod oddity;
 mod partial_record;
 mod repair;
 mod resync;
+mod secrets;
 mod show;
 mod stream;
 mod survey;

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::header::{HEADER_BYTES, Header};
 use super::refuse_unsupported;
 use super::repair::beginning;
+use super::secrets::shown_value;
 use super::survey::{Depth, Survey, VisitedKey, survey};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -140,7 +141,7 @@ fn seen<'k>(met: &VisitedKey<'k>) -> KeyInfo<'k> {
 impl Summary {
     fn take(&mut self, survey: Survey) {
         self.header = survey.header.text();
-        let text = |(name, value): &(Vec<u8>, Vec<u8>)| (printable(name), printable(value));
+        let text = |(name, value): &(Vec<u8>, Vec<u8>)| (printable(name), shown_value(name, value));
         self.aux = survey.aux.iter().map(text).collect();
         self.functions = survey.functions;
         self.modules = survey.modules.into_iter().collect();

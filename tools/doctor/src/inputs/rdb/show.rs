@@ -9,6 +9,7 @@ use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
 
 use super::fields::{self, Field};
 use super::inspect::outcome;
+use super::secrets::shown_value;
 use super::stream::open_at;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
@@ -197,7 +198,9 @@ fn next_field<R: Read + Seek>(
 
 fn other_text(record: &Record) -> String {
     match record {
-        Record::Aux { name, value } => format!("field {}: {}", printable(name), printable(value)),
+        Record::Aux { name, value } => {
+            format!("field {}: {}", printable(name), shown_value(name, value))
+        }
         Record::SelectDb(number) => format!("database {number} is selected"),
         Record::ResizeDb { keys, expiring } => {
             format!("the database has {keys} keys, {expiring} with a TTL")
