@@ -1,5 +1,5 @@
 //! Redis replication. SYNC, PSYNC and REPLCONF serve Redis replicas and tools. REPLICAOF makes this
-//! node replicate from another server.
+//! node or cluster replicate from another server.
 
 use holdfast_config::nodes::parse_primary;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -76,8 +76,7 @@ const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
 const REPLICAOF_FLAGS: Flags = Flags::ADMIN
     .with(Flags::NO_SCRIPT)
     .with(Flags::STALE)
-    .with(Flags::NO_ASYNC_LOADING)
-    .with(Flags::LOCAL);
+    .with(Flags::NO_ASYNC_LOADING);
 
 const HOST_AND_PORT: &[Argument] = &[Argument::one_of(
     "args",
@@ -99,7 +98,7 @@ const REPLICAOF: Command<ServerHandler> = command("replicaof", replicaof)
     .doc(
         "5.0.0",
         "O(1)",
-        "Makes a single node a read-only replica of another server, or stops replicating.",
+        "Makes this node or cluster a read-only replica of another server, or stops replicating.",
         HOST_AND_PORT,
     );
 
@@ -109,7 +108,7 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .doc(
         "1.0.0",
         "O(1)",
-        "Makes a single node a read-only replica of another server, or stops replicating.",
+        "Makes this node or cluster a read-only replica of another server, or stops replicating.",
         HOST_AND_PORT,
     )
     .deprecated("5.0.0", "`REPLICAOF`");

@@ -17,9 +17,10 @@ FILE is a configuration file in the redis.conf syntax; - reads one from standard
 Options on the command line override the file. --include PATH reads a further file at its position.
 
 Import and export:
-    --import PATH
-            Load the data of a Redis or Valkey server from an RDB file, an append-only file or a
-            data directory. Requires a single node with an empty data directory.
+    --import PATH [--import-time TIME]
+            Load an RDB file, an append-only file or a data directory of Redis or Valkey, or a
+            backup of holdfast-doctor (a directory or an s3:// URL) as of TIME. Requires an empty
+            single node or a new cluster, in which any node may have the flag.
     --export PATH [--target 7.0|7.4|8|stack|valkey9]
             Write a single node's data for the given Redis version, report what that version
             cannot store, and exit. PATH becomes an RDB file if it ends in .rdb, and otherwise an

@@ -161,13 +161,16 @@ impl Layers {
         self.names(|option| {
             let name = option.definition.name.as_bytes();
             let announced = self.store.leader_values().get(name).map(|it| &**it);
-            *option.current().text != *announced.unwrap_or_else(|| option.assumed(&self.store))
+            !option.is_secret()
+                && *option.current().text
+                    != *announced.unwrap_or_else(|| option.assumed(&self.store))
         })
     }
 
     /// What this node has to announce while it leads.
     pub fn leader_values(&self) -> Values {
-        let is_unusual = |it: &&Sources| *it.current().text != *it.assumed(&self.store);
+        let is_unusual =
+            |it: &&Sources| !it.is_secret() && *it.current().text != *it.assumed(&self.store);
         let pair = |it: &Sources| {
             (
                 it.definition.name.as_bytes().into(),
@@ -186,6 +189,10 @@ impl Layers {
 impl Sources {
     fn current(&self) -> &Value {
         self.local.as_ref().unwrap_or_else(|| self.shared())
+    }
+
+    fn is_secret(&self) -> bool {
+        options::PRIMARY_LOGIN.contains(&self.definition.name)
     }
 
     /// The value without the local one.
@@ -223,6 +230,7 @@ impl Sources {
     fn log_change(&self) {
         let (option, configured) = (self.definition.name, self.configured.string());
         match &self.replicated {
+            _ if self.is_secret() => info!(option, "a replicated setting was changed"),
             None => info!(option, configured, "a replicated setting was removed"),
             Some(value) if self.configured == self.default || self.configured == *value => {
                 info!(

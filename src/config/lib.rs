@@ -102,6 +102,8 @@ pub struct Config {
     pub is_running: bool,
     /// The command-line flags that apply to this start only.
     pub once: StartupFlags,
+    /// `--import-time`: the moment of a backup that `--import` restores.
+    pub import_time: Option<String>,
     /// ACL options and configured users.
     pub acl: AclOptions,
     /// `maxmemory-clients`.
@@ -273,6 +275,7 @@ impl Config {
             file: None,
             is_running: false,
             once: StartupFlags::default(),
+            import_time: None,
             acl: AclOptions::default(),
             clients_bound: ClientsBound::Bytes(0),
             tracking_keys_count_max: 0,

@@ -18,6 +18,7 @@ mod tls;
 
 use super::Config;
 use super::kind::{Kind, Origin, Reader, Value};
+pub use replicated::PRIMARY_LOGIN;
 
 /// The options by topic, in the order of `--help` and the configuration reference.
 pub const SECTIONS: &[(&str, &[Definition])] = &[

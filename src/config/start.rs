@@ -166,6 +166,12 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.once.import = Some(PathBuf::from(OsString::from_vec(path)));
             continue;
         }
+        if argument == b"--import-time" {
+            let missing = || StartError::Arguments("--import-time needs a time".to_owned());
+            let time = arguments.next().ok_or_else(missing)?;
+            config.import_time = Some(String::from_utf8_lossy(time).into_owned());
+            continue;
+        }
         if argument == b"--export" {
             let path = arguments.next().cloned();
             let path =

@@ -584,8 +584,19 @@ pub enum CommandError {
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
     )]
     CachingWithoutTracking,
+    /// No longer returned.
     #[error("ERR REPLICAOF not allowed in cluster mode.")]
     ReplicaOfInCluster,
+    #[error("ERR REPLICAOF in a cluster needs format level 2: run RAFT UPGRADE first")]
+    ReplicaOfNeedsUpgrade,
+    #[error(
+        "ERR this cluster has data of its own that a full sync would replace; to discard it, run FLUSHALL and FUNCTION FLUSH, then REPLICAOF again"
+    )]
+    ReplicaOfOwnData,
+    #[error(
+        "LOADING the cluster has only a part of the primary's data; wait for the full sync, or name another primary"
+    )]
+    PartialCopy,
     #[error("ERR Invalid master port")]
     PrimaryPort,
     #[error("ERR Invalid master host")]

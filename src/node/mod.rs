@@ -8,6 +8,7 @@
 //! | `clients` | connections, and everything that is pushed to them |
 //! | `forward` | routes a follower's commands to the leader |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
+//! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
 //! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
 //!
@@ -23,6 +24,7 @@ pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod reconfigure;
 pub(crate) mod settings;
+pub(crate) mod source;
 pub mod tasks;
 pub(crate) mod topology;
 pub mod transfers;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
+use holdfast_config::options::PRIMARY_LOGIN;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
@@ -107,6 +108,35 @@ fn log(core: &mut Core, change: Change) {
     let engine = core.shard.engine();
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);
+}
+
+/// On the leader, replicates the login for the primary if only this node has one.
+pub(crate) fn share_primary_login(core: &mut Core) {
+    let own = |name: &str| {
+        let value = core.config.settings.text(name)?;
+        let is_news = !value.is_empty() && !is_replicated(core, name);
+        is_news.then(|| (name.as_bytes().into(), value.into()))
+    };
+    let values: Values = PRIMARY_LOGIN.into_iter().filter_map(own).collect();
+    if !values.is_empty() {
+        log(core, Change::Set(values));
+    }
+}
+
+/// On the leader, removes the login for the primary, so that later snapshots do not hold it.
+pub(crate) fn forget_primary_login(core: &mut Core) {
+    let names = PRIMARY_LOGIN
+        .into_iter()
+        .filter(|name| is_replicated(core, name));
+    let names: Vec<_> = names.map(|name| name.as_bytes().into()).collect();
+    if !names.is_empty() {
+        log(core, Change::Unset(names));
+    }
+}
+
+fn is_replicated(core: &Core, name: &str) -> bool {
+    let setting = core.shard.keyspace().settings.get(name.as_bytes());
+    setting.is_some_and(|setting| setting.value.is_some())
 }
 
 /// On the leader, logs its own values unless the log has them. Returns whether it did.

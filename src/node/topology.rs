@@ -101,11 +101,13 @@ pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Dur
             .primary()
             .heard_at
             .unwrap_or(core.process.stats().since);
-        return (
-            address.clone(),
-            core.transfers.primary().link,
-            clock::elapsed(heard_at),
-        );
+        // A follower shows what its leader has reported.
+        let is_known = core.config.cluster.is_empty() || leader_address(core, kind).is_some();
+        let link = match is_known {
+            true => core.transfers.primary().link,
+            false => LinkState::Down,
+        };
+        return (address.clone(), link, clock::elapsed(heard_at));
     }
     let silence = core.shard.raft().leader_silence();
     match leader_address(core, kind) {
@@ -219,7 +221,9 @@ pub(crate) fn good_replicas(core: &Core) -> Option<usize> {
 
 /// Checks that clients may write. The error is the text of the reply.
 pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
-    if core.has_primary() {
+    // A follower leaves this to the leader, which may have run REPLICAOF NO ONE already.
+    let decides = || core.config.cluster.is_empty() || core.shard.phase() == Phase::Leading;
+    if core.has_primary() && decides() {
         Err(READ_ONLY)
     } else if lacks_replicas(core) {
         Err(TOO_FEW_REPLICAS)

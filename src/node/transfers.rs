@@ -13,12 +13,15 @@ use jobs::Jobs;
 use migrations::Migrations;
 use primary::Primary;
 
+use crate::node::source::SourceTracker;
+
 /// Imports, exports, the link to a primary, and keys in migration.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
     jobs: Jobs,
     primary: Primary,
     migrations: Migrations,
+    source: SourceTracker,
     is_loading_import: bool,
 }
 
@@ -28,12 +31,12 @@ impl Transfers {
         self.is_loading_import
     }
 
-    pub(crate) const fn start_loading_import(&mut self) {
-        self.is_loading_import = true;
+    pub(crate) const fn set_loading_import(&mut self, is_loading: bool) {
+        self.is_loading_import = is_loading;
     }
 
-    pub(crate) const fn finish_loading_import(&mut self) {
-        self.is_loading_import = false;
+    pub(crate) const fn source_mut(&mut self) -> &mut SourceTracker {
+        &mut self.source
     }
 
     /// Whether HOLDFAST IMPORT is running, beside the clients' commands.

@@ -7,8 +7,8 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
-use crate::node::settings;
 use crate::node::tasks::{events, eviction, expiry, snapshot};
+use crate::node::{settings, source};
 use crate::platform::clock;
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
@@ -56,6 +56,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     expiry::expire_due(core);
     eviction::check_limit(core);
     settings::compare_with_leader(core);
+    source::lead(core);
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()

@@ -9,16 +9,15 @@ use std::path::Path;
 
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
-use holdfast_raft::{FormatLevels, PeerOptions};
+use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 use tracing::warn;
 
-use super::{ServerError, rejoin};
+use super::{ServerError, data_source, rejoin};
 use crate::shard::cluster::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
 use crate::storage::marker::Marker;
 use crate::storage::newer;
-use crate::transfer::import;
 
 /// Exclusive use of a data directory, until this value is dropped.
 #[derive(Debug)]
@@ -27,6 +26,7 @@ pub(super) struct Claim {
     /// Raft's peer options, if `cluster` is set.
     pub(super) peers: Option<PeerOptions>,
     pub(super) format_levels: FormatLevels,
+    pub(super) initial_import: InitialImport,
     _lock: File,
 }
 
@@ -46,7 +46,7 @@ impl Claim {
         if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
             return Err(IdentityError::Newer { path, source }.into());
         }
-        refuse_import_in_cluster(config)?;
+        data_source::check_member(config)?;
         if config.once.rejoin {
             rejoin::run(config)?;
         } else {
@@ -71,14 +71,21 @@ impl Claim {
         if config.once.force_new_cluster {
             identity.leave_cluster();
         }
-        let peers = cluster::peers(config, &identity, &format_levels, open_peer_port)
-            .map_err(ServerError::Cluster)?;
+        let initial_import = data_source::initial_import(config);
+        let peers = cluster::peers(
+            config,
+            &identity,
+            &format_levels,
+            &initial_import,
+            open_peer_port,
+        )
+        .map_err(ServerError::Cluster)?;
         if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
             let reason = "--export is for a single node: in a cluster, only a quorum knows which entries \
                 are committed; run HOLDFAST EXPORT on the leader";
             return Err(ServerError::Cluster(reason.to_owned()));
         }
-        check_data_source(config)?;
+        data_source::check(config)?;
         check_timeouts(config)?;
         if config.once.force_new_cluster {
             identity.store(&config.dir)?;
@@ -89,6 +96,7 @@ impl Claim {
             identity,
             peers,
             format_levels,
+            initial_import,
             _lock: lock,
         })
     }
@@ -148,18 +156,6 @@ fn ignore_repeated_force(config: &mut Config, identity: &Identity) {
     }
 }
 
-/// Refuses `--import` in a cluster. Only this directory would record an interrupted import, while
-/// other nodes served the partial data.
-fn refuse_import_in_cluster(config: &Config) -> Result<(), ServerError> {
-    let is_unfinished = !config.once.rejoin && import::is_unfinished(&config.dir);
-    if !config.cluster.is_empty() && (config.once.import.is_some() || is_unfinished) {
-        let reason = "--import is for a single node, which can grow into a cluster after the import; \
-            in a cluster, run HOLDFAST IMPORT on the leader";
-        return Err(ServerError::Cluster(reason.to_owned()));
-    }
-    Ok(())
-}
-
 /// Refuses heartbeats that are too rare to keep the leader's lease valid.
 fn check_timeouts(config: &Config) -> Result<(), ServerError> {
     if config.election_timeout < config.heartbeat_interval * 4 {
@@ -168,23 +164,6 @@ fn check_timeouts(config: &Config) -> Result<(), ServerError> {
             config.election_timeout.as_millis(),
             config.heartbeat_interval.as_millis()
         )));
-    }
-    Ok(())
-}
-
-/// Refuses to combine sources of data, and to serve a partial import, which can only be restarted.
-fn check_data_source(config: &Config) -> Result<(), ServerError> {
-    let imports = config.once.import.is_some();
-    if config.redis_replication.primary.is_some() {
-        if imports || config.once.export.is_some() || !config.cluster.is_empty() {
-            let reason = "`replicaof` is for a single node, and cannot be combined with `cluster`, \
-                --import or --export";
-            return Err(ServerError::Cluster(reason.to_owned()));
-        }
-        return Ok(());
-    }
-    if !imports && import::is_unfinished(&config.dir) {
-        return Err(ServerError::Unfinished(config.dir.clone()));
     }
     Ok(())
 }

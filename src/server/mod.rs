@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `command_line`, `banner` | parse the options; write the first log line |
 //! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
+//! | `data_source` | checks `--import` and `replicaof` |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `startup` | opens the log and builds the node's state |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
@@ -16,6 +17,7 @@ mod admission;
 pub mod banner;
 pub mod command_line;
 mod cron;
+mod data_source;
 mod directory;
 mod errors;
 mod listeners;

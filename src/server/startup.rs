@@ -13,7 +13,7 @@ use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::node::core::Core;
 use crate::node::execution::Execution;
-use crate::node::reconfigure;
+use crate::node::{reconfigure, source};
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
 use crate::storage::identity::Identity;
@@ -118,6 +118,8 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
         core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
     core.shard.set_format_levels(claim.format_levels.clone());
+    core.shard.set_initial_import(claim.initial_import.clone());
+    source::start(&mut core);
     let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.shard
         .snapshots_mut()

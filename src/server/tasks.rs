@@ -44,11 +44,15 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, cron::run);
     timed::spawn(shared, expiry::run);
     timed::spawn(shared, eviction::run);
-    if config.once.import.is_some() || import::is_unfinished(&config.dir) {
-        shared.borrow_mut().transfers.start_loading_import();
+    let is_single_node = config.cluster.is_empty();
+    if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
+        shared.borrow_mut().transfers.set_loading_import(true);
     }
     if let Some(path) = config.once.import.clone() {
-        tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path));
+        match is_single_node {
+            true => tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path)),
+            false => tokio::task::spawn_local(import::initial::run(Rc::clone(shared), path)),
+        };
     }
     if let Some(options) = config.once.export.clone() {
         tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));

@@ -14,8 +14,8 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, FormatLevels, Listed, PeerClocks, PeerOptions, PeerStatus,
-    Raft, Status, TcpAccept, TcpDial,
+    Accept, Belonging, ClusterId, Dial, FormatLevels, InitialImport, Listed, PeerClocks,
+    PeerOptions, PeerStatus, Raft, Status, TcpAccept, TcpDial,
 };
 use tracing::warn;
 
@@ -90,6 +90,7 @@ pub(crate) fn peers(
     config: &Config,
     identity: &Identity,
     format_levels: &FormatLevels,
+    initial_import: &InitialImport,
     open_port: impl FnOnce(&Config, u16) -> Result<Transport, String>,
 ) -> Result<Option<PeerOptions>, String> {
     if config.cluster.is_empty() {
@@ -114,11 +115,14 @@ pub(crate) fn peers(
         own.client_address = announced(config, &own.client_address);
         check_announced(config, &own.client_address);
     }
+    let belonging = cluster_identity(&config.dir, identity)
+        .with_format_levels(format_levels.clone())
+        .with_initial_import(initial_import.clone());
     Ok(Some(PeerOptions {
         list,
         may_form: !config.once.rejoin,
         secret: config.cluster_secret.clone().into_bytes(),
-        belonging: cluster_identity(&config.dir, identity, format_levels),
+        belonging: Arc::new(belonging),
         accept: Some(accept),
         dial,
         seed: identity.hash_seed,
@@ -224,11 +228,7 @@ fn listener_is_local(listener: &TcpListener) -> bool {
         .is_ok_and(|address| address.ip().is_loopback())
 }
 
-fn cluster_identity(
-    dir: &Path,
-    identity: &Identity,
-    format_levels: &FormatLevels,
-) -> Arc<Belonging> {
+fn cluster_identity(dir: &Path, identity: &Identity) -> Belonging {
     let (dir, identity) = (dir.to_owned(), identity.clone());
     let cluster = identity.cluster_id.map(|id| ClusterId {
         id,
@@ -242,7 +242,7 @@ fn cluster_identity(
         };
         joined.store(&dir).map_err(io::Error::other)
     };
-    Arc::new(Belonging::new(cluster, Box::new(persist)).with_format_levels(format_levels.clone()))
+    Belonging::new(cluster, Box::new(persist))
 }
 
 /// Whether a peer has answered the leader recently.

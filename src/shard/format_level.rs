@@ -5,6 +5,7 @@
 
 use holdfast_engine::control;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::source::{self, Source};
 use holdfast_raft::FORMAT_LEVEL_MAX;
 use tracing::info;
 
@@ -15,7 +16,8 @@ const _: () = assert!(FormatLevel::NEWEST.0 == FORMAT_LEVEL_MAX);
 
 /// Adds the effect that raises the level to the open batch, if one is due and this node may write.
 pub(crate) fn log_if_due(shard: &mut Shard) {
-    let level = FormatLevel(match shard.replication.has_batches() {
+    let starts_import = precedes_initial_import(shard);
+    let level = FormatLevel(match shard.replication.has_batches() && !starts_import {
         true => shard.format_levels.agreed(),
         // A new cluster gets its level before any member connects to another.
         false => shard.format_levels.directory(),
@@ -32,6 +34,19 @@ pub(crate) fn log_if_due(shard: &mut Shard) {
     }
     control::log_level(&mut shard.keyspace, &mut shard.replication.effects, level);
     info!(%level, "raising the format level");
+    if starts_import {
+        source::log(
+            &mut shard.keyspace,
+            &mut shard.replication.effects,
+            Source::AWAITED,
+        );
+    }
+}
+
+/// Whether the cluster was bootstrapped for an import, but the keyspace lacks the batch that says so.
+/// That batch also raises the level.
+pub(crate) fn precedes_initial_import(shard: &Shard) -> bool {
+    shard.keyspace.format_level() < FormatLevel::TWO && shard.initial_import.is_required()
 }
 
 /// The newest level that node `id` supports, if this node has heard from it.

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::{Engine, Keyspace};
-use holdfast_raft::{Event, FormatLevels, Raft};
+use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
 use blocked::BlockedKeys;
 use clock::LeaderClock;
@@ -62,6 +62,7 @@ pub(crate) struct Shard {
     leadership: Leadership,
     consistency: ConsistencyCheck,
     format_levels: FormatLevels,
+    initial_import: InitialImport,
     blocked: BlockedKeys,
     watches: Watches,
     sync_waits: SyncWaits,
@@ -82,6 +83,7 @@ impl Shard {
             leadership: Leadership::default(),
             consistency: ConsistencyCheck::default(),
             format_levels: FormatLevels::default(),
+            initial_import: InitialImport::default(),
             blocked: BlockedKeys::default(),
             watches: Watches::default(),
             sync_waits: SyncWaits::default(),
@@ -97,6 +99,16 @@ impl Shard {
     /// Shares the format levels with Raft. Without this the shard stays at level 1.
     pub(crate) fn set_format_levels(&mut self, format_levels: FormatLevels) {
         self.format_levels = format_levels;
+    }
+
+    /// Whether the cluster was bootstrapped for an import, and which nodes have a source.
+    pub(crate) const fn initial_import(&self) -> &InitialImport {
+        &self.initial_import
+    }
+
+    /// Shares that knowledge with Raft.
+    pub(crate) fn set_initial_import(&mut self, initial_import: InitialImport) {
+        self.initial_import = initial_import;
     }
 
     /// This node's role in the group.

@@ -15,6 +15,8 @@ impl Marker {
     /// All data came from a Redis primary and no client has written since, so a full
     /// resynchronization may replace it.
     pub(crate) const COPY: Self = Self("copy-of-primary");
+    /// The cluster was bootstrapped for an import, so its empty log is not an empty data set.
+    pub(crate) const INITIAL_IMPORT: Self = Self("initial-import");
     /// ACL users exist. Their permissions are unknown until the log has been replayed, so no client
     /// is authenticated before then.
     pub(crate) const USERS: Self = Self("users-defined");
@@ -26,9 +28,10 @@ impl Marker {
     pub(crate) const LOG_BEGUN: Self = Self("log-begun");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::UNFINISHED,
         Self::COPY,
+        Self::INITIAL_IMPORT,
         Self::USERS,
         Self::FORCED,
         Self::REJOINED,

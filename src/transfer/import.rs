@@ -1,6 +1,8 @@
 //! Imports the data of a Redis or Valkey server. Everything goes through the log, like any other
-//! write. This file implements `--import`, which fills an empty node before it serves.
+//! write. This file implements `--import`, which fills an empty single node before it serves.
 //!
+//! - `initial`: `--import` on a new cluster.
+//! - `backup`: restores a backup as the source of `--import`.
 //! - `online`: HOLDFAST IMPORT, while the node serves.
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
@@ -10,10 +12,12 @@
 //! A marker file records an unfinished `--import`, and the directory is not served until an import
 //! has finished. Unsupported data fails the import and is never dropped silently.
 
+pub(crate) mod backup;
 mod commands;
 mod dry_run;
 mod execute;
 mod files;
+pub(crate) mod initial;
 mod libraries;
 pub(crate) mod modules;
 pub(crate) mod online;
@@ -36,6 +40,7 @@ use crate::node::exec::{completion, internal};
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::snapshots::{self, Purpose};
 use crate::storage::marker::Marker;
+use backup::Input;
 use execute::{Tally, read_and_execute};
 use source::{Commands, SourceError};
 
@@ -52,6 +57,9 @@ pub enum ImportError {
     /// The files cannot be read, or hold unsupported data.
     #[error(transparent)]
     Source(#[from] SourceError),
+    /// The doctor cannot be run, or has failed.
+    #[error("cannot restore the backup: {0}")]
+    Backup(String),
     /// The keyspace is not empty.
     #[error("the data directory holds data already; an import needs an empty one")]
     NotEmpty,
@@ -145,7 +153,7 @@ pub fn is_unfinished(dir: &Path) -> bool {
 
 /// Starts to serve the imported data.
 fn end_import(core: &mut Core) {
-    core.transfers.finish_loading_import();
+    core.transfers.set_loading_import(false);
     // A snapshot spares the next start from replaying the whole import.
     snapshots::request(&mut core.shard, Purpose::Save);
 }
@@ -154,23 +162,27 @@ fn end_import(core: &mut Core) {
 pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
     match import_all(&shared, &path).await {
         Ok(counts) => {
-            info!(
-                keys = counts.keys,
-                commands = counts.commands,
-                expired = counts.expired,
-                skipped = counts.skipped,
-                "imported"
-            );
+            log_success(&counts);
             end_import(&mut shared.borrow_mut());
         }
-        Err(error) => {
-            error!(path = %path.display(), %error, "import failed; exiting");
-            shared
-                .borrow_mut()
-                .process
-                .request_shutdown(1, "the import failed");
-        }
+        Err(error) => exit_after(&shared, &path, &error),
     }
+}
+
+fn log_success(counts: &Counts) {
+    info!(
+        keys = counts.keys,
+        commands = counts.commands,
+        expired = counts.expired,
+        skipped = counts.skipped,
+        "imported"
+    );
+}
+
+fn exit_after(shared: &Shared, path: &Path, error: &ImportError) {
+    error!(path = %path.display(), %error, "import failed; exiting");
+    let process = &mut shared.borrow_mut().process;
+    process.request_shutdown(1, "the import failed");
 }
 
 async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
@@ -189,18 +201,29 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
         return Err(ImportError::NotEmpty);
     }
     Marker::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
+    let input = Input::fetch(shared, path).await?;
+    let (_, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
+    Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
+    Ok(counts)
+}
+
+/// Loads a source into the empty keyspace, waits for the commit, and checks the result.
+async fn load_and_verify(
+    shared: &Shared,
+    path: &Path,
+    present: Present,
+) -> Result<(Tally, Counts), ImportError> {
     let settings = source::Settings {
         now_ms: crate::platform::clock::wall_ms(),
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
     };
-    let (tally, counts) = read_and_execute(shared, settings, Present::Absent).await?;
+    let (tally, counts) = read_and_execute(shared, settings, present).await?;
     wait_until(shared, |core| {
         core.shard.replication().uncommitted_bytes() == 0
     })
     .await;
     verify_keyspace(shared, &counts, &tally)?;
-    Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
-    Ok(counts)
+    Ok((tally, counts))
 }
 
 async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {

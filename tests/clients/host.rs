@@ -6,7 +6,9 @@ mod directory;
 mod failover;
 mod format_level;
 mod forwarding;
+mod initial_import;
 mod modes;
+mod primary;
 mod replicas;
 mod shutdown;
 
@@ -52,13 +54,13 @@ impl Host {
         }
     }
 
-    /// Three started members of a new cluster, the leader first.
-    pub(crate) fn cluster(prelude: &'static str, options: &[&str]) -> [Self; 3] {
+    /// Three members of a new cluster, not started yet.
+    pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
         let ports = sockets.map(|socket| socket.local_addr().expect("bound").port());
         let member = |id: usize| format!("{id}=127.0.0.1:{id}:{}", ports[id - 1]);
         let members = [1, 2, 3].map(member).join(" ");
-        let mut hosts = ["1", "2", "3"].map(|id| {
+        ["1", "2", "3"].map(|id| {
             let mut host = Self::new(prelude);
             let own = [
                 "--node-id",
@@ -70,9 +72,16 @@ impl Host {
             ];
             host.options
                 .extend(own.iter().chain(options).map(|&it| it.to_owned()));
-            host.spawn(&[]);
             host
-        });
+        })
+    }
+
+    /// Three started members of a new cluster, the leader first.
+    pub(crate) fn cluster(prelude: &'static str, options: &[&str]) -> [Self; 3] {
+        let mut hosts = Self::members(prelude, options);
+        for host in &mut hosts {
+            host.spawn(&[]);
+        }
         eventually("a node leads", || {
             let leader = hosts.iter().position(|host| {
                 let client = Client::connect(&host.path("socket"));

@@ -1,6 +1,8 @@
 //! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
+use std::rc::Rc;
+
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{CommandError, Keyspace};
 use tracing::{error, warn};
@@ -22,6 +24,7 @@ use crate::shard::replication::Phase;
 
 /// Updates the user table if the stored rules have changed or loading has finished.
 pub(crate) fn sync_users(core: &mut Core) {
+    let was_open = core.transfers.is_loading_import() && is_open(core);
     if core.clients.users().is_loading && core.shard.phase() != Phase::Loading {
         core.clients.users_mut().is_loading = false;
         refresh_users(core, None);
@@ -31,6 +34,35 @@ pub(crate) fn sync_users(core: &mut Core) {
         .is_current(&core.shard.keyspace().users)
     {
         refresh_users(core, None);
+    }
+    if was_open && !is_open(core) && !core.config.cluster.is_empty() {
+        log_out_anonymous(core);
+    }
+}
+
+fn is_open(core: &Core) -> bool {
+    core.clients.users().default_user().is_passwordless()
+}
+
+/// Makes the clients that connected before the imported users arrived authenticate like any other.
+fn log_out_anonymous(core: &mut Core) {
+    let default = Rc::clone(core.clients.users().default_user());
+    for session in core.clients.sessions_mut().iter_mut() {
+        // The client of a forwarded session logs in at its follower.
+        if Rc::ptr_eq(&session.user, &default) && !session.is_internal && !session.is_forwarded() {
+            session.is_authenticated = false;
+            // What the leader pushes to a session needs no further command.
+            if session.is_monitor
+                || !session.subscriptions.is_empty()
+                || session.tracking.is_some()
+                || session
+                    .upstream
+                    .as_ref()
+                    .is_some_and(|it| it.is_connected())
+            {
+                session.close_now();
+            }
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
-use crate::node::{probes, topology};
+use crate::node::{probes, source, topology};
 use crate::shard::loading;
 use crate::shard::replication::Phase;
 
@@ -143,7 +143,7 @@ pub(crate) fn check_node_state(
     if needs.fresh_data && core.hides_stale_data() {
         return Err(Refusal::PrimaryDown);
     }
-    if needs.whole_data && core.transfers.is_loading_import() {
+    if core.transfers.is_loading_import() && must_await_import(core, command, needs) {
         return Err(Refusal::Loading);
     }
     // Refusing a forwarded SELECT would run the commands behind it on the wrong database.
@@ -154,6 +154,20 @@ pub(crate) fn check_node_state(
         return Err(Refusal::Busy(CommandError::Busy(kind.name())));
     }
     Ok(())
+}
+
+/// Whether a command is refused while an import or a full sync is being loaded.
+#[cold]
+fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> bool {
+    match command.full_name {
+        _ if core.config.cluster.is_empty() => needs.whole_data,
+        // An import would overwrite these changes. A full sync would not, and its primary may be
+        // gone for good.
+        "replicaof" | "slaveof" | "acl|setuser" | "acl|deluser" | "acl|load" => {
+            source::awaits_import(&core.shard)
+        }
+        _ => needs.whole_data,
+    }
 }
 
 /// Checks that the node's role lets it serve or forward the command.

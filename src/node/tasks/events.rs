@@ -15,7 +15,7 @@ use crate::node::exec::scripts::suspended;
 use crate::node::forward::step_down;
 use crate::node::forward::trunk::resolve;
 use crate::node::process::Process;
-use crate::node::settings;
+use crate::node::{settings, source};
 use crate::shard::leadership::TransferStage;
 use crate::shard::replication::{Change, ReplicationError};
 use crate::shard::snapshots::capture;
@@ -72,15 +72,19 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
     resolve::listen(&mut core.shard, core.clients.trunks());
     for event in events.drain(..) {
         let names_leader = matches!(event, Event::LeaderKnown { .. });
+        let joins = matches!(event, Event::Joined(_));
         let change = core.shard.apply(event)?;
         on_change(core, change)?;
+        if joins {
+            source::sync(core);
+        }
         if names_leader {
             on_leader_known(core);
         }
     }
     resolve::take_logged(&mut core.shard, core.clients.trunks());
     resolve::announce_receipts_if_due(core);
-    acl::sync_users(core);
+    source::sync(core);
     settings::sync(core);
     read_index::wake_caught_up(&mut core.shard, |id| core.clients.wake(id));
     completion::release_committed(core);
@@ -134,6 +138,7 @@ fn on_leader_known(core: &mut Core) {
 
 fn start_leading(core: &mut Core) {
     settings::sync(core);
+    source::sync(core);
     core.shard.keyspace_mut().hides_only = core.has_primary();
     sentinel::announce_leader(core);
     core.clients.wake_parked_and_forwarding();
@@ -148,7 +153,8 @@ fn start_leading(core: &mut Core) {
     if let Err(error) = acl::record_configured_users(core) {
         error!(%error, "ALARM: cannot import the users from the configuration");
     }
-    acl::sync_users(core);
+    source::sync(core);
+    source::lead(core);
     resolve::advance(core);
     completion::propagate(core);
     info!(keys, "ready to accept commands");
@@ -168,5 +174,6 @@ fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
     // Watches belong to this term. EXEC must fail even if this node leads again by then.
     core.shard.watches_mut().fail_all();
     core.transfers.migrations_mut().abort_all();
+    source::sync(core);
     Ok(())
 }

@@ -3,19 +3,8 @@
 use std::rc::Rc;
 use std::time::Instant;
 
+pub(crate) use holdfast_engine::source::LinkState;
 use tokio::sync::Notify;
-
-/// The state of the replication link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum LinkState {
-    /// Not connected.
-    #[default]
-    Down,
-    /// A full synchronization is being received or loaded.
-    Syncing,
-    /// The primary is streaming commands.
-    Up,
-}
 
 /// What INFO and ROLE report about the primary.
 #[derive(Debug, Default)]
@@ -26,6 +15,17 @@ pub(crate) struct Primary {
     pub(crate) heard_at: Option<Instant>,
     /// Why the link is down.
     pub(crate) error: Option<String>,
-    /// Notified when REPLICAOF names another primary, or none.
+    /// Notified when REPLICAOF names another primary or none, and when leadership changes.
     pub(crate) changed: Rc<Notify>,
+}
+
+impl Primary {
+    /// Ends the link. Nothing more from it is executed.
+    pub(crate) fn restart(&mut self) {
+        self.changed.notify_one();
+        *self = Self {
+            changed: Rc::clone(&self.changed),
+            ..Self::default()
+        };
+    }
 }

@@ -30,6 +30,8 @@ const IMAGE: &str = "image.tmp";
 pub(crate) const PRIMARY_IMAGE: &str = "primary-image";
 /// The prefix of the files that a Redis primary's image is downloaded to.
 pub(crate) const PRIMARY_IMAGE_PREFIX: &str = "primary-image.tmp-";
+/// The folder that a backup is restored into for `--import`.
+pub(crate) const IMPORT_FOLDER: &str = "import.tmp";
 
 /// One snapshot of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +80,7 @@ fn index_of(name: &str) -> Option<u64> {
 /// Whether a file in the data directory is a snapshot or an image, finished or not, judged by its
 /// name.
 pub(crate) fn is_own_name(name: &str) -> bool {
-    [TEMPORARY, LINK, IMAGE, PRIMARY_IMAGE].contains(&name)
+    [TEMPORARY, LINK, IMAGE, PRIMARY_IMAGE, IMPORT_FOLDER].contains(&name)
         || name.starts_with(PRIMARY_IMAGE_PREFIX)
         || index_of(name).is_some()
 }
@@ -101,6 +103,9 @@ pub(crate) fn is_own_dump(dir: &Path, name: &str) -> bool {
 pub fn remove_temporaries(dir: &Path) -> io::Result<()> {
     for name in [TEMPORARY, LINK, IMAGE] {
         remove_if_exists(&dir.join(name))?;
+    }
+    if dir.join(IMPORT_FOLDER).exists() {
+        fs::remove_dir_all(dir.join(IMPORT_FOLDER))?;
     }
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();

@@ -29,14 +29,14 @@ use crate::shard::replication::Phase;
 pub(super) const TIME_SLICE_MAX: Duration = Duration::from_millis(1);
 
 /// Totals of what an import has executed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     /// Keys that were stored.
     keys: u64,
     /// Keys that expired, or had a field expire, between being read and being stored.
     expired: u64,
-    /// ACL users that were ignored.
-    pub(super) users_ignored: u64,
+    /// The names and rules of the ACL users that were not loaded.
+    pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
     /// The digest of the keys at the time they were stored.
     digest: Digest,
 }
@@ -112,11 +112,16 @@ async fn execute_all(
 }
 
 /// Whether writes may be executed now.
-pub(super) fn can_write(core: &Core) -> bool {
+fn can_write(core: &Core) -> bool {
     !core.shard.replication().is_full()
         && !core.shard.replication().is_log_full()
         && !core.is_quiesced()
         && core.process.eviction().headroom() != eviction::Headroom::Coming
+}
+
+/// Whether this node leads, and writes may be executed now.
+pub(super) fn can_execute(core: &Core) -> bool {
+    core.shard.replication().may_serve() && can_write(core)
 }
 
 fn execute_item(
@@ -153,7 +158,9 @@ fn execute_item(
             loaded.map_err(failed("SCRIPT LOAD"))?;
         }
         // Permission to import a file must not include permission to change ACL users.
-        Item::User(..) if present != Present::Absent => tally.users_ignored += 1,
+        Item::User(name, rules) if present != Present::Absent => {
+            tally.skipped_users.push((name.clone(), rules.clone()));
+        }
         Item::User(name, rules) => {
             acl::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
         }
@@ -229,7 +236,7 @@ pub(super) fn at_logged_time<T>(
     executed
 }
 
-fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {
+pub(super) fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {
     let name = name.to_owned();
     move |source| ImportError::Failed { name, source }
 }

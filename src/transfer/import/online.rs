@@ -80,8 +80,8 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     let executed = read_and_execute(shared, settings, options.present).await;
     shared.borrow_mut().shard.keyspace_mut().hides_only = false;
     let (tally, counts) = executed?;
-    if tally.users_ignored > 0 {
-        let users = tally.users_ignored;
+    if !tally.skipped_users.is_empty() {
+        let users = tally.skipped_users.len();
         warn!(
             users,
             "ignored the ACL users in the file; an import with FLUSH or REPLACE does not load them"

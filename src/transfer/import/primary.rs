@@ -1,6 +1,6 @@
-//! REPLICAOF: a continuous import, for migration without downtime. A single node copies a running
-//! Redis or Valkey server, its primary, and executes that server's writes through the log until
-//! REPLICAOF NO ONE.
+//! REPLICAOF: a continuous import, for migration without downtime. A single node or a cluster's
+//! leader copies a running Redis or Valkey server, its primary, and executes that server's writes
+//! through the log until REPLICAOF NO ONE. Each new leader starts with a full synchronization.
 //!
 //! - `link`: speaks Redis's replication protocol on a separate thread.
 //! - `stream`: splits the replication stream into atomic blocks.
@@ -20,12 +20,13 @@ use std::path::Path;
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::source::{Contents, Source};
 use holdfast_net::Address;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
-use crate::node::exec::blocking;
-use crate::node::transfers::primary::{LinkState, Primary};
+use crate::node::transfers::primary::LinkState;
+use crate::node::{settings, source};
 use crate::storage::marker::Marker;
 
 /// Records that the data is no longer a mere copy of a primary's, because clients may now write.
@@ -51,7 +52,8 @@ async fn replicate_until_failure(shared: &Shared) {
         return;
     };
     let mut core = shared.borrow_mut();
-    if core.transfers.is_loading_import() {
+    // A cluster keeps refusing clients until another full sync has finished.
+    if core.transfers.is_loading_import() && core.config.cluster.is_empty() {
         error!(%error, "the primary's data was only partly loaded; exiting");
         return core.process.request_shutdown(1, "the import failed");
     }
@@ -64,27 +66,21 @@ async fn replicate_until_failure(shared: &Shared) {
 /// Sets or clears the primary.
 ///
 /// # Errors
-/// The node is in a cluster, an import is running, or the marker cannot be removed. Nothing has
-/// changed in that case.
+/// An import is running, the marker cannot be removed, or the cluster cannot change its primary
+/// now. Nothing has changed in that case.
 pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(), CommandError> {
+    if address.is_some() && core.transfers.jobs().is_importing() {
+        return Err(CommandError::TransferUnderway);
+    }
+    if !core.config.cluster.is_empty() {
+        return set_primary_of_cluster(core, address);
+    }
     if core.transfers.is_loading_import() {
         return Err(CommandError::Loading);
     }
     if let Some(Address { host, port }) = &address {
-        if !core.config.cluster.is_empty() {
-            return Err(CommandError::ReplicaOfInCluster);
-        }
-        if core.transfers.jobs().is_importing() {
-            return Err(CommandError::TransferUnderway);
-        }
         info!(host, port, "this node is now a replica");
-        for id in blocking::waiting_for_data(core) {
-            blocking::unblock_with_error(
-                core,
-                id,
-                "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
-            );
-        }
+        source::unblock_clients(core);
     } else {
         clear_replica_marker(&core.config.dir)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
@@ -93,14 +89,33 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
             "this node is no longer a replica and accepts writes"
         );
     }
-    core.config.set_primary(address);
-    core.shard.keyspace_mut().hides_only =
-        core.is_receiving_data() || core.clients.pause().is_active();
-    let changed = Rc::clone(&core.transfers.primary().changed);
-    changed.notify_one();
-    *core.transfers.primary_mut() = Primary {
-        changed,
-        ..Primary::default()
-    };
+    source::use_primary(core, address);
+    Ok(())
+}
+
+/// Runs on the leader.
+fn set_primary_of_cluster(core: &mut Core, address: Option<Address>) -> Result<(), CommandError> {
+    if !settings::are_replicated(core) {
+        return Err(CommandError::ReplicaOfNeedsUpgrade);
+    }
+    match (address, source::contents(&core.shard)) {
+        (Some(_), Contents::Own) if source::holds_data(core.shard.keyspace()) => {
+            return Err(CommandError::ReplicaOfOwnData);
+        }
+        (Some(address), contents) => {
+            // The address is the same if the command restarts a copy that has failed.
+            core.transfers.primary_mut().restart();
+            source::log_primary(core, address, contents);
+        }
+        (None, Contents::Partial) => return Err(CommandError::PartialCopy),
+        (None, Contents::Own | Contents::Copy) => {
+            info!(
+                offset = core.transfers.primary().offset,
+                "this cluster is no longer a replica and accepts writes"
+            );
+            source::log(core, Source::default());
+            settings::forget_primary_login(core);
+        }
+    }
     Ok(())
 }

@@ -14,9 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use holdfast_config::Config;
+use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
 use holdfast_engine::newer::{Omitted, translate};
-use holdfast_engine::{Caller, Keyspace};
+use holdfast_engine::source::Contents;
 use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -29,13 +30,15 @@ use crate::client::replicas::Grouping;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, call, completion};
+use crate::node::source::{contents, holds_data, log_contents};
 use crate::node::transfers::jobs::Present;
 use crate::node::transfers::primary::LinkState;
+use crate::shard::replication::Phase;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
 use crate::transfer::import::commands::translated;
 use crate::transfer::import::dry_run::validate;
-use crate::transfer::import::execute::{self, TIME_SLICE_MAX, read_and_execute};
+use crate::transfer::import::execute::{self, TIME_SLICE_MAX, can_execute, read_and_execute};
 use crate::transfer::import::modules::{ModulePolicy, Omissions};
 use crate::transfer::import::source::{self, Commands, SourceError};
 use crate::transfer::import::{
@@ -47,7 +50,9 @@ use crate::transfer::import::{
 /// # Errors
 /// A failure that reconnecting cannot fix.
 pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
-    if !shared.borrow().has_primary() {
+    let is_single_node = shared.borrow().config.cluster.is_empty();
+    let is_leading = shared.borrow().shard.phase() == Phase::Leading;
+    if !shared.borrow().has_primary() || !is_single_node && !is_leading {
         return Ok(());
     }
     // Wait for the end of the transaction that ran REPLICAOF, which may still write.
@@ -64,9 +69,13 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         backoff: Backoff::default(),
     };
     if Marker::UNFINISHED.is_set(&dir) {
-        replicator.load().await?;
+        replicator.load_saved_image().await?;
     }
-    if !Marker::COPY.is_set(&dir) && holds_data(shared.borrow().shard.keyspace()) {
+    let is_own = match is_single_node {
+        true => !Marker::COPY.is_set(&dir),
+        false => contents(&shared.borrow().shard) == Contents::Own,
+    };
+    if is_own && holds_data(shared.borrow().shard.keyspace()) {
         return Err(ImportError::OwnData);
     }
     while let Some(settings) = settings(shared) {
@@ -75,10 +84,6 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         tokio::time::sleep(replicator.backoff.next_pause(pause_max)).await;
     }
     Ok(())
-}
-
-fn holds_data(keyspace: &Keyspace) -> bool {
-    !keyspace.is_empty() || keyspace.scripts.libraries().len() > 0
 }
 
 /// Read for each connection, because CONFIG SET may have corrected the password.
@@ -214,6 +219,9 @@ impl Replicator<'_> {
     async fn full_sync(&mut self, image: TempPath) -> Result<(), ImportError> {
         let validated = validate(self.shared, self.settings_for(&image)).await;
         validated.map_err(without_path)?;
+        if !self.shared.borrow().config.cluster.is_empty() {
+            return self.load_into_cluster(image).await;
+        }
         let dir = self.dir;
         // Until it is loaded, this file is the only complete copy. A restart loads it again.
         let kept = image
@@ -222,10 +230,10 @@ impl Replicator<'_> {
         kept.and_then(|()| Marker::COPY.set(dir))
             .map_err(ImportError::Mark)?;
         // REPLICAOF is refused from here on, so this future cannot be cancelled.
-        self.shared.borrow_mut().transfers.start_loading_import();
+        self.shared.borrow_mut().transfers.set_loading_import(true);
         self.shared.borrow_mut().clients.close_replicas();
         Marker::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
-        self.load().await
+        self.load_saved_image().await
     }
 
     fn settings_for(&self, image: &Path) -> source::Settings {
@@ -236,31 +244,51 @@ impl Replicator<'_> {
         }
     }
 
-    /// Loads the saved RDB file.
-    async fn load(&mut self) -> Result<(), ImportError> {
+    /// Loads a single node's saved RDB file.
+    async fn load_saved_image(&mut self) -> Result<(), ImportError> {
         let image = self.dir.join(PRIMARY_IMAGE);
-        self.execute_internal(&["FLUSHALL"]).await?;
-        self.execute_internal(&["FUNCTION", "FLUSH"]).await?;
-        let (_, counts) =
-            read_and_execute(self.shared, self.settings_for(&image), Present::Flushed).await?;
-        wait_until(self.shared, |core| {
-            core.shard
-                .replication()
-                .is_all_committed(core.shard.keyspace())
-        })
-        .await;
+        self.load(&image).await?;
         Marker::UNFINISHED
             .remove(self.dir)
             .map_err(ImportError::Mark)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
             warn!(%error, "cannot remove {PRIMARY_IMAGE}, which is no longer needed");
         }
+        import::end_import(&mut self.shared.borrow_mut());
+        Ok(())
+    }
+
+    /// Loads an RDB file between two log entries that tell every node not to serve the data. If
+    /// this is cancelled, the next full sync ends that state.
+    async fn load_into_cluster(&mut self, image: TempPath) -> Result<(), ImportError> {
+        wait_until(self.shared, can_execute).await;
+        self.shared.borrow_mut().clients.close_replicas();
+        log_contents(&mut self.shared.borrow_mut(), Contents::Partial);
+        self.load(&image).await?;
+        wait_until(self.shared, can_execute).await;
+        log_contents(&mut self.shared.borrow_mut(), Contents::Copy);
+        // Deleting a large file takes time.
+        tokio::task::spawn_blocking(|| drop(image));
+        Ok(())
+    }
+
+    /// Replaces the data with that of an RDB file, and waits for the commit.
+    async fn load(&mut self, image: &Path) -> Result<(), ImportError> {
+        self.execute_internal(&["FLUSHALL"]).await?;
+        self.execute_internal(&["FUNCTION", "FLUSH"]).await?;
+        let (_, counts) =
+            read_and_execute(self.shared, self.settings_for(image), Present::Flushed).await?;
+        wait_until(self.shared, |core| {
+            core.shard
+                .replication()
+                .is_all_committed(core.shard.keyspace())
+        })
+        .await;
         info!(
             keys = counts.keys,
             skipped = counts.skipped,
             "loaded the primary's data"
         );
-        import::end_import(&mut self.shared.borrow_mut());
         self.execute_internal(&["SELECT", &counts.stream_database.to_string()])
             .await
     }
@@ -304,10 +332,6 @@ fn restore_original_names(config: &Config, blocks: &mut [Block]) {
             *name = original.into();
         }
     }
-}
-
-fn can_execute(core: &Core) -> bool {
-    core.shard.replication().may_serve() && execute::can_write(core)
 }
 
 /// Removes the name of the temporary file from an error about the primary's RDB data.

@@ -1,0 +1,279 @@
+//! Keeps a cluster member in step with the replicated [`Source`]: whether the data may be served,
+//! and which primary the leader replicates. `transfer::import` moves the data.
+//!
+//! A single node logs none of this. It uses marker files and its own configuration. See "Initial
+//! import" in `docs/internals/invariants.md`.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::Keyspace;
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::source::{self, Contents, Link, Source};
+use holdfast_net::Address;
+use tracing::{error, info, warn};
+
+use crate::node::clients::acl;
+use crate::node::core::Core;
+use crate::node::exec::{blocking, completion};
+use crate::node::settings;
+use crate::platform::clock;
+use crate::shard::leadership::{self, TransferRequest};
+use crate::shard::replication::Phase;
+use crate::shard::snapshots::{self, Purpose};
+use crate::shard::{Shard, format_level};
+
+/// How often the leader logs a new replication offset, for INFO on the followers.
+const OFFSET_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a leader without a source looks for a node that has one.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What a member remembers between two changes of the replicated state.
+#[derive(Debug, Default)]
+pub(crate) struct SourceTracker {
+    /// The `replicaof` option. It applies only to a cluster that has never had a source.
+    configured: Option<Address>,
+    /// The state that this node acts on.
+    applied: Option<Source>,
+    leading_term: Option<u64>,
+    logged_at: Option<Instant>,
+    searched_at: Option<Instant>,
+}
+
+/// Sets the `replicaof` option of a member aside: from now on the log names the primary.
+pub(crate) fn start(core: &mut Core) {
+    if !core.config.cluster.is_empty() {
+        core.transfers.source_mut().configured = core.config.redis_replication.primary.clone();
+        core.config.set_primary(None);
+        core.transfers.set_loading_import(is_partial(&core.shard));
+    }
+}
+
+/// Whether the cluster waits for its initial import, as far as this node knows.
+pub(crate) fn awaits_import(shard: &Shard) -> bool {
+    match &shard.keyspace().source {
+        Some(source) => *source == Source::AWAITED,
+        None => format_level::precedes_initial_import(shard),
+    }
+}
+
+/// What the keyspace holds.
+pub(crate) fn contents(shard: &Shard) -> Contents {
+    let source = shard.keyspace().source.as_ref();
+    source.map_or(Contents::Own, |source| source.contents)
+}
+
+fn is_partial(shard: &Shard) -> bool {
+    contents(shard) == Contents::Partial || awaits_import(shard)
+}
+
+/// Whether a full sync would delete anything.
+pub(crate) fn holds_data(keyspace: &Keyspace) -> bool {
+    !keyspace.is_empty() || keyspace.scripts.libraries().len() > 0
+}
+
+/// Acts on a change of the users, the replicated state or this node's role.
+pub(crate) fn sync(core: &mut Core) {
+    // Imported users apply before the data is served.
+    acl::sync_users(core);
+    if core.config.cluster.is_empty() {
+        return;
+    }
+    core.transfers.set_loading_import(is_partial(&core.shard));
+    let (source, term) = (&core.shard.keyspace().source, core.shard.leading_term());
+    let tracker = core.transfers.source_mut();
+    if (&tracker.applied, tracker.leading_term) == (source, term) {
+        return;
+    }
+    let new = source.clone().unwrap_or_default();
+    let old = std::mem::replace(&mut tracker.applied, source.clone()).unwrap_or_default();
+    let old_term = std::mem::replace(&mut tracker.leading_term, term);
+    if old_term != term || old.primary() != new.primary() {
+        let address = new.primary().map(|(host, port)| Address {
+            host: host.to_owned(),
+            port,
+        });
+        use_primary(core, address);
+    }
+    if let (None, Some(link)) = (term, new.link) {
+        let primary = core.transfers.primary_mut();
+        (primary.link, primary.offset, primary.error) = (link.state, link.offset, link.error);
+        primary.heard_at = Some(clock::now());
+    }
+    if old.contents == Contents::Partial && new.contents != Contents::Partial {
+        // A snapshot spares the next start from replaying the whole import.
+        snapshots::request(&mut core.shard, Purpose::Save);
+    }
+}
+
+/// Ends this node's link to a primary. If the node leads, it opens one to `address`.
+pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
+    core.config.set_primary(address);
+    core.transfers.primary_mut().restart();
+    if core.shard.phase() == Phase::Leading {
+        core.shard.keyspace_mut().hides_only =
+            core.is_receiving_data() || core.clients.pause().is_active();
+    }
+}
+
+/// Fails the commands that wait for a write, which no client can make on a replica.
+pub(crate) fn unblock_clients(core: &mut Core) {
+    for id in blocking::waiting_for_data(core) {
+        blocking::unblock_with_error(
+            core,
+            id,
+            "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+        );
+    }
+}
+
+/// On the leader, logs a new state and acts on it.
+pub(crate) fn log(core: &mut Core, source: Source) {
+    let engine = core.shard.engine();
+    source::log(engine.keyspace, engine.effects, source);
+    core.transfers.source_mut().logged_at = Some(clock::now());
+    sync(core);
+    completion::propagate(core);
+}
+
+/// On the leader, logs what the keyspace holds from now on.
+pub(crate) fn log_contents(core: &mut Core, contents: Contents) {
+    let source = core.shard.keyspace().source.clone().unwrap_or_default();
+    log(core, Source { contents, ..source });
+}
+
+/// On the leader, makes the cluster a replica.
+pub(crate) fn log_primary(core: &mut Core, address: Address, contents: Contents) {
+    let Address { host, port } = address;
+    info!(host, port, "this cluster is now a replica");
+    unblock_clients(core);
+    let link = Some(Link {
+        host,
+        port,
+        ..Link::default()
+    });
+    log(core, Source { contents, link });
+    settings::share_primary_login(core);
+}
+
+/// The leader's duties. Called when a node starts to lead, and on each cron tick.
+pub(crate) fn lead(core: &mut Core) {
+    let replication = core.shard.replication();
+    if core.shard.phase() != Phase::Leading
+        || core.is_quiesced()
+        || replication.is_full()
+        || replication.is_log_full()
+    {
+        return;
+    }
+    if core.config.cluster.is_empty() {
+        return continue_alone(core);
+    }
+    if format_level::precedes_initial_import(&core.shard) {
+        format_level::log_if_due(&mut core.shard);
+        sync(core);
+    }
+    if core.shard.keyspace().format_level() >= FormatLevel::TWO {
+        apply_option(core);
+        if core.has_primary() {
+            settings::share_primary_login(core);
+            report_link(core);
+        } else if awaits_import(&core.shard) && !core.shard.initial_import().has_source() {
+            transfer_to_importer(core);
+        }
+    }
+    completion::propagate(core);
+}
+
+/// Ends the state that a single node has from its time as a member. Its clients may write, so no
+/// later cluster may take the data for a copy.
+fn continue_alone(core: &mut Core) {
+    match contents(&core.shard) {
+        Contents::Partial => {
+            error!(
+                "this directory has only a part of its cluster's import or full sync; start with `cluster` to finish it, \
+                 or empty the directory"
+            );
+            core.transfers.set_loading_import(true);
+            core.process.request_shutdown(1, "the data is incomplete");
+        }
+        _ if core
+            .shard
+            .keyspace()
+            .source
+            .as_ref()
+            .is_some_and(|it| it.link.is_some()) =>
+        {
+            warn!("this node has left a cluster that was a replica; that copy has ended");
+            log(core, Source::default());
+        }
+        Contents::Own | Contents::Copy => {}
+    }
+}
+
+/// Starts the copy that `replicaof` asks for, unless the cluster has data or has had a source.
+fn apply_option(core: &mut Core) {
+    let Some(address) = core.transfers.source_mut().configured.clone() else {
+        return;
+    };
+    let keyspace = core.shard.keyspace();
+    let (is_first, has_data) = (keyspace.source.is_none(), holds_data(keyspace));
+    if !has_data && (is_first || awaits_import(&core.shard)) {
+        return log_primary(core, address, Contents::Own);
+    } else if awaits_import(&core.shard) {
+        return log_primary(core, address, Contents::Partial);
+    } else if core.has_primary() {
+        return;
+    } else if is_first {
+        // The option must not take effect after a later FLUSHALL.
+        log(core, Source::default());
+    }
+    warn!("`replicaof` is ignored because this cluster has data of its own; remove the option");
+    core.transfers.source_mut().configured = None;
+}
+
+/// Logs the state of the link if the followers have another one.
+fn report_link(core: &mut Core) {
+    let logged_at = core.transfers.source_mut().logged_at;
+    let Some(source) = &core.shard.keyspace().source else {
+        return;
+    };
+    let (Some(logged), primary) = (&source.link, core.transfers.primary()) else {
+        return;
+    };
+    let is_offset_due = logged.offset != primary.offset
+        && logged_at.is_none_or(|at| clock::elapsed(at) >= OFFSET_INTERVAL);
+    if is_offset_due || (logged.state, &logged.error) != (primary.link, &primary.error) {
+        let link = Some(Link {
+            state: primary.link,
+            offset: primary.offset,
+            error: primary.error.clone(),
+            ..logged.clone()
+        });
+        let contents = source.contents;
+        log(core, Source { contents, link });
+    }
+}
+
+/// Only the leader can write, so leadership goes to a node that has the source.
+fn transfer_to_importer(core: &mut Core) {
+    let searched_at = &mut core.transfers.source_mut().searched_at;
+    if searched_at.is_some_and(|at| clock::elapsed(at) < SEARCH_INTERVAL) {
+        return;
+    }
+    let was_searched = searched_at.replace(clock::now()).is_some();
+    let mut voters = core.shard.replication().successors().into_iter();
+    let to = voters.find(|id| core.shard.initial_import().peer_has_source(*id));
+    if to.is_some() {
+        info!(to, "transferring leadership to a node that can import");
+        let request = TransferRequest {
+            to,
+            ..TransferRequest::default()
+        };
+        leadership::request_transfer(&mut core.shard, request);
+    } else if was_searched {
+        warn!(
+            "this cluster serves nothing until its import has finished: start any of its nodes with --import, \
+             or empty all data directories to do without"
+        );
+    }
+}

@@ -1,0 +1,96 @@
+//! Checks `--import` and `replicaof` against each other and against the data directory, and tells
+//! Raft whether this node has a source for a new cluster.
+
+use holdfast_config::Config;
+use holdfast_engine::level::FormatLevel;
+use holdfast_raft::InitialImport;
+
+use super::ServerError;
+use crate::storage::identity::{self, Identity};
+use crate::storage::marker::Marker;
+use crate::transfer::import::{self, backup};
+
+/// Refuses what a member cannot do. Runs before anything in the directory changes.
+pub(super) fn check_member(config: &Config) -> Result<(), ServerError> {
+    if config.cluster.is_empty() {
+        return Ok(());
+    }
+    let (dir, source) = (&config.dir, config.once.import.as_deref());
+    if config.once.rejoin {
+        return refuse_if(
+            source.is_some(),
+            "--import is for a single node or a new cluster, but --rejoin fetches the data from the other nodes; \
+             start without --import",
+        );
+    }
+    // Only this directory knows that the data is incomplete.
+    refuse_if(
+        import::is_unfinished(dir),
+        "this single node has an unfinished import; finish it without `cluster`, or empty the data directory",
+    )?;
+    if config.redis_replication.primary.is_some() {
+        refuse_if(
+            Marker::COPY.is_set(dir),
+            "this single node is a replica; run REPLICAOF NO ONE before you add `cluster`, or empty the data directory",
+        )?;
+        let is_member = Identity::load(dir, None)?.is_some_and(|it| it.cluster_id.is_some());
+        refuse_if(
+            is_member && identity::format_level(dir)? < FormatLevel::TWO,
+            "`replicaof` in a cluster needs format level 2; start without it, and run RAFT UPGRADE",
+        )?;
+    }
+    // A mistyped path is reported before a cluster is bootstrapped for it. A member may no longer
+    // have the file.
+    match source.filter(|path| !backup::is_url(path) && !Identity::exists(dir)) {
+        Some(path) if let Err(error) = path.metadata() => Err(ServerError::Cluster(format!(
+            "--import: cannot read {}: {error}",
+            path.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to combine sources of data, and to serve a partial import, which can only be restarted.
+pub(super) fn check(config: &Config) -> Result<(), ServerError> {
+    let source = config.once.import.as_deref();
+    // A member may no longer have the backup.
+    let may_be_backup = |path| backup::is_backup(path) || !path.exists();
+    refuse_if(
+        config.import_time.is_some() && !source.is_some_and(may_be_backup),
+        "--import-time needs --import with a backup of `holdfast-doctor backup`",
+    )?;
+    if config.redis_replication.primary.is_some() {
+        return refuse_if(
+            source.is_some() || config.once.export.is_some(),
+            "`replicaof` cannot be combined with --import or --export",
+        );
+    }
+    if source.is_none() && import::is_unfinished(&config.dir) {
+        return Err(ServerError::Unfinished(config.dir.clone()));
+    }
+    Ok(())
+}
+
+/// What the directory and the options say about the cluster's first data.
+pub(super) fn initial_import(config: &Config) -> InitialImport {
+    if config.cluster.is_empty() {
+        return InitialImport::default();
+    }
+    let (marker, dir) = (Marker::INITIAL_IMPORT, config.dir.clone());
+    let persist = move |is_required| match is_required {
+        true => marker.set(&dir),
+        false => marker.remove(&dir),
+    };
+    let stored = InitialImport::new(marker.is_set(&config.dir), Box::new(persist));
+    match config.once.import.is_some() || config.redis_replication.primary.is_some() {
+        true => stored.with_source(),
+        false => stored,
+    }
+}
+
+fn refuse_if(is_refused: bool, reason: &str) -> Result<(), ServerError> {
+    match is_refused {
+        true => Err(ServerError::Cluster(reason.to_owned())),
+        false => Ok(()),
+    }
+}

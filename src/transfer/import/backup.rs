@@ -1,0 +1,137 @@
+//! Turns the source of `--import` into a local file. The server cannot read backups, so
+//! `holdfast-doctor restore` writes one as an RDB file into a temporary folder of the data directory.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use holdfast_config::Config;
+use tracing::{info, warn};
+
+use super::ImportError;
+use crate::node::core::Shared;
+use crate::storage::snapshot::files::IMPORT_FOLDER;
+
+const DOCTOR: &str = "holdfast-doctor";
+/// The file in the root of a backup.
+const BACKUP_FILE: &str = "holdfast-backup";
+const URL_PREFIX: &[u8] = b"s3://";
+/// How often to check whether the doctor has exited.
+const EXIT_INTERVAL: Duration = Duration::from_millis(20);
+/// How many of the doctor's last lines are quoted.
+const QUOTED_LINES_MAX: usize = 10;
+
+/// The files of an import. A restored backup is deleted when this is dropped.
+pub(super) struct Input {
+    path: PathBuf,
+    _folder: Option<Folder>,
+}
+
+impl Input {
+    /// Restores `source` if it is a backup. Anything else is read where it is.
+    pub(super) async fn fetch(shared: &Shared, source: &Path) -> Result<Self, ImportError> {
+        if !is_backup(source) {
+            return Ok(Self {
+                path: source.to_owned(),
+                _folder: None,
+            });
+        }
+        let folder = shared.borrow().config.dir.join(IMPORT_FOLDER);
+        fs::create_dir(&folder).map_err(ImportError::Mark)?;
+        let (path, messages) = (folder.join("backup.rdb"), folder.join("doctor.log"));
+        let folder = Folder(folder);
+        let mut command = restore_command(&shared.borrow().config, source, &path);
+        let log = File::create(&messages).map_err(ImportError::Mark)?;
+        command.stdout(log.try_clone().map_err(ImportError::Mark)?);
+        info!(source = %source.display(), "restoring the backup with {DOCTOR}");
+        let status = run(command.stderr(log)).await.map_err(|error| {
+            ImportError::Backup(format!(
+                "cannot run {DOCTOR}: {error}; install it beside the server or on the PATH"
+            ))
+        })?;
+        let said = last_lines(&fs::read(&messages).map_err(ImportError::Mark)?);
+        if !status.success() {
+            let reason = format!("{DOCTOR} failed ({status}): {said}");
+            return Err(ImportError::Backup(reason));
+        }
+        info!(report = said, "restored the backup");
+        Ok(Self {
+            path,
+            _folder: Some(folder),
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+/// Whether a source is on another machine.
+pub(crate) fn is_url(source: &Path) -> bool {
+    let text = source.as_os_str().as_encoded_bytes();
+    text.starts_with(URL_PREFIX)
+}
+
+/// Whether a source is a backup of `holdfast-doctor backup`.
+pub(crate) fn is_backup(source: &Path) -> bool {
+    is_url(source) || source.join(BACKUP_FILE).is_file()
+}
+
+fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
+    let beside = std::env::current_exe().map(|server| server.with_file_name(DOCTOR));
+    let beside = beside.ok().filter(|path| path.is_file());
+    let mut command = Command::new(beside.unwrap_or_else(|| DOCTOR.into()));
+    // A relative path must not look like an option.
+    let source = match is_url(source) {
+        true => source.to_owned(),
+        false => Path::new(".").join(source),
+    };
+    command.arg("restore").arg(source);
+    command.arg("--output").arg(output).stdin(Stdio::null());
+    if let Some(time) = &config.import_time {
+        command.args(["--to-time", time]);
+    }
+    command
+}
+
+async fn run(command: &mut Command) -> io::Result<ExitStatus> {
+    let mut running = Running(command.spawn()?);
+    loop {
+        if let Some(status) = running.0.try_wait()? {
+            return Ok(status);
+        }
+        tokio::time::sleep(EXIT_INTERVAL).await;
+    }
+}
+
+/// The end of the doctor's output, as one line.
+fn last_lines(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output);
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let lines: Vec<&str> = lines.collect();
+    let quoted = &lines[lines.len().saturating_sub(QUOTED_LINES_MAX)..];
+    quoted.join("; ").replace(char::is_control, " ")
+}
+
+/// A child process that ends when the node shuts down.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It has usually exited already.
+        drop(self.0.kill().and_then(|()| self.0.wait()));
+    }
+}
+
+/// A folder that is deleted with this value.
+struct Folder(PathBuf);
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir_all(&self.0) {
+            warn!(path = %self.0.display(), %error, "cannot remove the restored backup");
+        }
+    }
+}
