@@ -9,6 +9,7 @@ use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes};
 use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::CommandError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::settings::{Change, Values};
 use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsContext;
@@ -50,7 +51,17 @@ pub(crate) fn may_be_logged(name: &[u8]) -> bool {
 
 /// Whether setting this option is a write, which only the leader can make.
 pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
-    is_logged_password(core, name) || are_replicated(core) && is_replicated(name)
+    is_logged_password(core, name)
+        || (are_replicated(core) || awaits_first_batch(core)) && is_replicated(name)
+}
+
+/// Whether this follower of a new cluster has yet to apply the batch that enables replicated
+/// settings. Its leader has executed that batch already.
+fn awaits_first_batch(core: &Core) -> bool {
+    let shard = &core.shard;
+    shard.phase() == Phase::Following
+        && !shard.replication().has_batches()
+        && shard.format_levels().directory() >= FormatLevel::TWO.0
 }
 
 /// Once the Raft log holds the default user, `requirepass` is that user's password there.
