@@ -64,13 +64,22 @@ pub fn over(
     timeout: Duration,
     tls: Option<&Arc<ClientConfig>>,
 ) -> io::Result<Connection> {
+    let name = ServerName::from(socket.peer_addr()?.ip());
+    over_named(socket, timeout, tls.map(|config| (config, name)))
+}
+
+/// As [`over`], with the name that the server's certificate is for.
+pub fn over_named(
+    socket: TcpStream,
+    timeout: Duration,
+    tls: Option<(&Arc<ClientConfig>, ServerName<'static>)>,
+) -> io::Result<Connection> {
     socket.set_nodelay(true)?;
     socket.set_read_timeout(Some(timeout))?;
     socket.set_write_timeout(Some(timeout))?;
-    let Some(config) = tls else {
+    let Some((config, name)) = tls else {
         return Ok(BufReader::with_capacity(READ_BYTES, Box::new(socket)));
     };
-    let name = ServerName::from(socket.peer_addr()?.ip());
     let tls = ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
     Ok(BufReader::with_capacity(
         READ_BYTES,

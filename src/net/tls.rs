@@ -37,7 +37,7 @@ use tokio::net::TcpStream;
 use failure::{FailureLog, Remote};
 use stream::TlsStream;
 
-pub use context::TlsContext;
+pub use context::{TlsContext, client_config};
 pub use peers::{HandshakeThread, TlsAccept, TlsDial};
 pub use settings::{ClientAuth, Settings};
 

@@ -3,15 +3,16 @@
 use std::io;
 use std::sync::Arc;
 
-use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, kx_group};
 use rustls::server::{NoServerSessionStorage, ServerConfig};
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 
 use super::identity::IdentityFiles;
-use super::trust::TrustStore;
+use super::trust::{FILE_OPTION, TrustStore};
 use super::verifier::Verifier;
 use super::{ClientAuth, Settings, Tls, TlsError, algorithms, ciphers, p521};
 
@@ -45,6 +46,30 @@ impl TlsContext {
             .as_ref()
             .ok_or_else(|| io::Error::other("TLS between nodes is not enabled"))
     }
+}
+
+/// The configuration of a tool that connects to a server as `redis-cli --tls` does. It presents a
+/// certificate only if `settings` name one, and trusts their CA certificates.
+///
+/// With `public_roots` it trusts those instead. A public CA signs certificates for anyone, so the
+/// host name must then match too.
+///
+/// # Errors
+/// There is nothing to trust, or a file is unusable.
+pub fn client_config(
+    settings: &Settings,
+    public_roots: Option<RootCertStore>,
+) -> Result<ClientConfig, TlsError> {
+    let builder = ConfigBuilder::new(settings)?;
+    let Some(roots) = public_roots else {
+        return builder.client(builder.verifier(ClientAuth::Required)?);
+    };
+    let provider = Arc::clone(&builder.provider);
+    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+    builder.client(verifier.map_err(|_| TlsError::Missing {
+        option: FILE_OPTION,
+        needed_for: "this system has no CA certificates",
+    })?)
 }
 
 /// What all configurations have in common.
@@ -100,7 +125,7 @@ impl<'s> ConfigBuilder<'s> {
     fn for_peers(&self) -> Result<PeerConfigs, TlsError> {
         let mut accept = self.server(ClientAuth::Required)?;
         accept.send_tls13_tickets = 0;
-        let mut dial = self.client()?;
+        let mut dial = self.client(self.verifier(ClientAuth::Required)?)?;
         dial.resumption = Resumption::disabled();
         Ok(PeerConfigs {
             accept: Arc::new(accept),
@@ -124,16 +149,17 @@ impl<'s> ConfigBuilder<'s> {
         Ok(config)
     }
 
-    fn client(&self) -> Result<ClientConfig, TlsError> {
+    fn client(&self, verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, TlsError> {
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(&self.versions)
+            .map_err(ciphers::no_usable_suite)?
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
+        if self.settings.cert_file.is_empty() && self.settings.client_cert_file.is_empty() {
+            return Ok(builder.with_no_client_auth());
+        }
         let identity = IdentityFiles::of_client(self.settings).load(&self.trust)?;
-        Ok(
-            ClientConfig::builder_with_provider(Arc::clone(&self.provider))
-                .with_protocol_versions(&self.versions)
-                .map_err(ciphers::no_usable_suite)?
-                .dangerous()
-                .with_custom_certificate_verifier(self.verifier(ClientAuth::Required)?)
-                .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
-        )
+        Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
     }
 
     fn verifier(&self, client_auth: ClientAuth) -> Result<Arc<Verifier>, TlsError> {

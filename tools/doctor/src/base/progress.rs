@@ -68,10 +68,18 @@ impl Progress {
     #[must_use]
     pub fn new(doing: &'static str, bytes: u64, interrupt: &Interrupt) -> Self {
         let template = "{msg} [{bar:30}] {bytes}/{total_bytes} {bytes_per_sec}, {eta} left";
+        Self::with_template(template, doing, bytes, interrupt)
+    }
+
+    /// Begins work on `count` keys.
+    pub(crate) fn of_keys(doing: &'static str, count: u64, interrupt: &Interrupt) -> Self {
+        let template = "{msg} [{bar:30}] {human_pos}/{human_len} keys, {eta} left";
+        Self::with_template(template, doing, count, interrupt)
+    }
+
+    fn with_template(template: &str, doing: &'static str, end: u64, interrupt: &Interrupt) -> Self {
         let style = ProgressStyle::with_template(template).expect("the template is well formed");
-        let bar = ProgressBar::new(bytes)
-            .with_style(style)
-            .with_message(doing);
+        let bar = ProgressBar::new(end).with_style(style).with_message(doing);
         Self {
             bar,
             interrupt: interrupt.clone(),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use serde::Serialize;
 
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -11,25 +12,30 @@ use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::timeline;
-use crate::ops::restore::{self, OnDamage, RestoreOptions, Until, parse_moment};
+use crate::ops::restore::into::{Endpoint, Login, Plan, Restorer, Tally};
+use crate::ops::restore::{self, OnDamage, RestoreOptions, Restored, Until, parse_moment};
+use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
-Loads the newest snapshot from before the target, and replays the log after it with the server's
-own code. Without --to-index or --to-time, the target is the end of the log. Without --output this
-is a dry run. If the target cannot be reached, nothing is written; `repair` writes the last
-reachable state.
+Loads the newest snapshot from before the target, and replays the committed log after it with the
+server's own code. Without --to-index or --to-time, the target is the newest state. If the target
+cannot be reached, nothing is changed; `repair` writes the last reachable state.
+
+--into puts the keys back into a running server, through any node of a cluster. It deletes nothing,
+and keeps keys that exist unless --replace is given. --output writes a file instead, with users and
+functions. Without either, this only checks that the target can be reached.
 
 Examples:
-  holdfast-doctor restore /var/lib/holdfast --to-time 2026-11-25T03:29:59Z --output before.rdb
-  holdfast-doctor restore /var/lib/holdfast --archive /backup/log --to-index 4711 --output then.rdb
-  holdfast-doctor restore /backup/log --snapshot snapshot-00000000000000001000.rdb --output newest.rdb
-  holdfast --import before.rdb --dir /var/lib/new";
+  holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
+  holdfast-doctor restore /var/lib/holdfast --to-index 4711 --into rediss://db1:6379 --cacert ca.crt --dry-run
+  holdfast-doctor restore s3://bucket/prefix --to-time 2026-11-25T04:29:59+01:00 --output before.rdb
+  holdfast-doctor restore /backup/log --snapshot snapshot-00000000000000001000.rdb --output newest.rdb";
 
 /// Arguments of `restore`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArguments {
-    /// The data directory of a stopped Holdfast node, or a log archive
+    /// A data directory, a log archive or a backup; the node may be running
     pub input: PathBuf,
     /// The log archive (the server's log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
@@ -40,7 +46,7 @@ pub struct RestoreArguments {
     /// The index of the last log entry to replay
     #[arg(long, value_name = "INDEX", conflicts_with = "to_time")]
     pub to_index: Option<u64>,
-    /// Replay up to this time: Unix seconds or milliseconds, or UTC such as 2026-11-25T03:29:59Z
+    /// Replay up to this time: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     pub to_time: Option<i64>,
     /// The file to write
@@ -49,12 +55,34 @@ pub struct RestoreArguments {
     /// The output format; rdb12 keeps all of Holdfast's data
     #[arg(long, value_enum, default_value_t = Form::Rdb12)]
     pub to: Form,
+    /// The server to restore the keys into: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS
+    #[arg(long, value_name = "URL", conflicts_with_all = ["output", "to"])]
+    into: Option<String>,
+    /// Overwrite keys that exist on the server
+    #[arg(long, requires = "into")]
+    replace: bool,
+    /// Report what would be done, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub bound: MemoryBound,
+    #[command(flatten, next_help_heading = "Which keys")]
+    selection: Selection,
+    #[command(flatten, next_help_heading = "Connection")]
+    login: Login,
+}
+
+/// The JSON report.
+#[derive(Serialize)]
+struct Report<'r> {
+    #[serde(flatten)]
+    state: &'r Restored,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    into: Option<&'r Tally>,
 }
 
 pub(crate) fn run(
@@ -70,14 +98,38 @@ pub(crate) fn run(
             (None, None) => Until::End,
         },
         on_damage: OnDamage::Refuse,
-        output: arguments.output.clone(),
+        output: arguments.output.clone().filter(|_| !arguments.dry_run),
         form: arguments.to,
         bound: arguments.bound,
     };
-    let restored = restore::restore_from(&*timeline, &options, interrupt)?;
+    let selection = &arguments.selection;
+    let (restored, tally) = match &arguments.into {
+        None => (
+            restore::restore_from(&*timeline, &options, selection, interrupt)?,
+            None,
+        ),
+        Some(url) => {
+            let endpoint = Endpoint::new(url, &arguments.login)?;
+            let plan = Plan {
+                selection,
+                replaces: arguments.replace,
+                is_dry_run: arguments.dry_run,
+            };
+            let restorer = Restorer::new(&endpoint, plan)?;
+            let (restored, tally) =
+                restore::restore_into(&*timeline, &options, restorer, interrupt)?;
+            (restored, Some(tally))
+        }
+    };
+    let report = Report {
+        state: &restored,
+        into: tally.as_ref(),
+    };
     print(&match arguments.json {
-        true => serde_json::to_string_pretty(&restored).expect("a report has no odd keys") + "\n",
-        false => restored.to_text(),
+        true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
+        false => restored.to_text() + &report.into.map(Tally::to_text).unwrap_or_default(),
     })?;
-    Ok(restored.outcome())
+    Ok(report
+        .into
+        .map_or_else(|| restored.outcome(), Tally::outcome))
 }

@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `rebuild` | picks the base for a target, and says why a target cannot be reached |
 //! | `state`, `replay` | load a base, and replay the log after it |
+//! | `into` | sends keys to a running server |
 //! | `timestamp` | parses `--to-time` |
 //! | `report` | what was restored, and what is missing |
 //!
 //! Only the output is written, and it is verified before it gets its final name. A state is
 //! reported as complete only if it is exactly the requested one.
 
+pub(crate) mod into;
 mod rebuild;
 mod replay;
 mod report;
@@ -23,7 +25,9 @@ mod timestamp;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use self::into::{Restorer, Tally};
 use self::replay::Tail;
+use super::selection::Selection;
 use super::source::{Source, hand_over};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -83,31 +87,49 @@ pub fn restore(
     options: &RestoreOptions,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
-    restore_from(origin, options, interrupt)
+    restore_from(origin, options, &Selection::default(), interrupt)
 }
 
-/// The same for any timeline.
+/// The same for any timeline. Only the selected keys are written.
 pub(crate) fn restore_from(
     timeline: &dyn Timeline,
     options: &RestoreOptions,
+    selection: &Selection,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
     let (state, mut restored) = rebuild::reach(timeline, options, interrupt)?;
     match &options.output {
         None => state.finish(timeline, &mut restored, &mut |_, _| interrupt.check())?,
         Some(path) => {
-            restored.losses = write(
-                timeline,
-                state,
-                options.form,
-                path,
-                &mut restored,
-                interrupt,
-            )?;
+            let output = (path.as_path(), options.form);
+            restored.losses = write(timeline, state, selection, output, &mut restored, interrupt)?;
             restored.output = Some(path.clone());
         }
     }
     Ok(restored)
+}
+
+/// Rebuilds a state, and puts its keys back into a running server.
+pub(crate) fn restore_into(
+    timeline: &dyn Timeline,
+    options: &RestoreOptions,
+    mut restorer: Restorer<'_>,
+    interrupt: &Interrupt,
+) -> Result<(Restored, Tally), DoctorError> {
+    let (state, mut restored) = rebuild::reach(timeline, options, interrupt)?;
+    let mut has_begun = false;
+    let finished = state.finish(timeline, &mut restored, &mut |part, _| {
+        has_begun = true;
+        restorer.restore(part, interrupt);
+        Ok(())
+    });
+    let mut tally = restorer.finish();
+    match finished {
+        // The server has changed, so the report must say how far the restore came.
+        Err(error) if has_begun => _ = tally.stopped.get_or_insert_with(|| error.with_causes()),
+        finished => finished?,
+    }
+    Ok((restored, tally))
 }
 
 /// Hands over the newest state that a data directory, its log or an archive gives.
@@ -138,8 +160,8 @@ pub(crate) fn for_each_item(
 fn write(
     timeline: &dyn Timeline,
     state: rebuild::State,
-    form: Form,
-    path: &Path,
+    selection: &Selection,
+    (path, form): (&Path, Form),
     restored: &mut Restored,
     interrupt: &Interrupt,
 ) -> Result<Losses, DoctorError> {
@@ -149,11 +171,15 @@ fn write(
     let mut want = KeysDigest::default();
     state.finish(timeline, restored, &mut |part, is_first| {
         hand_over(part, is_first, &mut |item| {
-            want.add(&item);
             interrupt.check()?;
+            if matches!(&item, Item::Key(key) if !selection.wants(key)) {
+                return Ok(());
+            }
+            want.add(&item);
             writer.item(&item).map_err(failed())
         })
     })?;
+    restored.keys = want.keys;
     let (mut file, _, losses) = writer.finish().map_err(failed())?;
     file.flush().map_err(failed())?;
     if form.version().is_some() && losses.is_empty() {

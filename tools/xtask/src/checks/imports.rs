@@ -51,6 +51,7 @@ const BELOW_THE_SERVER: &[&str] = &[
     "holdfast-engine",
     "holdfast-wal",
     "holdfast-raft",
+    "holdfast-net",
 ];
 
 const ALL: &[&str] = &[

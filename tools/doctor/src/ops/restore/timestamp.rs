@@ -1,25 +1,32 @@
-//! Parses a point in time: Unix seconds, Unix milliseconds as reports print them, or a UTC date and
-//! time.
+//! Parses a point in time: Unix seconds, Unix milliseconds as reports print them, a date and time,
+//! or a time span before now.
+
+use chrono::{FixedOffset, NaiveDate, NaiveTime};
+
+use crate::base::clock::now_ms;
 
 const MS_PER_SECOND: i64 = 1000;
-const SECONDS_PER_DAY: i64 = 86_400;
-const MONTHS: i64 = 12;
-/// Days before each month of a year that begins in March.
-const DAYS_BEFORE_MONTH: [i64; 12] = [0, 31, 61, 92, 122, 153, 184, 214, 245, 275, 306, 337];
-
 /// Whole numbers from here on are milliseconds: seconds of the year 5138, or milliseconds of 1973.
 const MS_MIN: i64 = 100_000_000_000;
 
-/// Reads `1764027000`, `1764027000123`, `1764027000.250`, `2026-11-25T03:30:00Z` or `2026-11-25 03:30:00.250`: Unix milliseconds.
+const EXPECTED: &str = "expected a time such as \"10m ago\", 2026-11-25T03:30:00Z or \
+                        2026-11-25T04:30:00+01:00, or Unix seconds";
+
+/// Reads `1764027000`, `1764027000123`, `1764027000.250`, `2026-11-25T03:30:00Z`, `2026-11-25 04:30+01:00`, `1h 10m ago`
+/// or `now`, as Unix milliseconds. A time without an offset is UTC.
 ///
 /// # Errors
 /// It is none of these.
 pub fn parse(text: &str) -> Result<i64, String> {
-    let wrong = || "expected Unix seconds, or a UTC time such as 2026-11-25T03:30:00Z".to_owned();
+    parse_at(text.trim(), now_ms()).ok_or_else(|| EXPECTED.to_owned())
+}
+
+fn parse_at(text: &str, now_ms: i64) -> Option<i64> {
     let ms = number(text).filter(|number| *number >= MS_MIN);
     ms.or_else(|| seconds(text))
-        .or_else(|| date(text))
-        .ok_or_else(wrong)
+        .or_else(|| date(&text.to_ascii_uppercase()))
+        .or_else(|| now_ms.checked_sub(age_ms(&text.to_ascii_lowercase())?))
+        .filter(|ms| *ms >= 0)
 }
 
 /// Digits, perhaps with a fraction of up to three.
@@ -37,47 +44,44 @@ fn number(digits: &str) -> Option<i64> {
     is_number.then(|| digits.parse().ok())?
 }
 
-fn date(text: &str) -> Option<i64> {
-    let text = text.strip_suffix('Z').unwrap_or(text);
-    let (day, time) = text.split_once(['T', ' '])?;
-    let mut parts = day.split('-').map(number);
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    let mut clock = time.splitn(3, ':');
-    let (hour, minute) = (number(clock.next()?)?, number(clock.next()?)?);
-    let ms = seconds(clock.next().unwrap_or("0"))?;
-    let is_right = (1970..10_000).contains(&year)
-        && (1..=MONTHS).contains(&month)
-        && (1..=days_of(year, month)).contains(&day)
-        && (0..24).contains(&hour)
-        && (0..60).contains(&minute)
-        && (0..60 * MS_PER_SECOND).contains(&ms);
-    if parts.next().is_some() || !is_right {
-        return None;
+fn age_ms(text: &str) -> Option<i64> {
+    if text == "now" {
+        return Some(0);
     }
-    let seconds = days_since_1970(year, month, day) * SECONDS_PER_DAY + (hour * 60 + minute) * 60;
-    Some(seconds * MS_PER_SECOND + ms)
+    let age = humantime::parse_duration(text.strip_suffix("ago")?.trim_end()).ok()?;
+    age.as_millis().try_into().ok()
 }
 
-fn days_of(year: i64, month: i64) -> i64 {
-    let next = match month {
-        MONTHS => (year + 1, 1),
-        month => (year, month + 1),
+fn date(text: &str) -> Option<i64> {
+    let (day, rest) = NaiveDate::parse_and_remainder(text, "%Y-%m-%d").ok()?;
+    let (time, zone) = match rest {
+        "" => (NaiveTime::MIN, ""),
+        _ => {
+            let clock = rest.strip_prefix(['T', ' '])?;
+            let read = |format| NaiveTime::parse_and_remainder(clock, format).ok();
+            read("%H:%M:%S%.f").or_else(|| read("%H:%M"))?
+        }
     };
-    days_since_1970(next.0, next.1, 1) - days_since_1970(year, month, 1)
+    let moment = day.and_time(time).and_local_timezone(offset(zone.trim())?);
+    Some(moment.single()?.timestamp_millis())
 }
 
-/// Days of the Gregorian calendar; years are counted from March, so that a leap day is a year's last.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    const OF_1970: i64 = 719_468;
-    let years = if month < 3 { year - 1 } else { year };
-    let month = usize::try_from((month + 9) % MONTHS).unwrap_or(0);
-    let before = DAYS_BEFORE_MONTH.get(month).copied().unwrap_or(0);
-    years * 365 + years / 4 - years / 100 + years / 400 + before + day - 1 - OF_1970
+fn offset(zone: &str) -> Option<FixedOffset> {
+    // chrono ignores whatever follows an offset.
+    match (zone, zone.replacen(':', "", 1).len()) {
+        ("" | "Z" | "UTC", _) => FixedOffset::east_opt(0),
+        (_, 3) => format!("{zone}:00").parse().ok(),
+        (_, 5) => zone.parse().ok(),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::parse;
+    use super::parse_at;
+
+    /// 2026-11-25T03:30:00Z.
+    const NOW_MS: i64 = 1_795_577_400_000;
 
     #[test]
     fn times_are_read_in_each_form() {
@@ -89,23 +93,44 @@ mod tests {
             ("1970-01-01T00:00:00Z", 0),
             ("2000-02-29T12:00Z", 951_825_600_000),
             ("2024-12-31 23:59:59.999", 1_735_689_599_999),
-            ("2026-11-25T03:30:00Z", 1_795_577_400_000),
+            ("2026-11-25", NOW_MS - 12_600_000),
+            ("2026-11-25T03:30:00Z", NOW_MS),
+            ("2026-11-25t03:30:00.123456789z", NOW_MS + 123),
+            ("2026-11-25 03:30:00 UTC", NOW_MS),
+            ("2026-11-25T04:30:00+01:00", NOW_MS),
+            ("2026-11-25 09:00 +0530", NOW_MS),
+            ("2026-11-24 19:30:00-08", NOW_MS),
+            ("now", NOW_MS),
+            ("10m ago", NOW_MS - 600_000),
+            ("10 Minutes ago", NOW_MS - 600_000),
+            ("1h 30m ago", NOW_MS - 5_400_000),
+            ("2d ago", NOW_MS - 172_800_000),
+            ("250ms ago", NOW_MS - 250),
         ] {
-            assert_eq!(parse(text), Ok(want), "{text}");
+            assert_eq!(parse_at(text, NOW_MS), Some(want), "{text}");
         }
+    }
+
+    #[test]
+    fn anything_else_is_refused() {
         for text in [
             "",
             "-5",
             "1.2345",
             "yesterday",
-            "2026-11-25",
+            "10m",
+            "10 ago",
+            "ago",
+            "100years ago",
             "2026-02-29T00:00:00Z",
             "2026-13-01T00:00:00Z",
             "2026-11-25T24:00:00Z",
             "2026-11-25T03:30:61Z",
-            "2026-11-25T03:30:00+01:00",
+            "2026-11-25T03:30:00 CET",
+            "2026-11-25T03:30:00+25:00",
+            "2026-11-25T03:30:00+01:00 tomorrow",
         ] {
-            assert!(parse(text).is_err(), "{text}");
+            assert_eq!(parse_at(text, NOW_MS), None, "{text}");
         }
     }
 }

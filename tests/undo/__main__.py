@@ -1,0 +1,176 @@
+"""`holdfast-doctor restore --into` against running nodes: every type, existing keys, logins, TLS and failures.
+
+    python3 tests/undo [--server PATH]
+
+Needs redis-py and openssl.
+"""
+
+import argparse
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import time
+import unittest
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
+
+import redis
+from servers import Server, doctor_program, flavour_of, free_port, target_directory, temporary_directory
+
+EVERY_TYPE = [
+    "SET string value",
+    "SET session token EX 5000",
+    "RPUSH list a b c",
+    "SADD set a b 3",
+    "ZADD zset 0.1 a -inf b",
+    "HSET hash kept 1 expiring 2",
+    "HEXPIRE hash 5000 FIELDS 1 expiring",
+    "XADD stream 1-1 f v",
+    "XADD stream 2-1 f w",
+    "XGROUP CREATE stream group 0",
+    "XREADGROUP GROUP group worker COUNT 1 STREAMS stream >",
+    "PFADD visitors a b",
+    "BF.ADD filter a",
+    "TS.CREATE series",
+    "TS.CREATE hourly",
+    "TS.CREATERULE series hourly AGGREGATION sum 3600000",
+    "TS.ADD series 1000 1.5",
+]
+
+
+class Undo(unittest.TestCase):
+    def start(self, *options):
+        self.server = self.enterContext(Server(flavour_of(OPTIONS.server), extra=options))
+        self.url = f"redis://127.0.0.1:{self.server.port}"
+        return self.connect()
+
+    def connect(self, **options):
+        return self.enterContext(redis.Redis(host="127.0.0.1", port=self.server.port, **options))
+
+    def moment(self):
+        """A time after all writes so far, and before all later ones."""
+        time.sleep(0.02)
+        now = str(time.time_ns() // 1_000_000)
+        time.sleep(0.02)
+        return now
+
+    def doctor(self, moment, *options, url=None, status=0, **environment):
+        command = [DOCTOR, "restore", self.server.directory, "--to-time", moment, "--into", url or self.url, *options]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, env={**os.environ, **environment})
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        return done
+
+    def counts(self, moment, *options, **more):
+        report = json.loads(self.doctor(moment, "--json", *options, **more).stdout)["into"]
+        return {name: count for name, count in report.items() if type(count) is int and count}
+
+    def test_every_type_returns_as_it_was_in_its_database(self):
+        client = self.start("--enable-debug-command", "yes")
+        for line in EVERY_TYPE:
+            client.execute_command(*line.split())
+        client.set(b"\xff\r\n\x00", os.urandom(3 << 20))
+        self.connect(db=7).mset({f"key:{number}": number for number in range(2500)})
+        digest, count = client.execute_command("DEBUG DIGEST"), client.dbsize() + 2500
+        before = self.moment()
+        client.flushall()
+        self.assertEqual(self.counts(before, "--dry-run"), {"restored": count})
+        self.assertEqual(client.dbsize(), 0)
+        self.assertEqual(self.counts(before), {"restored": count})
+        self.assertEqual(client.execute_command("DEBUG DIGEST"), digest)
+        self.assertEqual(self.counts(before), {"kept": count})
+
+    def test_other_keys_and_later_writes_stay(self):
+        client = self.start()
+        client.mset({"acct:1": 10, "acct:2": 20, "other": 1})
+        before = self.moment()
+        client.delete("acct:1", "other")
+        client.mset({"acct:2": 21, "acct:3": 30})
+        names = ["acct:1", "acct:2", "acct:3", "other"]
+        self.assertIn("1 existing keys were kept", self.doctor(before, "--pattern", "acct:*").stdout)
+        self.assertEqual(client.mget(names), [b"10", b"21", b"30", None])
+        self.assertEqual(self.counts(before, "--pattern", "acct:*", "--replace", "--dry-run"), {"replaced": 2})
+        self.assertEqual(client.get("acct:2"), b"21")
+        self.assertEqual(self.counts(before, "--pattern", "acct:*", "--replace"), {"replaced": 2})
+        self.assertEqual(client.mget(names), [b"10", b"20", b"30", None])
+
+    def test_a_key_that_has_expired_since_replaces_nothing(self):
+        client = self.start()
+        client.set("session", "old", px=1500)
+        before = self.moment()
+        client.set("session", "new")
+        time.sleep(1.5)
+        self.assertEqual(self.counts(before, "--replace"), {"expired": 1})
+        self.assertEqual(client.get("session"), b"new")
+
+    def test_the_url_can_name_a_database(self):
+        client = self.start()
+        client.set("zero", 0)
+        self.connect(db=1).set("one", 1)
+        before = self.moment()
+        client.flushall()
+        self.assertEqual(self.counts(before, url=f"{self.url}/1"), {"restored": 1, "other_databases": 1})
+        self.assertEqual(self.counts(before, "--db", "0", url=f"{self.url}/5"), {"restored": 1})
+        self.assertEqual(self.counts(before, "--db", "0", url=f"{self.url}/99", status=1), {"refused": 1})
+        self.assertEqual([self.connect(db=db).keys() for db in (0, 1, 5)], [[], [b"one"], [b"zero"]])
+
+    def test_passwords_come_from_the_url_a_file_or_the_environment(self):
+        self.start("--requirepass", "p@ss/word")
+        client = self.connect(password="p@ss/word")
+        client.execute_command("ACL SETUSER narrow on >secret ~a +restore")
+        client.mset({"a": 1, "b": 2})
+        before = self.moment()
+        self.assertIn("NOAUTH", self.doctor(before, status=4).stderr)
+        wrong = self.doctor(before, url=self.url.replace("//", "//:mistaken@"), status=4).stderr
+        self.assertIn("WRONGPASS", wrong)
+        self.assertNotIn("mistaken", wrong)
+        self.assertEqual(self.counts(before, url=self.url.replace("//", "//:p%40ss%2Fword@")), {"kept": 2})
+        self.assertEqual(self.counts(before, REDISCLI_AUTH="p@ss/word"), {"kept": 2})
+        client.flushall()
+        file = self.folder() / "password"
+        file.write_bytes(b"\xef\xbb\xbfsecret\r\n")
+        refused = self.doctor(before, "--user", "narrow", "--password-file", file, status=1).stdout
+        self.assertIn("b (db 0): NOPERM", refused)
+        self.assertEqual(client.keys(), [b"a"])
+
+    def test_tls_needs_a_trusted_server(self):
+        folder, port = self.folder(), free_port(7835, 14)
+        for name in ("db", "stranger"):
+            command = f"openssl req -x509 -newkey ed25519 -nodes -subj /CN={name} -keyout {name}.key -out {name}.crt"
+            subprocess.run(command.split(), cwd=folder, check=True, capture_output=True)
+        cert, key = str(folder / "db.crt"), str(folder / "db.key")
+        client = self.start("--tls-port", str(port), "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert)
+        client.set("a", 1)
+        before, url, identity = self.moment(), f"rediss://127.0.0.1:{port}", ["--cert", cert, "--key", key]
+        client.flushall()
+        for options in (identity, [*identity, "--cacert", folder / "stranger.crt"], ["--cacert", cert]):
+            self.doctor(before, *options, url=url, status=4)
+        self.assertIn("--cacert", self.doctor(before, "--cacert", folder / "absent", url=url, status=2).stderr)
+        self.assertEqual(self.counts(before, "--cacert", cert, *identity, url=url), {"restored": 1})
+        client.config_set("tls-auth-clients", "no")
+        self.assertEqual(self.counts(before, "--cacert", cert, url=url), {"kept": 1})
+
+    def test_a_full_server_stops_the_restore_and_a_second_run_completes_it(self):
+        client = self.start()
+        client.mset({f"key:{number}": number for number in range(3000)})
+        before = self.moment()
+        client.flushall()
+        client.config_set("maxmemory", 1)
+        self.assertIn("STOPPED before the last key: OOM", self.doctor(before, status=4).stdout)
+        client.config_set("maxmemory", 0)
+        self.assertEqual(self.counts(before), {"restored": 3000})
+
+    def folder(self):
+        folder = temporary_directory("undo")
+        self.addCleanup(shutil.rmtree, folder)
+        return folder
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
+    OPTIONS, rest = parser.parse_known_args()
+    DOCTOR = doctor_program()
+    unittest.main(argv=[sys.argv[0], *rest])

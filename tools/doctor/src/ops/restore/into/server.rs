@@ -1,0 +1,175 @@
+//! The connection to the server that keys are restored into. It sends pipelines of commands whose
+//! replies are single lines.
+
+use std::io::{self, ErrorKind};
+use std::net::ToSocketAddrs as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use clap::Args;
+use holdfast_net::blocking::{self, Connection};
+use holdfast_resp::encode_command;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+
+use super::address::Address;
+use super::tls::TlsFiles;
+use crate::base::error::DoctorError;
+use crate::base::report::printable;
+
+/// Where redis-cli looks for the password.
+const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
+
+/// How to log in, beyond what the URL says.
+#[derive(Args, Debug)]
+pub(crate) struct Login {
+    /// The ACL user
+    #[arg(long, value_name = "NAME", requires = "into")]
+    user: Option<String>,
+    /// A file with the password. REDISCLI_AUTH and the URL can hold it too
+    #[arg(long, value_name = "FILE", requires = "into")]
+    password_file: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsFiles,
+    /// How long to wait for the server
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    timeout: u64,
+}
+
+impl Login {
+    fn password(&self, address: &Address) -> Result<Option<Vec<u8>>, DoctorError> {
+        let Some(path) = &self.password_file else {
+            let variable = std::env::var_os(PASSWORD_VARIABLE).filter(|it| !it.is_empty());
+            let variable = variable.map(std::ffi::OsString::into_encoded_bytes);
+            return Ok(address.password.clone().or(variable));
+        };
+        let text = std::fs::read(path).map_err(DoctorError::io("read", path))?;
+        let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
+        let line = text.split(|byte| b"\r\n".contains(byte)).next();
+        Ok(line.map(<[u8]>::to_vec))
+    }
+}
+
+/// A status or an integer, or the text of an error.
+pub(crate) type Reply = Result<String, String>;
+
+/// A server, and how to reach it.
+pub(crate) struct Endpoint {
+    address: Address,
+    tls: Option<Arc<ClientConfig>>,
+    timeout: Duration,
+}
+
+impl Endpoint {
+    /// # Errors
+    /// The URL or a file is invalid.
+    pub(crate) fn new(url: &str, login: &Login) -> Result<Self, DoctorError> {
+        let invalid = |what| DoctorError::Usage(format!("--into: {what}"));
+        let mut address = Address::parse(url).map_err(invalid)?;
+        address.password = login.password(&address)?;
+        let user = login.user.clone().map(String::into_bytes);
+        address.user = user.or(address.user);
+        let is_tls = address.is_tls || login.tls.is_any_given();
+        let tls = is_tls.then(|| login.tls.config()).transpose();
+        Ok(Self {
+            address,
+            tls: tls.map_err(DoctorError::Usage)?.map(Arc::new),
+            timeout: Duration::from_secs(login.timeout),
+        })
+    }
+
+    pub(crate) const fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// Connects and logs in.
+    ///
+    /// # Errors
+    /// Why that failed.
+    pub(crate) fn connect(&self) -> Result<Server, String> {
+        let connection = self.open();
+        let mut server = Server {
+            connection: connection.map_err(|error| format!("cannot connect: {error}"))?,
+            output: BytesMut::new(),
+        };
+        let Address { user, password, .. } = &self.address;
+        if user.is_some() || password.is_some() {
+            let mut command: Vec<&[u8]> = vec![b"AUTH"];
+            command.extend(user.as_deref());
+            command.push(password.as_deref().unwrap_or_default());
+            server.call(&command)??;
+        }
+        // A user who may not PING can still restore.
+        match server.call(&[b"PING"])? {
+            Err(error) if !error.starts_with("NOPERM") => Err(error),
+            _ => Ok(server),
+        }
+    }
+
+    fn open(&self) -> io::Result<Connection> {
+        let Address { host, port, .. } = &self.address;
+        let mut socket = Err(ErrorKind::AddrNotAvailable.into());
+        for address in (host.as_str(), *port).to_socket_addrs()? {
+            socket = socket.or_else(|_| blocking::connect(address, None, self.timeout));
+        }
+        let name = || ServerName::try_from(host.clone()).map_err(io::Error::other);
+        let tls = match &self.tls {
+            Some(config) => Some((config, name()?)),
+            None => None,
+        };
+        blocking::over_named(socket?, self.timeout, tls)
+    }
+}
+
+/// A connection that has logged in. Its errors say why the connection is of no further use.
+pub(crate) struct Server {
+    connection: Connection,
+    output: BytesMut,
+}
+
+impl Server {
+    /// Adds a command to the pipeline.
+    pub(crate) fn queue(&mut self, command: &[&[u8]]) {
+        encode_command(command, &mut self.output);
+    }
+
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.output.len()
+    }
+
+    /// Sends the pipeline.
+    pub(crate) fn send(&mut self) -> Result<(), String> {
+        let sent = blocking::send(&mut self.connection, &self.output);
+        self.output.clear();
+        sent.map_err(|error| broken(&error))
+    }
+
+    /// Reads the next reply.
+    pub(crate) fn reply(&mut self) -> Result<Reply, String> {
+        let line = blocking::line(&mut self.connection).map_err(|error| broken(&error))?;
+        match line.split_first() {
+            Some((b'+' | b':', text)) => Ok(Ok(printable(text))),
+            Some((b'-', text)) => Ok(Err(printable(text))),
+            _ => Err("the reply is not in the Redis protocol".to_owned()),
+        }
+    }
+
+    /// Sends one command, while no other is pending, and reads its reply.
+    pub(crate) fn call(&mut self, command: &[&[u8]]) -> Result<Reply, String> {
+        self.queue(command);
+        self.send()?;
+        self.reply()
+    }
+}
+
+fn broken(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::WouldBlock | ErrorKind::TimedOut => "no reply within --timeout".to_owned(),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            "the server closed the connection".to_owned()
+        }
+        _ => error.to_string(),
+    }
+}
