@@ -96,6 +96,21 @@ class Undo(unittest.TestCase):
         self.assertEqual(self.counts(before, "--pattern", "acct:*", "--replace"), {"replaced": 2})
         self.assertEqual(client.mget(names), [b"10", b"20", b"30", None])
 
+    def test_before_flush_finds_the_last_flush_and_keeps_the_writes_of_its_batch(self):
+        client = self.start()
+        self.assertIn("no such FLUSHALL", self.doctor("now", "--before-flush", status=4).stderr)
+        client.pipeline(transaction=False).set("first", 1).flushall().execute()
+        between = self.moment()
+        client.set("second", 2)
+        client.save()
+        client.pipeline().set("third", 3).flushdb().set("later", 4).execute()
+        self.connect(db=1).pipeline().set("scratch", 1).flushdb().execute()
+        client.save()
+        self.assertEqual(self.counts("now", "--before-flush", "--db", "0"), {"restored": 2})
+        self.assertEqual(sorted(client.keys()), [b"later", b"second", b"third"])
+        self.assertEqual(self.counts(between, "--before-flush"), {"restored": 1})
+        self.assertEqual(client.get("first"), b"1")
+
     def test_a_key_that_has_expired_since_replaces_nothing(self):
         client = self.start()
         client.set("session", "old", px=1500)

@@ -14,7 +14,7 @@ use crate::base::stdio::{OUTPUT, has_reader_gone, note};
 use crate::base::text_options::JsonOptions;
 use crate::inputs::timeline;
 use crate::model::json_text::TextLines;
-use crate::ops::history::{self, Filter, Format, Length, Query};
+use crate::ops::history::{self, Filter, Format, Length, Query, Window};
 use crate::ops::restore::parse_moment;
 
 const EXAMPLES: &str = "\
@@ -104,8 +104,10 @@ fn query_of(arguments: &HistoryArguments) -> Result<Query, DoctorError> {
             pattern: arguments.pattern.as_ref().map(bytes),
             database: arguments.database,
         },
-        since_ms: arguments.since,
-        until_ms: arguments.until,
+        window: Window {
+            since_ms: arguments.since,
+            until_ms: arguments.until,
+        },
         format: match arguments.json {
             true => Format::Json,
             false => Format::Text,

@@ -13,13 +13,15 @@ use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::timeline;
 use crate::ops::restore::into::{Endpoint, Login, Plan, Restorer, Tally};
-use crate::ops::restore::{self, OnDamage, RestoreOptions, Restored, Until, parse_moment};
+use crate::ops::restore::{
+    self, Flush, OnDamage, RestoreOptions, Restored, Target, Until, parse_moment,
+};
 use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
 Loads the newest snapshot from before the target, and replays the committed log after it with the
-server's own code. Without --to-index or --to-time, the target is the newest state. If the target
-cannot be reached, nothing is changed; `repair` writes the last reachable state.
+server's own code. Without --to-index, --to-time or --before-flush, the target is the newest state.
+If it cannot be reached, nothing is changed; `repair` writes the last reachable state.
 
 --into puts the keys back into a running server, through any node of a cluster. It deletes nothing,
 and keeps keys that exist unless --replace is given. --output writes a file instead, with users and
@@ -27,7 +29,7 @@ functions. Without either, this only checks that the target can be reached.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
-  holdfast-doctor restore /var/lib/holdfast --to-index 4711 --into rediss://db1:6379 --cacert ca.crt --dry-run
+  holdfast-doctor restore /var/lib/holdfast --before-flush --into rediss://db1:6379 --cacert ca.crt --dry-run
   holdfast-doctor restore s3://bucket/prefix --to-time 2026-11-25T04:29:59+01:00 --output before.rdb
   holdfast-doctor restore /backup/log --snapshot snapshot-00000000000000001000.rdb --output newest.rdb";
 
@@ -49,6 +51,9 @@ pub struct RestoreArguments {
     /// Replay up to this time: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     pub to_time: Option<i64>,
+    /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time, the last one until then
+    #[arg(long, conflicts_with = "to_index")]
+    before_flush: bool,
     /// The file to write
     #[arg(long, value_name = "PATH")]
     pub output: Option<PathBuf>,
@@ -103,11 +108,21 @@ pub(crate) fn run(
         bound: arguments.bound,
     };
     let selection = &arguments.selection;
+    let last_flush = || {
+        Flush::last(
+            &*timeline,
+            &selection.databases,
+            arguments.to_time,
+            interrupt,
+        )
+    };
+    let target = Target {
+        timeline: &*timeline,
+        options: &options,
+        flush: arguments.before_flush.then(last_flush).transpose()?,
+    };
     let (restored, tally) = match &arguments.into {
-        None => (
-            restore::restore_from(&*timeline, &options, selection, interrupt)?,
-            None,
-        ),
+        None => (restore::restore_from(&target, selection, interrupt)?, None),
         Some(url) => {
             let endpoint = Endpoint::new(url, &arguments.login)?;
             let plan = Plan {
@@ -116,8 +131,7 @@ pub(crate) fn run(
                 is_dry_run: arguments.dry_run,
             };
             let restorer = Restorer::new(&endpoint, plan)?;
-            let (restored, tally) =
-                restore::restore_into(&*timeline, &options, restorer, interrupt)?;
+            let (restored, tally) = restore::restore_into(&target, restorer, interrupt)?;
             (restored, Some(tally))
         }
     };

@@ -18,8 +18,7 @@ use holdfast_wal::Entry;
 
 pub(crate) use self::coverage::Coverage;
 pub(crate) use self::filter::Filter;
-use self::line::Change;
-pub(crate) use self::line::{Format, Length};
+pub(crate) use self::line::{Change, Format, Length};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::OUTPUT;
@@ -33,12 +32,19 @@ use crate::inputs::timeline::{Base, Next, Timeline};
 #[derive(Debug)]
 pub(crate) struct Query {
     pub(crate) filter: Filter,
-    /// The first and the last millisecond of the changes, both included.
-    pub(crate) since_ms: Option<i64>,
-    pub(crate) until_ms: Option<i64>,
+    pub(crate) window: Window,
     pub(crate) format: Format,
     pub(crate) length: Length,
 }
+
+/// The first and the last millisecond of the wanted changes, both included.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Window {
+    pub(crate) since_ms: Option<i64>,
+    pub(crate) until_ms: Option<i64>,
+}
+
+type Visitor<'v> = &'v mut dyn FnMut(&Change<'_>) -> Result<(), DoctorError>;
 
 /// Writes one line for each change that `query` selects.
 ///
@@ -50,13 +56,37 @@ pub(crate) fn list(
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Coverage, DoctorError> {
+    visit(
+        timeline,
+        &query.filter,
+        query.window,
+        interrupt,
+        &mut |change| {
+            writeln!(out, "{}", change.line(query.format, query.length))
+                .map_err(DoctorError::io("write to", OUTPUT.as_ref()))
+        },
+    )
+}
+
+/// Calls `visitor` for each selected change.
+///
+/// # Errors
+/// If the timeline cannot be read, and those of `visitor`.
+pub(crate) fn visit(
+    timeline: &dyn Timeline,
+    filter: &Filter,
+    window: Window,
+    interrupt: &Interrupt,
+    visitor: Visitor<'_>,
+) -> Result<Coverage, DoctorError> {
     let horizon = timeline.horizon(interrupt)?;
-    let is_earlier = |base: &Base| query.since_ms.is_some_and(|since| base.time_ms < since);
+    let is_earlier = |base: &Base| window.since_ms.is_some_and(|since| base.time_ms < since);
     let start = timeline.bases()?.into_iter().rfind(is_earlier);
     let mut listing = Listing {
         timeline,
-        query,
-        out,
+        filter,
+        window,
+        visitor,
         chain: Chain::default(),
         next_base: None,
         coverage: Coverage::default(),
@@ -90,8 +120,9 @@ pub(crate) fn list(
 
 struct Listing<'l> {
     timeline: &'l dyn Timeline,
-    query: &'l Query,
-    out: &'l mut dyn Write,
+    filter: &'l Filter,
+    window: Window,
+    visitor: Visitor<'l>,
     chain: Chain,
     /// The first base since the last gap. It tells which batch is the last valid one.
     next_base: Option<Base>,
@@ -109,7 +140,7 @@ impl Listing<'_> {
         Ok(())
     }
 
-    /// Lists the changes in an entry. Returns false if it is later than the query's end.
+    /// Lists the changes in an entry. Returns false if it is later than the window.
     fn add(&mut self, entry: &Entry, interrupt: &Interrupt) -> Result<bool, DoctorError> {
         let index = entry.index;
         newer::check_entry(self.timeline.location(), entry)?;
@@ -130,10 +161,10 @@ impl Listing<'_> {
                 return Ok(true);
             }
         };
-        if self.query.until_ms.is_some_and(|until| time_ms > until) {
+        if self.window.until_ms.is_some_and(|until| time_ms > until) {
             return Ok(false);
         }
-        if self.query.since_ms.is_some_and(|since| time_ms < since) {
+        if self.window.since_ms.is_some_and(|since| time_ms < since) {
             self.coverage.skip_gaps_before_start();
             return Ok(true);
         }
@@ -141,9 +172,9 @@ impl Listing<'_> {
             index,
             time_ms: Some(time_ms),
         });
-        let (query, coverage, out) = (self.query, &mut self.coverage, &mut *self.out);
+        let (filter, coverage, visitor) = (self.filter, &mut self.coverage, &mut *self.visitor);
         let is_intact = for_each_change(&body, &mut |database, words| {
-            let Some(keys) = query.filter.select(database.into(), words) else {
+            let Some(keys) = filter.select(database.into(), words) else {
                 return Ok(());
             };
             let change = Change {
@@ -154,9 +185,9 @@ impl Listing<'_> {
                 keys: &keys,
             };
             coverage.add_change(&change);
-            writeln!(out, "{}", change.line(query.format, query.length))
+            visitor(&change)
         });
-        if !is_intact.map_err(DoctorError::io("write to", OUTPUT.as_ref()))? {
+        if !is_intact? {
             let damage = Some("its effects are malformed".to_owned());
             self.coverage.add_gap(index, Some(index), damage);
         }

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `rebuild` | picks the base for a target, and says why a target cannot be reached |
 //! | `state`, `replay` | load a base, and replay the log after it |
+//! | `flush` | finds the last FLUSHALL or FLUSHDB |
 //! | `into` | sends keys to a running server |
 //! | `timestamp` | parses `--to-time` |
 //! | `report` | what was restored, and what is missing |
@@ -15,6 +16,7 @@
 //! Only the output is written, and it is verified before it gets its final name. A state is
 //! reported as complete only if it is exactly the requested one.
 
+mod flush;
 pub(crate) mod into;
 mod rebuild;
 mod replay;
@@ -38,6 +40,7 @@ use crate::inputs::log::Origin;
 use crate::inputs::timeline::Timeline;
 use crate::model::{Item, digest, name_digest};
 
+pub(crate) use flush::Flush;
 pub use report::{Restored, Snapshot};
 pub use timestamp::parse as parse_moment;
 
@@ -77,6 +80,33 @@ pub struct RestoreOptions {
     pub bound: MemoryBound,
 }
 
+/// A state to rebuild.
+pub(crate) struct Target<'t> {
+    pub(crate) timeline: &'t dyn Timeline,
+    pub(crate) options: &'t RestoreOptions,
+    /// If set, the target is the moment before it, whatever `options.until` says.
+    pub(crate) flush: Option<Flush>,
+}
+
+impl Target<'_> {
+    fn reach(&self, interrupt: &Interrupt) -> Result<(rebuild::State, Restored), DoctorError> {
+        let Some(flush) = &self.flush else {
+            return rebuild::reach(self.timeline, self.options, interrupt);
+        };
+        let options = RestoreOptions {
+            until: Until::Index(flush.index.saturating_sub(1)),
+            ..self.options.clone()
+        };
+        let (mut state, mut restored) = rebuild::reach(self.timeline, &options, interrupt)?;
+        restored.effects += state
+            .build
+            .execute_batch(&flush.earlier_effects, flush.time_ms)?
+            as u64;
+        restored.notes.push(flush.note());
+        Ok((state, restored))
+    }
+}
+
 /// Rebuilds a state and writes it.
 ///
 /// # Errors
@@ -87,17 +117,22 @@ pub fn restore(
     options: &RestoreOptions,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
-    restore_from(origin, options, &Selection::default(), interrupt)
+    let target = Target {
+        timeline: origin,
+        options,
+        flush: None,
+    };
+    restore_from(&target, &Selection::default(), interrupt)
 }
 
-/// The same for any timeline. Only the selected keys are written.
+/// The same for any target. Only the selected keys are written.
 pub(crate) fn restore_from(
-    timeline: &dyn Timeline,
-    options: &RestoreOptions,
+    target: &Target<'_>,
     selection: &Selection,
     interrupt: &Interrupt,
 ) -> Result<Restored, DoctorError> {
-    let (state, mut restored) = rebuild::reach(timeline, options, interrupt)?;
+    let (timeline, options) = (target.timeline, target.options);
+    let (state, mut restored) = target.reach(interrupt)?;
     match &options.output {
         None => state.finish(timeline, &mut restored, &mut |_, _| interrupt.check())?,
         Some(path) => {
@@ -111,14 +146,13 @@ pub(crate) fn restore_from(
 
 /// Rebuilds a state, and puts its keys back into a running server.
 pub(crate) fn restore_into(
-    timeline: &dyn Timeline,
-    options: &RestoreOptions,
+    target: &Target<'_>,
     mut restorer: Restorer<'_>,
     interrupt: &Interrupt,
 ) -> Result<(Restored, Tally), DoctorError> {
-    let (state, mut restored) = rebuild::reach(timeline, options, interrupt)?;
+    let (state, mut restored) = target.reach(interrupt)?;
     let mut has_begun = false;
-    let finished = state.finish(timeline, &mut restored, &mut |part, _| {
+    let finished = state.finish(target.timeline, &mut restored, &mut |part, _| {
         has_begun = true;
         restorer.restore(part, interrupt);
         Ok(())

@@ -27,11 +27,11 @@ pub(crate) enum Length {
 }
 
 /// One effect in the log.
-pub(super) struct Change<'c> {
-    pub(super) index: u64,
-    pub(super) time_ms: i64,
-    pub(super) database: u32,
-    pub(super) words: &'c [&'c [u8]],
+pub(crate) struct Change<'c> {
+    pub(crate) index: u64,
+    pub(crate) time_ms: i64,
+    pub(crate) database: u32,
+    pub(crate) words: &'c [&'c [u8]],
     /// The wanted keys among the words. They are never shortened or left out.
     pub(super) keys: &'c [&'c [u8]],
 }

@@ -88,9 +88,7 @@ impl Tally {
         }
         if let Some(why) = &self.stopped {
             let _ = writeln!(text, "STOPPED before the last key: {why}");
-            text.push_str(
-                "to restore the rest, run the command again with --to-index and the index above\n",
-            );
+            text.push_str("to restore the rest, run the command again, with no relative time\n");
         }
         text
     }
