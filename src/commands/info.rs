@@ -42,6 +42,7 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         core.shard.keyspace().observe_all();
     }
     super::functions::sync_caches(core);
+    core.execution.scripts_mut().collect_garbage();
     let text = sections::text(core, session, names);
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

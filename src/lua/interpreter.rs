@@ -27,6 +27,8 @@ const COLLECTOR_PAUSE: i32 = 135;
 const COLLECTOR_SPEED: i32 = 1000;
 /// A job may leave this much garbage, plus the size of the live heap.
 const KEPT_GARBAGE_BYTES_MAX: usize = 1 << 20;
+/// The largest heap that [`Job::Collect`] collects.
+const SMALL_HEAP_BYTES_MAX: usize = 512 << 10;
 const SCRIPT_CHUNK: &str = "@user_script";
 
 /// The coroutine's body: runs jobs until [`Job::Quit`], or returns at once if setup fails.
@@ -232,7 +234,8 @@ impl<'l> Interpreter<'l> {
                 self.libraries.remove(&removed, &mut self.slots);
                 self.libraries.discard_staged(&mut self.slots);
             }
-            Job::Quit => {}
+            Job::Collect if self.heap_bytes() <= SMALL_HEAP_BYTES_MAX => self.collect(),
+            Job::Collect | Job::Quit => {}
         }
         Ok(Outcome::Done)
     }
@@ -243,13 +246,17 @@ impl<'l> Interpreter<'l> {
         let halfway = self.live_bytes.midpoint(heap_bytes_max);
         let due = halfway.min(2 * self.live_bytes + KEPT_GARBAGE_BYTES_MAX);
         if self.lua.used_memory() > due {
-            // The collector itself allocates when it shrinks the string table, and would fail on a
-            // full heap. The next job sets the limit again.
-            drop(self.lua.set_memory_limit(0));
-            self.memory_bytes_max = 0;
-            drop(self.lua.gc_collect());
-            self.live_bytes = self.lua.used_memory();
+            self.collect();
         }
+    }
+
+    fn collect(&mut self) {
+        // The collector itself allocates when it shrinks the string table, and would fail on a
+        // full heap. The next job sets the limit again.
+        drop(self.lua.set_memory_limit(0));
+        self.memory_bytes_max = 0;
+        drop(self.lua.gc_collect());
+        self.live_bytes = self.lua.used_memory();
     }
 
     /// The reply for an error that bypassed the message handler: out of memory, or an abort.

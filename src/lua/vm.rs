@@ -72,6 +72,8 @@ pub enum Job {
     Remove(Vec<Box<[u8]>>),
     /// Call a function. The number is as for `Run`.
     CallFunction(Box<[u8]>, usize),
+    /// Collect the garbage of a small heap, where that takes no noticeable time.
+    Collect,
     /// Close the Lua state.
     Quit,
 }

@@ -158,3 +158,18 @@ fn long_strings_are_hashed_in_full() {
         end return distinct";
     assert_eq!(eval(&mut node.client(), script), "300");
 }
+
+#[test]
+fn the_reported_lua_heap_does_not_grow_with_garbage() {
+    let node = Node::start();
+    let mut client = node.client();
+    for _ in 0..10 {
+        client.flood(
+            "EVAL \"return redis.call('SET', KEYS[1], 1)\" 1 k",
+            130,
+            "OK",
+        );
+        let bytes = client.info("used_memory_lua");
+        assert!((1..100 << 10).contains(&bytes), "{bytes}");
+    }
+}

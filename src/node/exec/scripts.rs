@@ -163,6 +163,13 @@ impl Scripts {
         unstored.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, sum + bytes))
     }
 
+    /// Collects garbage where that is quick. Otherwise it is most of a small heap's reported size.
+    pub(crate) fn collect_garbage(&mut self) {
+        for vm in [&mut self.eval, &mut self.functions].into_iter().flatten() {
+            vm.perform(Job::Collect);
+        }
+    }
+
     /// The heap size of this kind's VM.
     pub(crate) fn used_bytes(&self, kind: Kind) -> usize {
         let vm = match kind {
