@@ -169,10 +169,10 @@ pub(super) const OPTIONS: &[Definition] = &[
     )
     .only_default("The OOM score of the process is never changed."),
     words("oom-score-adj-values", parsers::oom_scores, "0 200 800").ignored("The OOM score of the process is never changed."),
-    text("server_cpulist", "").alias("server-cpulist").at_start().only_default(THREADS),
-    text("bio_cpulist", "").alias("bio-cpulist").at_start().only_default(THREADS),
-    text("aof_rewrite_cpulist", "").alias("aof-rewrite-cpulist").at_start().only_default(THREADS),
-    text("bgsave_cpulist", "").alias("bgsave-cpulist").at_start().only_default(THREADS),
+    text("server_cpulist", "").alias("server-cpulist").at_start_unlike_redis().only_default(THREADS),
+    text("bio_cpulist", "").alias("bio-cpulist").at_start_unlike_redis().only_default(THREADS),
+    text("aof_rewrite_cpulist", "").alias("aof-rewrite-cpulist").at_start_unlike_redis().only_default(THREADS),
+    text("bgsave_cpulist", "").alias("bgsave-cpulist").at_start_unlike_redis().only_default(THREADS),
     text("ignore-warnings", "").ignored("Warnings cannot be suppressed."),
     integer("busy-reply-threshold", 0, LONG_MAX, "5000")
         .alias("lua-time-limit")
