@@ -6,15 +6,18 @@
 //! Without such entries the name is `<sequence>.seg.zst`. The file is one checksummed zstd frame, so `zstd -d` restores
 //! the segment exactly.
 //!
-//! `archiver` writes archives. `history` reads an archive and the live log as one log. `base` names the snapshots
-//! that lie beside the segments, and `location` finds a data directory's archive.
+//! `archiver` and `copy` write archives, and `control` lets the log's owner prune one. `base` names the snapshots that
+//! lie beside the segments, and `location` finds a data directory's archive. `history` reads an archive and the live
+//! log as one log.
 //! `cursor` follows a log that is being written, through the files that `segment_files` opens.
 //!
 //! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
-//! archived. Sequence numbers have no gaps, except for periods in which archiving was off.
+//! in a required archive. Sequence numbers have no gaps, except for periods in which archiving was off.
 
 mod archiver;
 mod base;
+mod control;
+mod copy;
 mod cursor;
 mod history;
 mod location;
@@ -24,8 +27,10 @@ mod streaming;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+pub use archiver::Reclaim;
 pub(crate) use archiver::{Archiver, PurgedSegment};
 pub use base::{Base, bases};
+pub use control::{Control, Extent};
 pub use cursor::{FrameCursor, Step};
 pub use history::{History, HistoryEnd};
 pub use location::{HISTORY_DIRECTORY, PATH_FILE, of_data_directory};

@@ -7,4 +7,6 @@ mod archive;
 mod crash;
 mod faults;
 mod model;
+mod optional_archive;
 mod rot;
+mod scrub;

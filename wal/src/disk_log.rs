@@ -38,12 +38,24 @@ pub(crate) struct DiskLog {
     needs_point: bool,
     /// Entries up to this index lie before the first segment; a purge must cover them.
     missing_until: Option<u64>,
+    /// The last purge that went past the end of the log. The entries just before it were never written.
+    resumed_after: Option<u64>,
 }
 
 impl DiskLog {
     /// The checkpoint for a segment that begins now.
     pub(crate) fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
+    }
+
+    /// Gives the next entry an index point, so that a purge up to it frees every earlier segment.
+    pub(crate) fn begin_segment(&mut self) {
+        self.needs_point = true;
+    }
+
+    /// The index after which the log last continued from a snapshot, if its segments record that.
+    pub(crate) fn resumed_after(&self) -> Option<u64> {
+        self.resumed_after
     }
 
     /// Starts from the first segment's checkpoint.
@@ -112,6 +124,9 @@ impl DiskLog {
             return;
         }
         self.checkpoint.purged = Some(upto);
+        if self.checkpoint.last_index < Some(upto.index) {
+            self.resumed_after = Some(upto.index);
+        }
         if self
             .checkpoint
             .last_index

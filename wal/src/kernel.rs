@@ -9,6 +9,15 @@ use std::os::fd::AsRawFd as _;
 /// The shortest scheduler time slice that the kernel grants, in nanoseconds.
 const SLICE_NANOS: u64 = 100_000;
 
+/// The nice value of background work.
+const NICE: i32 = 10;
+
+/// Lowers the calling thread's priority below that of the threads that serve clients.
+pub(crate) fn lower_priority() -> io::Result<()> {
+    let thread = rustix::thread::gettid();
+    Ok(rustix::process::setpriority_process(Some(thread), NICE)?)
+}
+
 /// Whether no other descriptor has the file open. The kernel grants a write lease only then; the lease is released at
 /// once.
 pub(crate) fn try_lease(file: &File) -> bool {

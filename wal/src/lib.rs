@@ -15,6 +15,7 @@
 //! | `frame`, `record`, `segment`, `fields` | the on-disk format |
 //! | `newer` | recognizes segment files of a newer format |
 //! | `archive` | compressed copies of purged segments |
+//! | `scrub` | erases old frames from live and spare segments |
 //! | `storage` | the disk as a trait, with real and simulated implementations |
 //! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
 //! | `stepped`, `mutants` | for tests: a log without threads, and injected bugs |
@@ -38,6 +39,7 @@ mod record;
 mod recovery;
 mod replay;
 pub mod scan;
+mod scrub;
 mod segment;
 mod segments;
 mod state;
@@ -57,7 +59,8 @@ pub use frame::{Chain, Fault, FrameHeader};
 pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
-pub use segment::SegmentHeader;
+pub use scrub::{Scrub, ScrubStage};
+pub use segment::{SegmentHeader, is_unfinished_name};
 pub use segments::Frame;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use stepped::{Seal, Stepper};

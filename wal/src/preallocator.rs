@@ -9,14 +9,17 @@
 //! Taking one therefore changes nothing on disk. A full disk shows up here as a lack of spares, never as a failed write
 //! in the writer.
 
+mod wiping;
+
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tracing::{info, warn};
 
+use crate::archive::Archiver;
 use crate::fields::{in_memory, on_disk};
 use crate::frame::AlignedBuffer;
 use crate::recovery::Spare;
@@ -60,6 +63,10 @@ struct Pool {
     is_closing: bool,
     /// Disk space is short, so no surplus of recycled segments is kept.
     is_short_of_space: bool,
+    /// During a scrub: the spares from this one on hold no old frames.
+    clean_from: Option<u64>,
+    /// The spare that is being wiped. The writer waits for it.
+    wiping: Option<u64>,
     listener: Option<Listener>,
     announced: Space,
 }
@@ -77,6 +84,8 @@ pub(crate) struct Preallocator {
     is_drawn_on: AtomicBool,
     /// New segments must leave this much of the disk free.
     left_free_bytes: AtomicU64,
+    /// An optional archive gives up its space before the disk counts as full.
+    archiver: OnceLock<Arc<Archiver>>,
     pool: Mutex<Pool>,
     changed: Condvar,
 }
@@ -99,6 +108,8 @@ impl Preallocator {
             is_draining: false,
             is_closing: false,
             is_short_of_space: false,
+            clean_from: None,
+            wiping: None,
             listener: None,
             announced: Space::Plenty,
         };
@@ -111,6 +122,7 @@ impl Preallocator {
             is_exhausted: AtomicBool::new(false),
             is_drawn_on: AtomicBool::new(false),
             left_free_bytes: AtomicU64::new(0),
+            archiver: OnceLock::new(),
             pool: Mutex::new(pool),
             changed: Condvar::new(),
         }
@@ -125,6 +137,7 @@ impl Preallocator {
         let mut pool = self.lock();
         loop {
             if self.may_take(&pool)
+                && !pool.is_front_being_wiped()
                 && let Some(spare) = pool.spares.pop_front()
             {
                 pool.is_awaited = false;
@@ -192,6 +205,26 @@ impl Preallocator {
     /// From now on creates a segment only if that leaves `bytes` of the disk free.
     pub(crate) fn leave_free(&self, bytes: u64) {
         self.left_free_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The free disk space that the log's next segment and the next snapshot need.
+    pub(crate) fn needed_bytes(&self) -> u64 {
+        let left_free = self.left_free_bytes.load(Ordering::Relaxed);
+        left_free.saturating_add(self.segment_bytes)
+    }
+
+    /// The size of the spares that `give_space_back` would remove.
+    pub(crate) fn surplus_bytes(&self) -> u64 {
+        let pool = self.lock();
+        let surplus = pool
+            .spares
+            .iter()
+            .skip(self.spares_count + self.reserve_count);
+        surplus.map(|spare| spare.size_bytes).sum()
+    }
+
+    pub(crate) fn share_disk_with(&self, archiver: Arc<Archiver>) {
+        drop(self.archiver.set(archiver));
     }
 
     pub(crate) fn space(&self) -> Space {
@@ -272,6 +305,10 @@ impl Preallocator {
                 pool = self.step(pool)?;
                 continue;
             }
+            if pool.next_to_wipe().is_some() {
+                pool = self.wipe_next(pool)?;
+                continue;
+            }
             if !has_work {
                 pool = self
                     .changed
@@ -310,7 +347,7 @@ impl Preallocator {
     /// The maximum number of spares.
     fn kept_max(&self, pool: &Pool) -> usize {
         let needed = self.spares_count + self.reserve_count;
-        if pool.is_short_of_space {
+        if pool.is_short_of_space || pool.clean_from.is_some() {
             needed
         } else {
             needed.max(self.recycled_max)
@@ -335,16 +372,23 @@ impl Preallocator {
         }
         let sequence = pool.next_sequence;
         let retired = pool.retired.front().cloned();
+        let is_unwanted = pool.clean_from.is_some() && pool.spares.len() >= kept_max;
         drop(pool);
         let result = match &retired {
+            Some(segment) if is_unwanted => self.storage.remove(&segment.name()).map(|()| None),
             Some(segment) => self.recycle(segment, sequence),
-            None => self.create(sequence).map(Some),
+            None => self.create_making_room(sequence),
         };
         if result.is_ok() {
             // The writer must not use a segment before its name is durable.
             self.sync_names()?;
         }
         let mut pool = self.lock();
+        if let (Ok(Some(spare)), Some(_), Some(_)) = (&result, &retired, pool.clean_from) {
+            drop(pool);
+            wiping::wipe(spare)?;
+            pool = self.lock();
+        }
         match result {
             Ok(spare) => {
                 // Strictly oldest first: a gap in the numbers would look like a lost file.
@@ -424,6 +468,23 @@ impl Preallocator {
         let what =
             format!("the last {left_free} bytes of the disk are reserved for the next snapshot");
         Err(io::Error::new(io::ErrorKind::StorageFull, what))
+    }
+
+    /// Creates a segment, at the cost of an optional archive if the disk is full. `None` if that has released a
+    /// segment to recycle.
+    fn create_making_room(&self, sequence: u64) -> io::Result<Option<Spare>> {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        loop {
+            match self.create(sequence) {
+                Err(error)
+                    if matches!(error.kind(), StorageFull | QuotaExceeded)
+                        && self.archiver.get().is_some_and(|it| it.give_way()) => {}
+                created => return created.map(Some),
+            }
+            if !self.lock().retired.is_empty() {
+                return Ok(None);
+            }
+        }
     }
 
     /// Creates a segment: write, sync the file, rename. The caller syncs the directory.

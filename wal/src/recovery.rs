@@ -19,6 +19,7 @@ use crate::storage::{SegmentFile, Storage};
 use crate::{Cut, Lsn, WalError, WalOptions};
 
 /// A segment file that is ready for use.
+#[derive(Clone)]
 pub(crate) struct Spare {
     pub(crate) sequence: u64,
     pub(crate) size_bytes: u64,

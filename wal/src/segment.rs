@@ -147,8 +147,8 @@ pub(crate) fn unfinished_name(sequence: u64) -> String {
     format!("{sequence:016x}.tmp")
 }
 
-/// Whether `name` is one that `unfinished_name` returns.
-pub(crate) fn is_unfinished_name(name: &str) -> bool {
+/// Whether `name` is that of a live or archived segment that is being created.
+pub fn is_unfinished_name(name: &str) -> bool {
     let digits = name.strip_suffix(".tmp");
     let sequence = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok());
     sequence.is_some_and(|sequence| unfinished_name(sequence) == name)

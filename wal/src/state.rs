@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::replay::Groups;
-use crate::segments::Segments;
+use crate::segments::{LiveSegment, Segments};
 use crate::{Entry, GroupId, LogPosition, Lsn, Synced, WalError};
 
 /// An operation to be logged.
@@ -69,6 +69,8 @@ pub(crate) struct State {
     pub(crate) queue: Vec<Queued>,
     pub(crate) next_ticket: u64,
     pub(crate) hints: BTreeSet<GroupId>,
+    /// A scrub wants the log to begin with this segment or a later one; 0 if there is none.
+    pub(crate) scrub_before: u64,
     pub(crate) phase: Phase,
     pub(crate) writer_waits: bool,
     /// The writer waits without a time limit.
@@ -90,6 +92,7 @@ impl Shared {
             queue: Vec::new(),
             next_ticket: 1,
             hints: BTreeSet::new(),
+            scrub_before: 0,
             phase: Phase::Open,
             writer_waits: false,
             writer_is_idle: false,
@@ -121,6 +124,13 @@ impl Shared {
         if state.writer_is_idle {
             self.wake(state);
         }
+    }
+
+    /// Sets `scrub_before`, and wakes the writer.
+    pub(crate) fn set_scrub_before(&self, sequence: u64) {
+        let mut state = self.lock();
+        state.scrub_before = sequence;
+        self.wake(state);
     }
 
     /// Stops accepting operations.
@@ -176,6 +186,16 @@ impl Shared {
 }
 
 impl State {
+    /// Whether a scrub still waits for the first frame of its segment to be durable.
+    pub(crate) fn is_rotating(&self) -> bool {
+        let is_begun = |segment: &Arc<LiveSegment>| {
+            let header = &segment.header;
+            let is_durable = |first| first < self.counters.durable_through;
+            header.sequence >= self.scrub_before && header.first_frame.is_some_and(is_durable)
+        };
+        self.scrub_before > 0 && !self.segments.list.iter().rev().any(is_begun)
+    }
+
     /// Fails if the log is closing or has failed.
     pub(crate) fn check_open(&self) -> Result<(), WalError> {
         match &self.phase {

@@ -5,6 +5,7 @@
 //! Invariant: every later call sees that update, even before it is durable.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -20,8 +21,8 @@ use crate::state::{Op, Phase, Shared};
 use crate::storage::{FileStorage, Storage};
 use crate::writer::Writer;
 use crate::{
-    Bounds, Entry, GroupId, LogPosition, Method, Recovery, Shortage, Space, Synced, WalError,
-    WalOptions, WalStats, reader, writer,
+    Bounds, Entry, GroupId, LogPosition, Method, Recovery, Scrub, Shortage, Space, Synced,
+    WalError, WalOptions, WalStats, reader, writer,
 };
 
 /// The maximum size of a state or hint. Every segment repeats them.
@@ -50,20 +51,31 @@ impl Wal {
     /// `Locked`, `Missing`, `WrongLog`, `Corrupt`, `BadOption` or `Io`. Nothing that was ever reported
     /// durable was changed on disk then.
     pub fn open(options: WalOptions) -> Result<(Wal, Recovery), WalError> {
-        let storage = FileStorage::open(&options.directory, options.method).map_err(|source| {
-            WalError::io("open", options.directory.display().to_string(), source)
-        })?;
+        let storage = open_files(&options)?;
         let kept = match &options.archive {
             Some(archive) => {
                 let directory = archive::directory_of(&archive.directory, &options.log_id);
                 let opened = FileStorage::open(&directory, Method::Fdatasync);
                 let name = directory.display().to_string();
                 let storage = opened.map_err(|source| WalError::io("open", name, source))?;
-                Some(Arc::new(storage) as Arc<dyn Storage>)
+                Archiving::Required(Arc::new(storage))
             }
-            None => None,
+            None => Archiving::Off,
         };
         Self::start(options, storage, kept)
+    }
+
+    /// Like `open`, with an optional archive in `archive` instead of `options.archive`. Such an archive never stops the
+    /// log from opening or shrinking, and gives way on a full disk. It starts paused: see [`archive::Control`].
+    ///
+    /// # Errors
+    /// As `open`.
+    pub fn open_with_optional_archive(
+        options: WalOptions,
+        archive: &Path,
+    ) -> Result<(Wal, Recovery), WalError> {
+        let storage = open_files(&options)?;
+        Self::start(options, storage, Archiving::Optional(archive))
     }
 
     /// Like `open`, on the caller's storage, for tests. It ignores `options.method` and archives nothing.
@@ -74,7 +86,7 @@ impl Wal {
         options: WalOptions,
         storage: impl Storage,
     ) -> Result<(Wal, Recovery), WalError> {
-        Self::start(options, storage, None)
+        Self::start(options, storage, Archiving::Off)
     }
 
     /// Like `open_on`, with an archive on a second storage.
@@ -87,13 +99,23 @@ impl Wal {
         storage: impl Storage,
         archive: impl Storage,
     ) -> Result<(Wal, Recovery), WalError> {
-        Self::start(options, storage, Some(Arc::new(archive)))
+        Self::start(options, storage, Archiving::Required(Arc::new(archive)))
+    }
+
+    /// Like `open_on`, with an optional archive in a real directory.
+    #[cfg(test)]
+    pub(crate) fn open_with_optional_archive_on(
+        options: WalOptions,
+        storage: impl Storage,
+        archive: &Path,
+    ) -> Result<(Wal, Recovery), WalError> {
+        Self::start(options, storage, Archiving::Optional(archive))
     }
 
     fn start(
         options: WalOptions,
         storage: impl Storage,
-        archive: Option<Arc<dyn Storage>>,
+        archive: Archiving<'_>,
     ) -> Result<(Wal, Recovery), WalError> {
         let failure = options.failure.clone();
         let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
@@ -109,6 +131,7 @@ impl Wal {
         })?;
         if let Some(archiver) = inner.archiver.clone() {
             let preallocator = Arc::clone(&inner.preallocator);
+            preallocator.share_disk_with(Arc::clone(&archiver));
             inner.start("wal-archiver", move || {
                 archiver.run(|segment| preallocator.retire([segment]));
             })?;
@@ -126,7 +149,7 @@ impl Wal {
         storage: impl Storage,
     ) -> Result<(Wal, Recovery, crate::Stepper), WalError> {
         let failure = options.failure.clone();
-        let (wal, writer, recovery) = Self::recover(options, storage, None)?;
+        let (wal, writer, recovery) = Self::recover(options, storage, Archiving::Off)?;
         let (preallocator, shared) = (
             Arc::clone(&wal.inner.preallocator),
             Arc::clone(&wal.inner.shared),
@@ -139,7 +162,7 @@ impl Wal {
     fn recover(
         options: WalOptions,
         storage: impl Storage,
-        archive: Option<Arc<dyn Storage>>,
+        archive: Archiving<'_>,
     ) -> Result<(Wal, Writer, Recovery), WalError> {
         let started = Instant::now();
         options.check()?;
@@ -150,9 +173,7 @@ impl Wal {
             Ok(false) => return Err(WalError::Locked { directory }),
             Err(source) => return Err(WalError::io("lock", directory, source)),
         }
-        let archiver = archive
-            .map(|storage| open_archive(storage, &options))
-            .transpose()?;
+        let archiver = archive.open(&options)?;
         let recovered = recovery::recover(&options, &*storage)?;
         let groups = recovered
             .groups
@@ -212,7 +233,7 @@ impl Wal {
         options: WalOptions,
         storage: impl Storage,
     ) -> Result<(Wal, Recovery), WalError> {
-        let (wal, _, recovery) = Self::recover(options, storage, None)?;
+        let (wal, _, recovery) = Self::recover(options, storage, Archiving::Off)?;
         Ok((wal, recovery))
     }
 
@@ -391,6 +412,25 @@ impl Wal {
         self.inner.preallocator.listen(listener);
     }
 
+    /// The handle through which the log's owner manages its archive, if it has one.
+    pub fn archive(&self) -> Option<archive::Control> {
+        let inner = &self.inner;
+        Some(archive::Control {
+            log_id: inner.log_id,
+            shared: Arc::clone(&inner.shared),
+            preallocator: Arc::clone(&inner.preallocator),
+            archiver: inner.archiver.clone()?,
+            first_index: None,
+        })
+    }
+
+    /// Starts to erase everything written so far from the log's files. Only one scrub may run at a time.
+    pub fn scrub(&self) -> Scrub {
+        let inner = &self.inner;
+        let (shared, preallocator) = (Arc::clone(&inner.shared), Arc::clone(&inner.preallocator));
+        Scrub::start(shared, preallocator, inner.archiver.clone())
+    }
+
     /// Counters since the log was opened.
     pub fn stats(&self) -> WalStats {
         let (counters, segments) = {
@@ -423,7 +463,7 @@ impl Wal {
             tail_bytes: counters.tail_bytes,
             durable_through: counters.durable_through,
             method: self.inner.storage.method(),
-            archive: archiver.map(|archiver| archiver.stats()),
+            archive: archiver.filter(|it| !it.is_optional()).map(|it| it.stats()),
         }
     }
 
@@ -481,6 +521,31 @@ impl Drop for Inner {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// The archive that a log is opened with.
+enum Archiving<'a> {
+    Off,
+    Required(Arc<dyn Storage>),
+    Optional(&'a Path),
+}
+
+impl Archiving<'_> {
+    fn open(self, options: &WalOptions) -> Result<Option<Arc<Archiver>>, WalError> {
+        Ok(match self {
+            Archiving::Off => None,
+            Archiving::Required(storage) => Some(open_archive(storage, options)?),
+            Archiving::Optional(archive) => {
+                let directory = archive::directory_of(archive, &options.log_id);
+                Some(Arc::new(Archiver::optional(directory, options.log_id)))
+            }
+        })
+    }
+}
+
+fn open_files(options: &WalOptions) -> Result<FileStorage, WalError> {
+    let failed = |source| WalError::io("open", options.directory.display().to_string(), source);
+    FileStorage::open(&options.directory, options.method).map_err(failed)
 }
 
 /// Locks the archive and lists its content.

@@ -5,6 +5,7 @@
 //! that are durable. Nothing is written after a failed write or sync.
 
 mod encoding;
+mod filling;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write as _;
@@ -52,6 +53,8 @@ pub(crate) struct Writer {
     has_announced: bool,
     /// Frames that carry records were written since the last seal.
     needs_seal: bool,
+    /// A scrub was running when the last frame completed.
+    is_scrubbing: bool,
     /// How many bytes of records the last frame had.
     last_bytes: usize,
     busy_poll: BusyPoll,
@@ -126,6 +129,7 @@ impl Writer {
             has_announced: false,
             // The recovered frames may lack a seal. A new log needs a first frame, or it would look like a lost one.
             needs_seal: true,
+            is_scrubbing: false,
             last_bytes: 0,
             busy_poll: BusyPoll::default(),
             buffer: AlignedBuffer::with_capacity(BUFFER_BYTES),
@@ -165,6 +169,15 @@ impl Writer {
         self.shared.lock().counters.sync_began = Some(started);
         // Dropping a callback wakes its waiter, so the callbacks must live until a failure has been reported.
         let completions = self.encode();
+        self.write_and_sync(completions, started)?;
+        if self.is_scrubbing && self.encode_filler() {
+            self.write_and_sync(Completions::default(), Instant::now())?;
+        }
+        Ok(())
+    }
+
+    /// Writes and syncs what is in `buffer`, and completes it.
+    fn write_and_sync(&mut self, completions: Completions, started: Instant) -> Result<(), Stop> {
         let written = match self.write() {
             Ok(Some(written)) => written,
             Ok(None) => return Err(Stop::OutOfSpace),
@@ -254,6 +267,9 @@ impl Writer {
             };
             if !matches!(state.phase, Phase::Open) {
                 return delay.map(drop).ok_or(Stop::Closed);
+            }
+            if state.is_rotating() {
+                return Ok(());
             }
             let limit = delay.map(|delay| {
                 let now = Instant::now();
@@ -488,9 +504,7 @@ impl Writer {
         } else {
             0
         };
-        let stream = (completions.purges && self.archiver.is_some())
-            .then(|| Arc::new(self.segments.clone()));
-        let retired = {
+        {
             let mut state = self.shared.lock();
             let state = &mut *state;
             let counters = &mut state.counters;
@@ -503,16 +517,20 @@ impl Writer {
             counters.sync_average = (counters.sync_average * 7 + took) / 8;
             counters.durable_through = self.durable_through;
             counters.tail_bytes = evict(&mut state.groups, tail_bytes_max, self.durable_ticket);
-            let retired = if completions.purges {
-                retire(&mut self.segments, self.durable_through, state)
-            } else {
-                Vec::new()
+            self.is_scrubbing = state.scrub_before > 0;
+            let stream = (completions.purges || self.is_scrubbing).then(|| self.segments.clone());
+            let retired = match stream {
+                Some(_) => retire(&mut self.segments, self.durable_through, state),
+                None => Vec::new(),
             };
             if !retired.is_empty() || state.segments.list.len() != self.segments.list.len() {
                 state.segments = Arc::new(self.segments.clone());
             }
-            retired
-        };
+            // Under the lock, so that a segment that has left the log is always in some queue.
+            if let Some(stream) = stream.filter(|_| !retired.is_empty()) {
+                self.hand_over(retired, stream);
+            }
+        }
         for callback in completions
             .states
             .into_iter()
@@ -520,14 +538,18 @@ impl Writer {
         {
             callback();
         }
-        match (&self.archiver, stream) {
-            (Some(archiver), Some(stream)) => archiver.put(retired.into_iter().map(|segment| {
-                let stream = Arc::clone(&stream);
-                PurgedSegment { segment, stream }
-            })),
-            _ if retired.is_empty() => {}
-            _ => self.preallocator.retire(retired),
-        }
+    }
+
+    /// Passes retired segments on for archiving or recycling. `stream` is the log that still had them.
+    fn hand_over(&self, retired: Vec<Arc<LiveSegment>>, stream: Segments) {
+        let Some(archiver) = &self.archiver else {
+            return self.preallocator.retire(retired);
+        };
+        let stream = Arc::new(stream);
+        archiver.put(retired.into_iter().map(|segment| {
+            let stream = Arc::clone(&stream);
+            PurgedSegment { segment, stream }
+        }));
     }
 }
 

@@ -272,6 +272,22 @@ impl Raft {
         }));
     }
 
+    /// Purges the log through the verified snapshot that ends at `index`. Followers that lag behind
+    /// it get the snapshot. Returns immediately.
+    ///
+    /// # Panics
+    /// As [`Raft::snapshot_taken`].
+    pub fn purge_despite_laggards(&self, index: u64) {
+        self.snapshot_taken(index, None);
+        drop(self.shared.control.send(Control::Purge(index)));
+    }
+
+    /// The log, for work on its files: archiving and scrubbing. Entries go through this handle only.
+    #[must_use]
+    pub fn wal(&self) -> &Wal {
+        &self.shared.wal
+    }
+
     /// Whether only the log's reserve is left (see [`Raft::space`]). Cheap enough to call before
     /// each write.
     pub fn is_disk_full(&self) -> bool {

@@ -55,6 +55,8 @@ pub(crate) enum Control {
         index: u64,
         purge_through: Option<u64>,
     },
+    /// Purge through the snapshot that ends at this index, even what followers still need.
+    Purge(u64),
     /// Shut down cleanly.
     Shutdown,
 }
@@ -153,6 +155,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                     .map(|through| last_unneeded.map_or(through, |last| last.min(through)));
                 note_snapshot(&raft, &parts, index, purge_through).await;
             }
+            Control::Purge(index) => note_snapshot(&raft, &parts, index, Some(index)).await,
             Control::Shutdown => break,
         }
     }

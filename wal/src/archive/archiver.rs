@@ -1,57 +1,98 @@
 //! The archiver thread: copies purged segments to the archive, then releases them for reuse.
 //!
-//! Invariant: segments are released oldest first, each only after its copy is synced, verified and renamed. While
-//! archiving fails, nothing is released: the log's directory grows, and the error is logged.
+//! Invariant: segments are released oldest first. A required archive releases one only after its copy is synced,
+//! verified and renamed: while archiving fails, the log's directory grows, and the error is logged. An optional archive
+//! never holds up the log, and drops the segments that it cannot keep.
 
 use std::collections::VecDeque;
-use std::io::{self, Read};
-use std::ops::RangeInclusive;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
-use super::streaming::{Checked, Streaming};
+use super::copy::{ArchivedFile, Copier};
 use super::{ArchiveStats, ArchivedSegment};
-use crate::fields::on_disk;
-use crate::frame::{Fault, FrameHeader};
-use crate::segment::{is_unfinished_name, unfinished_name};
-use crate::segments::{LiveSegment, Segments, corrupt};
-use crate::storage::{SegmentFile, Storage};
-use crate::{GroupId, Lsn, WalError};
+use crate::segment::is_unfinished_name;
+use crate::segments::{LiveSegment, Segments};
+use crate::storage::{FileStorage, Storage};
+use crate::{Method, Shortage, WalError};
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Segments are read and compressed in chunks of this size.
-const PIECE_BYTES: usize = 1 << 20;
-/// The zstd level. It keeps up with the log, and higher levels gain little on log data.
-const LEVEL: i32 = 1;
+/// How often an optional archive tries a segment before it leaves a gap.
+const ATTEMPTS_MAX: u32 = 3;
+/// An optional archive drops its backlog if a purge finds this much still waiting.
+const BACKLOG_BYTES_MAX: u64 = 4 << 30;
+
+/// Deletes some of an optional archive. Returns whether there was anything to delete.
+pub type Reclaim = Box<dyn Fn() -> bool + Send + Sync>;
+
+/// Where segments go.
+enum Target {
+    /// Every segment is archived, however long that takes.
+    Required(Arc<dyn Storage>),
+    /// A directory that is opened for each segment. A segment that cannot be written there is dropped.
+    Optional(PathBuf),
+}
 
 /// A purged segment that waits to be archived.
+#[derive(Clone)]
 pub(crate) struct PurgedSegment {
     pub(crate) segment: Arc<LiveSegment>,
     /// The log at the time of the purge. The segment's last frame may end in a later segment.
     pub(crate) stream: Arc<Segments>,
 }
 
-struct ArchivedFile {
-    segment: ArchivedSegment,
-    bytes: u64,
-}
-
 #[derive(Default)]
 struct Queue {
     waiting: VecDeque<PurgedSegment>,
+    /// The files of a required archive.
     kept: VecDeque<ArchivedFile>,
     error: Option<String>,
+    /// Failed attempts at the oldest waiting segment.
+    failures_count: u32,
+    /// An optional archive is switched off.
+    is_paused: bool,
+    /// An optional archive has given up on the segments before this one.
+    abandoned_before: u64,
+    /// A scrub is erasing the segments before this one.
+    erased_before: u64,
     is_closing: bool,
+}
+
+impl Queue {
+    /// Whether this segment is released without a copy.
+    fn drops(&self, sequence: u64) -> bool {
+        self.is_paused || sequence < self.abandoned_before.max(self.erased_before)
+    }
+
+    /// Gives up on all waiting segments. Returns whether there are any.
+    fn abandon(&mut self, reason: &str) -> bool {
+        let Some(last) = self.waiting.back().map(|it| it.segment.header.sequence) else {
+            return false;
+        };
+        if !self.drops(last) {
+            let segments = self.waiting.len();
+            warn!(
+                segments,
+                reason, "dropping log segments without archiving them; the history will have a gap"
+            );
+        }
+        self.abandoned_before = last + 1;
+        true
+    }
 }
 
 /// The archive of an open log.
 pub(crate) struct Archiver {
-    storage: Arc<dyn Storage>,
+    target: Target,
     log_id: [u8; 16],
     bytes_max: Option<u64>,
+    reclaim: OnceLock<Reclaim>,
+    /// Total size of the queued segments. Statistics read it without the lock.
+    waiting_bytes: AtomicU64,
     queue: Mutex<Queue>,
     changed: Condvar,
 }
@@ -82,29 +123,124 @@ impl Archiver {
             kept: kept.into(),
             ..Queue::default()
         };
-        Ok(Archiver {
-            storage,
+        Ok(Self::new(
+            Target::Required(storage),
             log_id,
             bytes_max,
+            queue,
+        ))
+    }
+
+    /// An optional archive in this directory. It starts paused.
+    pub(crate) fn optional(directory: PathBuf, log_id: [u8; 16]) -> Self {
+        let queue = Queue {
+            is_paused: true,
+            ..Queue::default()
+        };
+        Self::new(Target::Optional(directory), log_id, None, queue)
+    }
+
+    fn new(target: Target, log_id: [u8; 16], bytes_max: Option<u64>, queue: Queue) -> Self {
+        Archiver {
+            target,
+            log_id,
+            bytes_max,
+            reclaim: OnceLock::new(),
+            waiting_bytes: AtomicU64::new(0),
             queue: Mutex::new(queue),
             changed: Condvar::new(),
-        })
+        }
+    }
+
+    pub(crate) fn is_optional(&self) -> bool {
+        matches!(self.target, Target::Optional(_))
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues segments, oldest first.
-    pub(crate) fn put(&self, sealed: impl IntoIterator<Item = PurgedSegment>) {
-        self.lock().waiting.extend(sealed);
+    fn change(&self, change: impl FnOnce(&mut Queue)) {
+        change(&mut self.lock());
         self.changed.notify_all();
+    }
+
+    /// Queues segments, oldest first.
+    pub(crate) fn put(&self, purged: impl IntoIterator<Item = PurgedSegment>) {
+        self.change(|queue| {
+            if self.is_optional() && self.waiting_bytes() > BACKLOG_BYTES_MAX {
+                queue.abandon("archiving cannot keep up with the writes");
+            }
+            for one in purged {
+                let bytes = one.segment.header.segment_bytes;
+                self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed);
+                queue.waiting.push_back(one);
+            }
+        });
+    }
+
+    /// Makes an optional archive drop segments.
+    pub(crate) fn pause(&self) {
+        self.change(|queue| (queue.is_paused, queue.error) = (self.is_optional(), None));
+    }
+
+    pub(crate) fn resume(&self) {
+        self.lock().is_paused = false;
+    }
+
+    /// Drops the segments before this one instead of archiving them.
+    pub(crate) fn erase_before(&self, sequence: u64) {
+        self.change(|queue| queue.erased_before = sequence);
+    }
+
+    /// Takes a removed file out of the statistics.
+    pub(crate) fn forget(&self, sequence: u64) {
+        let kept = &mut self.lock().kept;
+        if let Ok(at) = kept.binary_search_by_key(&sequence, |it| it.segment.sequence) {
+            kept.remove(at);
+        }
+    }
+
+    pub(crate) fn set_reclaim(&self, reclaim: Reclaim) {
+        drop(self.reclaim.set(reclaim));
+    }
+
+    fn reclaim(&self) -> bool {
+        self.is_optional() && self.reclaim.get().is_some_and(|reclaim| reclaim())
+    }
+
+    /// Frees disk space at the cost of an optional archive: first its files, then the segments that wait for it.
+    /// Returns whether it freed any.
+    pub(crate) fn give_way(&self) -> bool {
+        if self.reclaim() {
+            return true;
+        }
+        let mut queue = self.lock();
+        if !self.is_optional() || !queue.abandon("the disk is full") {
+            return false;
+        }
+        self.changed.notify_all();
+        let is_releasing = |queue: &mut Queue| {
+            let front = queue.waiting.front();
+            !queue.is_closing && front.is_some_and(|it| queue.drops(it.segment.header.sequence))
+        };
+        let waited = self.changed.wait_while(queue, is_releasing);
+        !waited.unwrap_or_else(PoisonError::into_inner).is_closing
+    }
+
+    /// The oldest queued segment.
+    pub(crate) fn oldest_waiting(&self) -> Option<PurgedSegment> {
+        self.lock().waiting.front().cloned()
+    }
+
+    /// Why the last attempt failed, if it did.
+    pub(crate) fn error(&self) -> Option<String> {
+        self.lock().error.clone()
     }
 
     /// Stops the thread. Queued segments stay in the log's directory, where the next process finds them.
     pub(crate) fn close(&self) {
-        self.lock().is_closing = true;
-        self.changed.notify_all();
+        self.change(|queue| queue.is_closing = true);
     }
 
     pub(crate) fn stats(&self) -> ArchiveStats {
@@ -122,22 +258,31 @@ impl Archiver {
 
     /// Total size of the queued segments.
     pub(crate) fn waiting_bytes(&self) -> u64 {
-        let queue = self.lock();
-        let bytes = |sealed: &PurgedSegment| sealed.segment.header.segment_bytes;
-        queue.waiting.iter().map(bytes).sum()
+        self.waiting_bytes.load(Ordering::Relaxed)
     }
 
     /// The thread's main loop.
     pub(crate) fn run(&self, release: impl Fn(Arc<LiveSegment>)) {
+        if self.is_optional()
+            && let Err(error) = crate::kernel::lower_priority()
+        {
+            debug!(%error, "cannot lower the priority of the archiver");
+        }
         while let Some((segment, stream)) = self.next() {
-            match self.archive(&segment, &stream) {
-                Ok(kept) => {
-                    self.note(kept);
-                    release(segment);
-                    self.remove_surplus();
+            let sequence = segment.header.sequence;
+            if !self.lock().drops(sequence) {
+                match self.archive(&segment, &stream) {
+                    Ok(kept) => self.note(kept),
+                    Err(error) => {
+                        self.on_failure(sequence, &error);
+                        continue;
+                    }
                 }
-                Err(error) => self.pause(&error),
             }
+            // Release it first, so that it is always in some queue.
+            release(segment);
+            self.dequeue(sequence);
+            self.remove_surplus();
         }
     }
 
@@ -158,138 +303,81 @@ impl Archiver {
         }
     }
 
+    fn archive(&self, segment: &LiveSegment, stream: &Segments) -> Result<ArchivedFile, WalError> {
+        let storage = match &self.target {
+            Target::Required(storage) => Arc::clone(storage),
+            Target::Optional(directory) => {
+                let failed = |source| WalError::io("open", directory.display().to_string(), source);
+                Arc::new(FileStorage::open(directory, Method::Fdatasync).map_err(failed)?)
+            }
+        };
+        let is_cancelled = || {
+            let queue = self.lock();
+            queue.is_closing || queue.drops(segment.header.sequence)
+        };
+        let copier = Copier {
+            storage: &*storage,
+            log_id: self.log_id,
+            is_cancelled: &is_cancelled,
+        };
+        copier.archive(segment, stream)
+    }
+
     fn note(&self, kept: ArchivedFile) {
         let mut queue = self.lock();
-        let released = queue
-            .waiting
-            .pop_front()
-            .map(|it| it.segment.header.sequence);
-        assert_eq!(
-            released,
-            Some(kept.segment.sequence),
-            "only the archived segment may be recycled"
-        );
-        // After a crash between archiving and reuse, the segment is listed already.
-        let sequence = kept.segment.sequence;
-        queue.kept.retain(|old| old.segment.sequence != sequence);
-        queue.kept.push_back(kept);
+        if !self.is_optional() {
+            // After a crash between archiving and reuse, the segment is listed already.
+            let sequence = kept.segment.sequence;
+            let before = |old: &ArchivedFile| old.segment.sequence < sequence;
+            queue.kept.retain(|old| old.segment.sequence != sequence);
+            let at = queue.kept.partition_point(before);
+            queue.kept.insert(at, kept);
+        }
         if queue.error.take().is_some() {
             info!("log archiving has resumed");
         }
     }
 
-    fn pause(&self, error: &WalError) {
+    fn dequeue(&self, sequence: u64) {
+        self.change(|queue| {
+            let released = queue.waiting.pop_front().map(|it| it.segment);
+            assert_eq!(
+                released.as_ref().map(|it| it.header.sequence),
+                Some(sequence),
+                "only the oldest segment may be recycled"
+            );
+            let bytes = released.map_or(0, |it| it.header.segment_bytes);
+            self.waiting_bytes.fetch_sub(bytes, Ordering::Relaxed);
+            queue.failures_count = 0;
+        });
+    }
+
+    /// Makes room or waits for the next attempt. An optional archive gives up after a few.
+    fn on_failure(&self, sequence: u64, error: &WalError) {
+        let is_moot = |queue: &Queue| queue.is_closing || queue.drops(sequence);
+        let is_full = matches!(error, WalError::Io { source, .. } if Shortage::of(source) == Shortage::DiskSpace);
+        let was_cancelled = is_moot(&self.lock());
+        if was_cancelled || is_full && self.reclaim() {
+            return;
+        }
         let mut queue = self.lock();
-        if queue.error.is_none() && !queue.is_closing {
+        if queue.error.is_none() && !self.is_optional() {
             warn!(%error, "ALARM: cannot archive a log segment; it stays in the log's directory until a retry succeeds");
         }
         queue.error = Some(error.to_string());
-        let until_closing = |queue: &mut Queue| !queue.is_closing;
+        queue.failures_count = queue.failures_count.saturating_add(1);
+        if self.is_optional() && queue.failures_count >= ATTEMPTS_MAX {
+            queue.abandon(&error.to_string());
+        }
         drop(
             self.changed
-                .wait_timeout_while(queue, RETRY_AFTER, until_closing),
+                .wait_timeout_while(queue, RETRY_AFTER, |queue| !is_moot(queue)),
         );
-    }
-
-    /// Archives a segment: write, sync, verify, rename, sync the directory.
-    fn archive(&self, segment: &LiveSegment, stream: &Segments) -> Result<ArchivedFile, WalError> {
-        let sequence = segment.header.sequence;
-        let indexes = self.indexes(segment, stream)?;
-        let kept = ArchivedSegment { sequence, indexes };
-        let unfinished = unfinished_name(sequence);
-        let made = self.pack(segment, &unfinished);
-        let bytes = match made {
-            Ok(bytes) => bytes,
-            Err(error) => {
-                // The next attempt needs the space. A leftover is removed at the next start.
-                drop(self.storage.remove(&unfinished));
-                return Err(WalError::io("archive", segment.name(), error));
-            }
-        };
-        let name = kept.file_name();
-        self.storage
-            .rename(&unfinished, &name)
-            .map_err(|e| WalError::io("rename", unfinished.as_str(), e))?;
-        self.storage
-            .sync_names()
-            .map_err(|e| WalError::io("sync", "the archive's directory", e))?;
-        Ok(ArchivedFile {
-            segment: kept,
-            bytes,
-        })
-    }
-
-    fn pack(&self, segment: &LiveSegment, name: &str) -> io::Result<u64> {
-        let file = self.storage.create(name)?;
-        let mut source = Checked::new(Streaming::new(Arc::clone(&segment.file))?);
-        let mut packer = zstd::stream::read::Encoder::new(&mut source, LEVEL)?;
-        packer.include_checksum(true)?;
-        packer.set_pledged_src_size(Some(segment.header.segment_bytes))?;
-        let mut piece = vec![0; PIECE_BYTES];
-        let mut bytes = 0;
-        loop {
-            let packed = packer.read(&mut piece)?;
-            if packed == 0 {
-                break;
-            }
-            if self.lock().is_closing {
-                return Err(io::ErrorKind::Interrupted.into());
-            }
-            file.write_at(piece.get(..packed).unwrap_or_default(), bytes)?;
-            bytes += on_disk(packed);
-        }
-        drop(packer);
-        file.sync()?;
-        verify(&file, source.checksum())?;
-        Ok(bytes)
-    }
-
-    /// The indexes of the first group's entries whose frames begin in the segment. A damaged segment is reported and
-    /// archived anyway, because its intact frames may be the only copy.
-    fn indexes(
-        &self,
-        segment: &LiveSegment,
-        stream: &Segments,
-    ) -> Result<Option<RangeInclusive<u64>>, WalError> {
-        let mut found: Option<(GroupId, RangeInclusive<u64>)> = None;
-        let Some(mut lsn) = segment.header.first_frame else {
-            return Ok(None);
-        };
-        while lsn < segment.end() {
-            let nonce = segment.header.nonce;
-            let check = |header: &FrameHeader, _: u64| {
-                let is_due = header.lsn == lsn && header.nonce == nonce;
-                is_due.then_some(()).ok_or(Fault::Stale)
-            };
-            let frame = match stream.read_frame(&self.log_id, lsn, check)? {
-                Ok(frame) => frame,
-                Err(fault) => {
-                    let error = corrupt(segment.name(), segment.offset_of(lsn), fault);
-                    warn!(%error, "ALARM: archiving a damaged log segment");
-                    break;
-                }
-            };
-            for raw in frame.raw_records() {
-                let Some(index) = raw.entry_index() else {
-                    continue;
-                };
-                found = Some(match found.take() {
-                    Some((group, range)) if group < raw.group => (group, range),
-                    Some((group, range)) if group == raw.group => {
-                        let (first, last) = range.into_inner();
-                        (group, first.min(index)..=last.max(index))
-                    }
-                    _ => (raw.group, index..=index),
-                });
-            }
-            lsn = Lsn(lsn.0.saturating_add(frame.header().extent()));
-        }
-        Ok(found.map(|(_, range)| range))
     }
 
     /// Removes the oldest files until the archive fits its limit. The newest file always stays.
     fn remove_surplus(&self) {
-        let Some(bytes_max) = self.bytes_max else {
+        let (Target::Required(storage), Some(bytes_max)) = (&self.target, self.bytes_max) else {
             return;
         };
         loop {
@@ -303,21 +391,9 @@ impl Archiver {
             };
             drop(queue);
             let name = oldest.segment.file_name();
-            if let Err(error) = self.storage.remove(&name) {
+            if let Err(error) = storage.remove(&name) {
                 warn!(%error, name, "cannot remove an old segment from the archive");
             }
         }
     }
-}
-
-/// Decompresses the copy and compares checksums, so that an unreadable copy never replaces a readable segment.
-fn verify(file: &Arc<dyn SegmentFile>, expected: u32) -> io::Result<()> {
-    let unpacker = zstd::stream::read::Decoder::new(Streaming::new(Arc::clone(file))?)?;
-    let mut copy = Checked::new(unpacker);
-    io::copy(&mut copy, &mut io::sink())?;
-    if copy.checksum() != expected {
-        let what = "the archived copy does not match the segment";
-        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-    }
-    Ok(())
 }

@@ -10,11 +10,11 @@ use crate::archive::{ArchiveOptions, ArchiveStats, History, directory_of};
 use crate::storage::{Crash, SimulatedDisk};
 use crate::{Entry, EntryKind, GroupId, LogPosition, Method, Wal, WalError, WalOptions};
 
-const GROUP: GroupId = GroupId(0);
-const LOG_ID: [u8; 16] = *b"log under test!!";
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const GROUP: GroupId = GroupId(0);
+pub(super) const LOG_ID: [u8; 16] = *b"log under test!!";
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
-fn options(bytes_max: Option<u64>) -> WalOptions {
+pub(super) fn options(bytes_max: Option<u64>) -> WalOptions {
     let mut options = WalOptions::new("simulated", LOG_ID);
     options.segment_bytes = 32 << 10;
     options.frame_bytes_max = 8 << 10;
@@ -29,7 +29,7 @@ fn options(bytes_max: Option<u64>) -> WalOptions {
 }
 
 /// A log and its archive on empty disks.
-fn open(bytes_max: Option<u64>) -> (Wal, SimulatedDisk, SimulatedDisk) {
+pub(super) fn open(bytes_max: Option<u64>) -> (Wal, SimulatedDisk, SimulatedDisk) {
     let disk = || SimulatedDisk::new(Method::Fdatasync);
     let (log, archive) = (disk(), disk());
     let opened = Wal::open_archiving_on(options(bytes_max), log.clone(), archive.clone());
@@ -37,7 +37,7 @@ fn open(bytes_max: Option<u64>) -> (Wal, SimulatedDisk, SimulatedDisk) {
 }
 
 /// Bytes that do not pack, the same for each use of an index in a term.
-fn entry(index: u64, term: u64) -> Entry {
+pub(super) fn entry(index: u64, term: u64) -> Entry {
     let mut mixed = index.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ term;
     let mut payload = Vec::new();
     for _ in 0..80 + index % 300 {
@@ -54,7 +54,7 @@ fn entry(index: u64, term: u64) -> Entry {
     }
 }
 
-fn append(wal: &Wal, entries: Vec<Entry>) {
+pub(super) fn append(wal: &Wal, entries: Vec<Entry>) {
     let (sender, receiver) = mpsc::channel();
     let on_synced = Box::new(move || sender.send(()).expect("the test waits"));
     wal.append(GROUP, entries, on_synced).expect("open");
@@ -62,7 +62,7 @@ fn append(wal: &Wal, entries: Vec<Entry>) {
 }
 
 /// Purges, and makes that durable.
-fn purge(wal: &Wal, index: u64, term: u64) {
+pub(super) fn purge(wal: &Wal, index: u64, term: u64) {
     wal.purge(GROUP, LogPosition { index, term }).expect("open");
     let (sender, receiver) = mpsc::channel();
     let on_synced = Box::new(move || sender.send(()).expect("the test waits"));

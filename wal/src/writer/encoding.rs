@@ -12,8 +12,9 @@ use crate::{Entry, GroupId, Lsn};
 /// Writes the records that lead a frame: checkpoints if it is a segment's first frame, and commit hints.
 pub(super) fn begin_frame(state: &mut State, records: &mut RecordWriter<'_>, begins_segment: bool) {
     if begins_segment {
-        for (id, group) in &state.groups {
+        for (id, group) in &mut state.groups {
             records.checkpoint(*id, group.disk.checkpoint());
+            group.disk.begin_segment();
         }
     }
     for id in std::mem::take(&mut state.hints) {
