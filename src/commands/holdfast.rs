@@ -1,5 +1,5 @@
-//! The HOLDFAST command: import and export. Paths are relative to `holdfast-files-dir` and cannot
-//! leave it. Without that option, both are disabled.
+//! The HOLDFAST command: import, export, and purging the history. Paths are relative to
+//! `holdfast-files-dir` and cannot leave it. Without that option, import and export are disabled.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -12,7 +12,9 @@ use holdfast_engine::{Args, CommandError};
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::blocking;
 use crate::node::transfers::jobs::{ImportOptions, Job, Present};
+use crate::shard::purges;
 use crate::shard::replication::Phase;
 
 /// The commands of this module.
@@ -21,11 +23,11 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
 const HOLDFAST: Command<ServerHandler> =
     Command::<ServerHandler>::new("holdfast", Group::Server, no_subcommand)
         .arity(AtLeast(2))
-        .subcommands(&[EXPORT, IMPORT, HELP])
+        .subcommands(&[EXPORT, IMPORT, HISTORY, HELP])
         .doc(
             "0.1.0",
             "Depends on the subcommand",
-            "Imports and exports Redis data files.",
+            "Imports and exports Redis data files, and purges the history.",
             &[],
         );
 
@@ -70,6 +72,16 @@ const IMPORT: Command<ServerHandler> = command("import", import)
             )
             .optional(),
         ],
+    );
+
+const HISTORY: Command<ServerHandler> = command("history", history)
+    .arity(Exactly(3))
+    .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
+    .doc(
+        "0.1.0",
+        "O(N) in the keys, since it takes a snapshot",
+        "Erases the history, old snapshots and the old log, so that deleted data is gone from the disk.",
+        &[Argument::word("purge", "PURGE")],
     );
 
 const HELP: Command<ServerHandler> = command("help", help)
@@ -141,6 +153,19 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
+fn history(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    if !args.accept("PURGE") {
+        return Err(CommandError::Syntax);
+    }
+    purges::request(&mut core.shard, session.id);
+    blocking::block_for_work(core, session, args.all());
+    Ok(())
+}
+
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "EXPORT <path> [TARGET <7.0|7.4|8|stack|valkey9>]",
@@ -149,6 +174,9 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "IMPORT <path> [FLUSH|REPLACE]",
         "    Imports an RDB file, append-only file or data directory of Redis or Valkey. The keyspace",
         "    must be empty, unless FLUSH empties it first or REPLACE overwrites keys of the same name.",
+        "HISTORY PURGE",
+        "    Erases the history, old snapshots and the old log on every node, so that deleted data is",
+        "    gone from their disks. Replies when the leader is done. INFO persistence shows the status.",
     ];
     write_help(session, "HOLDFAST", &lines);
     Ok(())

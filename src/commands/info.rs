@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod counters;
+mod history;
 pub(crate) mod leader_counts;
 pub(crate) mod node;
 pub(crate) mod replication;

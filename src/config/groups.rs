@@ -109,6 +109,36 @@ pub struct LogFiles {
     pub recycled_bytes: u64,
 }
 
+/// The limits of the default history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryLimits {
+    /// `holdfast-history-seconds`; zero turns the history off.
+    pub window: Duration,
+    /// `holdfast-history-bytes-max`.
+    pub(crate) size: SizeLimit,
+}
+
+/// A size limit that may depend on the file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SizeLimit {
+    #[default]
+    None,
+    Bytes(u64),
+    Percent(u64),
+}
+
+impl HistoryLimits {
+    /// The size limit on a file system of this size, if there is one. A file system may report a size of 0.
+    pub fn bytes_max(self, disk_bytes: u64) -> Option<u64> {
+        match self.size {
+            SizeLimit::None => None,
+            SizeLimit::Bytes(bytes) => Some(bytes),
+            SizeLimit::Percent(percent) => (disk_bytes > 0).then(|| disk_bytes / 100 * percent),
+        }
+    }
+}
+
 /// Options for the archive of log segments that snapshots cover.
 #[derive(Clone, Debug, Default)]
 pub struct LogArchive {

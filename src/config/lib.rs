@@ -47,9 +47,9 @@ use options::{Changes, Definition, Meaning, Settings};
 
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
-    AclOptions, Announced, ChannelDefault, ForwardingLimits, LagLimits, LastSnapshot, LogArchive,
-    LogFiles, MinReplicas, Permission, RedisReplication, SavePoint, ScriptLimits, StartupFlags,
-    TransactionLimits, TransferOptions,
+    AclOptions, Announced, ChannelDefault, ForwardingLimits, HistoryLimits, LagLimits,
+    LastSnapshot, LogArchive, LogFiles, MinReplicas, Permission, RedisReplication, SavePoint,
+    ScriptLimits, StartupFlags, TransactionLimits, TransferOptions,
 };
 pub use kind::quote;
 pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
@@ -174,6 +174,8 @@ pub struct Config {
     pub transfers: TransferOptions,
     /// Options for the log archive.
     pub log_archive: LogArchive,
+    /// Limits of the default history.
+    pub history: HistoryLimits,
     /// Limits on uncommitted writes.
     pub replication: ReplicationLimits,
     /// `save`.
@@ -310,6 +312,7 @@ impl Config {
             log_files: LogFiles::default(),
             transfers: TransferOptions::default(),
             log_archive: LogArchive::default(),
+            history: HistoryLimits::default(),
             replication: ReplicationLimits::default(),
             save_points: Vec::new(),
             snapshot_log_bytes: 0,

@@ -21,8 +21,18 @@ pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
 /// Replaces the [`Source`]. Since format level 2.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
+/// Makes every node purge its history. Its argument is the time of the request. Since format level 2.
+pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 
-const NAMES: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, CONFIG, SOURCE];
+const NAMES: &[&[u8]] = &[
+    comparison::EFFECT,
+    LEVEL,
+    RECEIPT,
+    RESOLVED,
+    CONFIG,
+    SOURCE,
+    PURGE,
+];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
 #[must_use]
@@ -39,9 +49,19 @@ pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLe
     }
 }
 
+/// On the leader, logs a purge of the history. The format level must be at least 2.
+pub fn log_purge(keyspace: &mut Keyspace, effects: &mut Effects, now_ms: i64) {
+    // Nodes tell purges apart by their times.
+    keyspace.last_purge_ms = now_ms.max(keyspace.last_purge_ms.saturating_add(1));
+    keyspace.dirty.mark_batch();
+    let time = keyspace.last_purge_ms.to_string();
+    effects.push(DatabaseIndex(0), &[PURGE, time.as_bytes()]);
+}
+
 /// Checks a control effect without applying it.
 pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
     match words {
+        [PURGE, arguments @ ..] => purge_time_of(arguments).map(drop),
         [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
         [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
         [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
@@ -57,12 +77,25 @@ pub(crate) fn apply(
 ) -> Result<(), ReplayError> {
     match words {
         [comparison::EFFECT, ..] => comparison::check(keyspace, database, words)?,
+        [PURGE, arguments @ ..] => keyspace.last_purge_ms = purge_time_of(arguments)?,
         [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
         [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
         [SOURCE, arguments @ ..] => keyspace.source = Some(source_of(arguments)?),
         _ => {}
     }
     Ok(())
+}
+
+fn purge_time_of(arguments: &[&[u8]]) -> Result<i64, ReplayError> {
+    let time_ms = match arguments {
+        [text] => std::str::from_utf8(text)
+            .ok()
+            .and_then(|it| it.parse().ok()),
+        _ => None,
+    };
+    time_ms.ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(PURGE).into_owned(),
+    })
 }
 
 fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {

@@ -168,6 +168,8 @@ pub struct Keyspace {
     pub source: Option<Source>,
     /// How often a key, or a database as a whole, was changed by commands.
     pub changes_count: u64,
+    /// The time of the last logged purge of the history; 0 if there was none.
+    pub last_purge_ms: i64,
     /// Counters for INFO.
     pub stats: KeyspaceStats,
     eviction_pool: evict::EvictionPool,
@@ -212,6 +214,7 @@ impl Keyspace {
             source: None,
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
+            last_purge_ms: 0,
             capture: None,
             #[cfg(test)]
             key_trace: std::cell::RefCell::default(),
@@ -715,6 +718,7 @@ impl Keyspace {
         self.settings = SettingStore::default();
         self.source = None;
         self.format_level = FormatLevel::ONE;
+        self.last_purge_ms = 0;
         self.dirty.clear();
         self.notices.clear();
         self.observed.take_need();

@@ -21,6 +21,9 @@ pub(crate) fn apply(core: &mut Core) {
     keyspace.access.policy = config.maxmemory_policy;
     keyspace.access.lfu_log_factor = config.lfu_log_factor;
     keyspace.access.lfu_decay_minutes = config.lfu_decay_minutes;
+    if let Some(history) = core.shard.snapshots().history() {
+        history.set_limits(config.history);
+    }
     let slowlog = &mut core.process.stats_mut().slowlog;
     slowlog.slower_than_micros = config.slowlog_slower_than_micros;
     slowlog.length_max = config.slowlog_length_max;

@@ -5,6 +5,7 @@
 //! | `commit` | seals batches (group commit) |
 //! | `events` | applies Raft's events and releases held replies |
 //! | `load`, `snapshot` | load snapshots; take them |
+//! | `history` | starts the history's thread; purges the history |
 //! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
 
@@ -13,6 +14,7 @@ pub(crate) mod commit;
 pub(crate) mod events;
 pub mod eviction;
 pub(crate) mod expiry;
+pub(crate) mod history;
 pub(crate) mod load;
 pub(crate) mod snapshot;
 pub(crate) mod wait;

@@ -7,7 +7,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
-use crate::node::tasks::{events, eviction, expiry, snapshot};
+use crate::node::tasks::{events, eviction, expiry, history, snapshot};
 use crate::node::{settings, source};
 use crate::platform::clock;
 use crate::shard::replication::Phase;
@@ -41,6 +41,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     }
     loading::report(&mut core.shard, &core.config);
     snapshot::plan(core);
+    history::plan(core);
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
         return;
     }

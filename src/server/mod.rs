@@ -114,6 +114,7 @@ fn run_from(
         .build()
         .map_err(ServerError::Runtime)?;
     let mut core = startup::build_core(config, claim, &raft)?;
+    startup::open_history(&mut core, identity.log_id, &start_point);
     core.shard.snapshots_mut().facts.last_error = start_point.fallback_reason;
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();

@@ -10,12 +10,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
+use holdfast_wal::archive::directory_of;
 use holdfast_wal::is_log_file;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use tracing::warn;
 
 use crate::storage::data_files::{self, LOG_DIRECTORY};
+use crate::storage::history;
 
 /// Gives files mode 0640 and directories mode 0750.
 const DEFAULT_UMASK: u32 = 0o027;
@@ -44,13 +46,11 @@ impl Umasks {
     /// Removes surplus permissions from the files of earlier starts. Log segments are reused, so
     /// they would keep their mode forever.
     pub(super) fn restrict_existing(self, config: &Config, log_id: &[u8; 16]) {
-        let archive = config.log_archive.dir.as_ref();
-        let archive =
-            archive.map(|it| holdfast_wal::archive::directory_of(&config.dir.join(it), log_id));
+        let archive = directory_of(&history::archive_of(config), log_id);
         let mut paths = data_files::list(config).unwrap_or_default();
-        paths.extend(segments_in(&config.dir.join(LOG_DIRECTORY)));
-        paths.extend(archive.iter().flat_map(|archive| segments_in(archive)));
-        paths.extend(archive);
+        paths.extend(log_files_in(&config.dir.join(LOG_DIRECTORY)));
+        paths.extend(log_files_in(&archive));
+        paths.push(archive);
         let failures = paths.iter().filter_map(|path| {
             let error = self.restrict(path).err()?;
             // The log renames and removes segments meanwhile.
@@ -80,9 +80,10 @@ fn data_umask(inherited: u32, file_mode: Option<u32>) -> u32 {
     !(mode | search) & 0o777
 }
 
-fn segments_in(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+fn log_files_in(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let is_own = |name: &str| is_log_file(name) || history::is_own_name(name);
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries
-        .filter(|entry| entry.file_name().to_str().is_some_and(is_log_file))
+        .filter(move |entry| entry.file_name().to_str().is_some_and(is_own))
         .map(|entry| entry.path())
 }

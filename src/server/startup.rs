@@ -16,6 +16,7 @@ use crate::node::execution::Execution;
 use crate::node::{reconfigure, source};
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
+use crate::storage::history::{self, History, records};
 use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
@@ -44,9 +45,10 @@ impl StartPoint {
 
 /// Opens the log and starts Raft. A missing log is recreated only if its loss was accepted.
 pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
+    let open = |wal| history::open_log(config, wal);
     let started = match options.loss {
-        Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal)),
-        _ => Raft::start(options),
+        Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal, open)),
+        _ => Raft::start_with(options, open),
     };
     started.map_err(|source| {
         if source.is_damage() {
@@ -85,7 +87,8 @@ pub(super) fn raft_options(
     let archive = config.log_archive.dir.as_ref();
     options.wal.archive = archive.map(|directory| ArchiveOptions {
         directory: config.dir.join(directory),
-        bytes_max: config.log_archive.bytes_max,
+        // The history prunes it, base by base.
+        bytes_max: None,
     });
     if let Some(generation) = &start_point.generation {
         let stored = files::position_of(generation).map_err(|source| ServerError::Snapshot {
@@ -130,6 +133,17 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
     core.clients.users_mut().configured = configured;
     reconfigure::apply(&mut core);
     Ok(core)
+}
+
+/// Gives the node the history of its log.
+pub(super) fn open_history(core: &mut Core, log_id: [u8; 16], start_point: &StartPoint) {
+    let Some(control) = core.shard.raft().wal().archive() else {
+        return;
+    };
+    let start_index = start_point.generation.as_ref().map(|it| it.index);
+    let history = History::open(&core.config, log_id, &control, start_index);
+    core.shard.snapshots_mut().set_history(history);
+    core.shard.purges_mut().completed_ms = records::last_purge_ms(&core.config.dir);
 }
 
 fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {

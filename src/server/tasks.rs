@@ -12,7 +12,7 @@ use crate::node::clients::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::forward;
-use crate::node::tasks::{admin, commit, events, eviction, expiry, snapshot, wait};
+use crate::node::tasks::{admin, commit, events, eviction, expiry, history, snapshot, wait};
 use crate::storage::snapshot::files::Generation;
 use crate::transfer::import::{self, primary};
 use crate::transfer::{export, jobs, migration};
@@ -63,5 +63,6 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, snapshot::run_capture);
     timed::spawn(shared, snapshot::run_results);
     timed::spawn(shared, suspended::run);
+    timed::spawn(shared, history::run_purges);
     event_task
 }

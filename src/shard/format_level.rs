@@ -10,7 +10,6 @@ use holdfast_raft::FORMAT_LEVEL_MAX;
 use tracing::info;
 
 use crate::shard::Shard;
-use crate::shard::replication::Phase;
 
 const _: () = assert!(FormatLevel::NEWEST.0 == FORMAT_LEVEL_MAX);
 
@@ -22,10 +21,7 @@ pub(crate) fn log_if_due(shard: &mut Shard) {
         // A new cluster gets its level before any member connects to another.
         false => shard.format_levels.directory(),
     });
-    let may_write = shard.phase() == Phase::Leading
-        && !shard.leadership.holds_commands()
-        && !shard.replication.is_held_open();
-    if !may_write || level <= shard.keyspace.format_level() {
+    if !shard.may_log_control() || level <= shard.keyspace.format_level() {
         return;
     }
     if shard.replication.effects.is_empty() {

@@ -8,6 +8,7 @@
 //! | `replication` | turns effects into log entries, and committed entries into state |
 //! | `group_commit` | decides when the open batch is sealed |
 //! | `snapshots`, `loading` | take a snapshot; load one and replay the log |
+//! | `purges` | which purges of the history were requested and done |
 //! | `leadership` | tracks a leadership transfer |
 //! | `clock` | the leader's monotonic time |
 //! | `cluster` | turns the cluster options into Raft's peer options |
@@ -24,6 +25,7 @@ pub(crate) mod format_level;
 pub(crate) mod group_commit;
 pub mod leadership;
 pub mod loading;
+pub(crate) mod purges;
 pub(crate) mod read_index;
 pub mod replication;
 pub mod snapshots;
@@ -42,6 +44,7 @@ use consistency::ConsistencyCheck;
 use group_commit::GroupCommit;
 use leadership::Leadership;
 use loading::Loading;
+use purges::Purges;
 use read_index::ReadIndexWaits;
 use replication::{Change, Phase, Replication, ReplicationError};
 use snapshots::Snapshots;
@@ -58,6 +61,7 @@ pub(crate) struct Shard {
     group_commit: GroupCommit,
     clock: LeaderClock,
     snapshots: Snapshots,
+    purges: Purges,
     loading: Loading,
     leadership: Leadership,
     consistency: ConsistencyCheck,
@@ -79,6 +83,7 @@ impl Shard {
             group_commit: GroupCommit::default(),
             clock: LeaderClock::start(),
             snapshots: Snapshots::default(),
+            purges: Purges::default(),
             loading: Loading::default(),
             leadership: Leadership::default(),
             consistency: ConsistencyCheck::default(),
@@ -109,6 +114,21 @@ impl Shard {
     /// Shares that knowledge with Raft.
     pub(crate) fn set_initial_import(&mut self, initial_import: InitialImport) {
         self.initial_import = initial_import;
+    }
+
+    pub(crate) const fn purges(&self) -> &Purges {
+        &self.purges
+    }
+
+    pub(crate) const fn purges_mut(&mut self) -> &mut Purges {
+        &mut self.purges
+    }
+
+    /// Whether a background task may add a control effect to the open batch now.
+    pub(crate) fn may_log_control(&self) -> bool {
+        self.phase() == Phase::Leading
+            && !self.leadership.holds_commands()
+            && !self.replication.is_held_open()
     }
 
     /// This node's role in the group.

@@ -28,6 +28,7 @@ use crate::platform::clock::{self, wall_ms};
 use crate::platform::mailbox::Mailbox;
 use crate::platform::thread;
 use crate::shard::Shard;
+use crate::storage::history::History;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::writer::{Published, SaveError};
 use capture::Capture;
@@ -104,6 +105,8 @@ pub struct Snapshots {
     last_size: Option<SizeSample>,
     /// The approximate size of the log when the process started.
     log_bytes_at_start: u64,
+    /// The simulation has none.
+    history: Option<History>,
     started: Rc<Notify>,
     results: Mailbox<Result<Published, SaveError>>,
 }
@@ -135,6 +138,7 @@ impl Default for Snapshots {
             loaded_log_id: None,
             last_size: None,
             log_bytes_at_start: 0,
+            history: None,
             started: Rc::default(),
             results: Mailbox::default(),
         }
@@ -174,6 +178,20 @@ impl Snapshots {
 
     pub(crate) const fn set_log_bytes_at_start(&mut self, bytes: u64) {
         self.log_bytes_at_start = bytes;
+    }
+
+    /// The history, which keeps some snapshots as its bases.
+    pub(crate) const fn history(&self) -> Option<&History> {
+        self.history.as_ref()
+    }
+
+    pub(crate) fn set_history(&mut self, history: History) {
+        self.history = Some(history);
+    }
+
+    /// The index of the newest snapshot.
+    pub(crate) fn newest_index(&self) -> Option<u64> {
+        self.generations.back().map(|newest| newest.index)
     }
 
     /// Whether the process exits once a snapshot has succeeded.
@@ -361,14 +379,28 @@ fn purge(shard: &Shard, dir: &Path, index: u64, purge_through: Option<u64>) {
         return;
     };
     let dir = dir.to_owned();
+    let history = shard.snapshots.history.clone();
     // Deleting a large file is slow, and commands must not wait for the disk.
     let spawned = thread::spawn("old-snapshots", move || {
+        // The history may need one of them as a base.
+        history.iter().for_each(History::update);
         if let Err(error) = files::remove_before(&dir, oldest) {
             error!(%error, "cannot delete old snapshots");
         }
+        history.iter().for_each(History::update);
     });
     if let Err(error) = spawned {
         error!(%error, "cannot start the thread that deletes old snapshots; they stay until the next snapshot");
+    }
+}
+
+/// Purges the log through the newest snapshot, even what followers still need. The caller deletes
+/// the older snapshots.
+pub(crate) fn purge_through_newest(shard: &mut Shard) {
+    let generations = &mut shard.snapshots.generations;
+    generations.drain(..generations.len().saturating_sub(1));
+    if let Some(index) = shard.snapshots.newest_index() {
+        shard.raft().purge_despite_laggards(index);
     }
 }
 

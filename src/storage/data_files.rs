@@ -3,11 +3,14 @@
 //! The directory may be the top of a volume, and may hold configuration, certificates, logs and
 //! backups. Code that moves or changes the node's files takes its list from here.
 
+use std::fs::DirEntry;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
+use holdfast_wal::archive::{self, HISTORY_DIRECTORY};
 
+use crate::storage::history::{self, records};
 use crate::storage::identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
@@ -17,7 +20,7 @@ pub(crate) const LOG_DIRECTORY: &str = "wal";
 
 /// The files that hold the node's current state, starting with the log's directory.
 ///
-/// The archive, exports and files that an earlier recovery set aside are not part of that state.
+/// `log-archive-dir`, exports and files that an earlier recovery set aside are not part of that state.
 ///
 /// # Errors
 /// The directory cannot be listed.
@@ -29,6 +32,7 @@ pub(crate) fn list(config: &Config) -> io::Result<Vec<PathBuf>> {
         paths.push(dir.join(&config.dump_file));
     }
     paths.retain(|path| exists(path));
+    paths.extend(default_history(config));
     for entry in dir.read_dir()? {
         let entry = entry?;
         if entry.file_name().to_str().is_some_and(is_own_name) && !paths.contains(&entry.path()) {
@@ -38,8 +42,29 @@ pub(crate) fn list(config: &Config) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
+/// The folder `history`, if it holds nothing but histories and is not a part of `log-archive-dir`.
+fn default_history(config: &Config) -> Option<PathBuf> {
+    let path = config.dir.join(HISTORY_DIRECTORY);
+    let real = path.canonicalize().ok()?;
+    let archive = history::archive_of(config).canonicalize();
+    let is_archive =
+        config.log_archive.dir.is_some() && archive.is_ok_and(|it| it.starts_with(real));
+    let logs = archive::logs(&path).ok()?;
+    let is_own = |entry: DirEntry| {
+        let is_log = |id| archive::directory_of(&path, id) == entry.path();
+        logs.iter().any(is_log)
+            || entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(history::LOST_PREFIX)
+    };
+    let is_all_own = path.read_dir().ok()?.flatten().all(is_own);
+    (!is_archive && !logs.is_empty() && is_all_own).then_some(path)
+}
+
 fn is_own_name(name: &str) -> bool {
     identity::is_own_name(name)
+        || records::is_own_name(name)
         || Marker::is_own_name(name)
         || files::is_own_name(name)
         || holdfast_raft::is_incoming_snapshot(name)

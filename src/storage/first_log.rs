@@ -17,11 +17,15 @@ use crate::storage::marker::Marker;
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Opens the log. Creates it only if this node has never had one.
+/// Opens the log with `open_log`. Creates it only if this node has never had one.
 ///
 /// # Errors
 /// The log is damaged, missing or cannot be created, or the marker file cannot be written.
-pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
+pub(crate) fn open(
+    dir: &Path,
+    options: WalOptions,
+    open_log: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+) -> Result<(Wal, Recovery), WalError> {
     let marker = Marker::LOG_BEGUN.path(dir);
     let failed = |action| {
         let file = marker.display().to_string();
@@ -33,9 +37,9 @@ pub(crate) fn open(dir: &Path, options: WalOptions) -> Result<(Wal, Recovery), W
     };
     if marker.try_exists().map_err(failed("check for"))? {
         let create = Create::Never;
-        return Wal::open(WalOptions { create, ..options });
+        return open_log(WalOptions { create, ..options });
     }
-    let (log, recovery) = Wal::open(options)?;
+    let (log, recovery) = open_log(options)?;
     // Once the marker exists, a log without a frame counts as lost, so wait for the first frame. An
     // idle log writes it unprompted.
     let began = Instant::now();
@@ -64,8 +68,10 @@ mod tests {
     fn a_missing_log_is_not_recreated() {
         let dir = tempfile::tempdir().expect("a directory");
         let wal = dir.path().join("wal");
-        let opened =
-            || open(dir.path(), WalOptions::new(wal.clone(), [1; 16])).map(|(log, _)| drop(log));
+        let opened = || {
+            open(dir.path(), WalOptions::new(wal.clone(), [1; 16]), Wal::open)
+                .map(|(log, _)| drop(log))
+        };
         opened().expect("made");
         opened().expect("nothing was appended, and it is there");
         for segment in fs::read_dir(&wal).expect("a log").flatten() {

@@ -7,11 +7,13 @@
 //! | `first_log` | creates the log exactly once |
 //! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
+//! | `history` | keeps base snapshots and archived segments within their limits |
 //! | `export` | rewrites a snapshot for another server |
 
 pub(crate) mod data_files;
 pub mod export;
 pub(crate) mod first_log;
+pub(crate) mod history;
 pub mod identity;
 pub(crate) mod marker;
 pub(crate) mod newer;

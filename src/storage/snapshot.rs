@@ -53,7 +53,7 @@ pub(crate) const TRANSFER_FILES: SnapshotFiles = SnapshotFiles {
 const NICE: i32 = 10;
 
 /// Lowers the calling thread's priority below that of the threads that serve clients.
-fn lower_priority() {
+pub(crate) fn lower_priority() {
     if crate::platform::simulation::is_running() {
         return; // One thread does everything.
     }

@@ -6,6 +6,7 @@ mod directory;
 mod failover;
 mod format_level;
 mod forwarding;
+mod history;
 mod initial_import;
 mod modes;
 mod primary;

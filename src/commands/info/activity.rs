@@ -87,6 +87,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
         log_as_aof(&core.shard, text);
     }
     snapshots(&core.shard, text);
+    super::history::write(&core.shard, text);
     transfers(core.transfers.jobs(), text);
     if is_loading {
         loading(&core.shard, text);

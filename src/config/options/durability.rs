@@ -8,6 +8,7 @@ use holdfast_wal::Method;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::SavePoint;
+use crate::groups::SizeLimit;
 use crate::kind::Kind;
 use crate::parsers;
 
@@ -173,16 +174,36 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-history-seconds", 0, INT_MAX, "86400").sets(
+        "How far back the node keeps the history from which `holdfast-doctor` restores; 0 deletes it and keeps none. \
+         `log-archive-dir` takes its place if that is set.",
+        |config, value| {
+            config.history.window = Duration::from_secs(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    Definition::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "20%").sets(
+        "Size limit of the history, in bytes or as a percentage of the file system of `dir`. Above it, the oldest base is \
+         deleted with its log; 0 means no limit.",
+        |config, value| {
+            config.history.size = match value.unsigned(u64::MAX) {
+                0 => SizeLimit::None,
+                percent if value.text.ends_with(b"%") => SizeLimit::Percent(percent),
+                bytes => SizeLimit::Bytes(bytes),
+            };
+            Ok(())
+        },
+    ),
     text("log-archive-dir", "").at_start_unlike_redis().sets(
-        "Directory in which log segments are archived once a snapshot covers them, relative to `dir`; empty disables archiving. \
-         A segment is never deleted before it is archived.",
+        "Directory in which log segments are archived once a snapshot covers them, relative to `dir`. It replaces the default \
+         history, has no age limit, and never gives way: a segment is not deleted before it is archived.",
         |config, value| {
             config.log_archive.dir = Some(value.string()).filter(|dir| !dir.is_empty());
             Ok(())
         },
     ),
     memory("log-archive-bytes-max", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
-        "Size limit of `log-archive-dir`. Above it, the oldest files are deleted; 0 means no limit.",
+        "Size limit of `log-archive-dir`. Above it, the oldest base is deleted with its log, but never the newest; 0 means no limit.",
         |config, value| {
             let bytes_max = value.unsigned(u64::MAX);
             config.log_archive.bytes_max = (bytes_max > 0).then_some(bytes_max);

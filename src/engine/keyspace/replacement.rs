@@ -91,6 +91,11 @@ impl Replacement {
         self.0.format_level = level;
     }
 
+    /// Puts the time of the last purge of the history.
+    pub const fn put_last_purge(&mut self, time_ms: i64) {
+        self.0.last_purge_ms = time_ms;
+    }
+
     /// Puts the replicated settings that belong to the data.
     pub fn put_settings(&mut self, settings: SettingStore) {
         self.0.settings = settings;
@@ -124,6 +129,7 @@ impl Keyspace {
         let Replacement(mut fresh) = replacement;
         std::mem::swap(&mut self.databases, &mut fresh.databases);
         self.format_level = fresh.format_level;
+        self.last_purge_ms = fresh.last_purge_ms;
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
         self.settings = fresh.settings;

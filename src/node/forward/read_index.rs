@@ -12,17 +12,18 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::shard::read_index;
+use crate::shard::{purges, read_index};
 
-/// Whether a local command must see every acknowledged write: an export, or a DEBUG subcommand that
-/// inspects a key.
-pub(super) fn needs_read_index(command: &Registered, arguments: &[&[u8]]) -> bool {
+/// Whether a local command must see every acknowledged write: an export, a purge of this node alone,
+/// or a DEBUG subcommand that inspects a key.
+pub(super) fn needs_read_index(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
     let inspects_key = |subcommand: &&[u8]| {
         [&b"digest-value"[..], b"object", b"listpack", b"htstats-key"]
             .iter()
             .any(|name| name.eq_ignore_ascii_case(subcommand))
     };
     command.full_name == "holdfast|export"
+        || command.full_name == "holdfast|history" && !purges::are_logged(&core.shard)
         || command.full_name == "debug" && arguments.get(1).is_some_and(inspects_key)
 }
 

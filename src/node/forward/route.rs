@@ -20,6 +20,7 @@ use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::shard::purges;
 use crate::shard::replication::Phase;
 use crate::shard::{read_index, watch};
 
@@ -80,7 +81,7 @@ pub(crate) fn route(
             _ => {}
         }
     }
-    if needs_read_index(command, arguments) && session.reads != Reads::Stale {
+    if needs_read_index(core, command, arguments) && session.reads != Reads::Stale {
         return read_at_index(core, session, has_pending);
     }
     if let Some(flow) = consult_leader(core, session, command, arguments, has_pending) {
@@ -235,6 +236,7 @@ fn overrides_local(
         // The leader feeds a Redis replica, so it needs its options and acknowledgements.
         "replconf" => session.is_replica() || core.shard.replication().live_leader().is_some(),
         "config|set" | "config|unset" => settings::needs_leader(core, session, command, arguments),
+        "holdfast|history" => purges::are_logged(&core.shard),
         // These subcommands change the data, which only the leader may do.
         "debug" => {
             let subcommand = arguments.get(1).copied().unwrap_or_default();

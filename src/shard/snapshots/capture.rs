@@ -23,8 +23,9 @@ use super::disk_space::DataSize;
 use super::log_written_bytes;
 use crate::platform::{clock, simulation, thread};
 use crate::shard::Shard;
+use crate::storage::history::History;
 use crate::storage::snapshot::aux_fields::AuxFields;
-use crate::storage::snapshot::writer::{self, Job, Message, Progress};
+use crate::storage::snapshot::writer::{self, Job, Message, Progress, SaveError};
 
 /// How long one step captures keys before clients are served again.
 const STEP_TIME_MAX: Duration = Duration::from_micros(100);
@@ -150,9 +151,15 @@ fn start_writer(shard: &Shard, job: Job, messages: Receiver<Message>) -> io::Res
         tokio::task::spawn_local(super::simulated::write(job, messages, results));
         return Ok(());
     }
+    let history = shard.snapshots.history.clone();
     // Nobody receives the result once the process is exiting.
     thread::spawn("snapshot", move || {
-        drop(results.send(writer::run(&job, &messages)));
+        history.iter().for_each(History::make_room);
+        let result = writer::run(&job, &messages);
+        if result.as_ref().is_err_and(SaveError::is_disk_full) {
+            history.iter().for_each(History::give_way);
+        }
+        drop(results.send(result));
     })
 }
 

@@ -20,6 +20,8 @@ pub(crate) const SCRIPT_FIELD: &[u8] = b"lua";
 pub(crate) const USER_FIELD: &[u8] = b"hf-acl-user";
 /// The field that holds the digest of a user configuration that has been imported.
 const SEEDED_FIELD: &[u8] = b"hf-acl-seeded";
+/// The field that holds the time of the last purge of the history.
+const PURGE_FIELD: &[u8] = b"hf-purge";
 
 /// Scripts, libraries and users. Cloning shares their text.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +32,7 @@ pub(crate) struct AuxFields {
     pub(crate) source: Option<Source>,
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
+    pub(crate) last_purge_ms: i64,
 }
 
 impl AuxFields {
@@ -41,6 +44,7 @@ impl AuxFields {
             settings: keyspace.settings.clone(),
             source: keyspace.source.clone(),
             format_level: keyspace.format_level(),
+            last_purge_ms: keyspace.last_purge_ms,
         }
     }
 
@@ -60,6 +64,9 @@ impl AuxFields {
         }
         for digest in self.users.seeded() {
             writer.aux(SEEDED_FIELD, digest)?;
+        }
+        if self.last_purge_ms != 0 {
+            writer.aux(PURGE_FIELD, self.last_purge_ms.to_string().as_bytes())?;
         }
         for (name, value) in self.settings.fields() {
             writer.aux(name, &value)?;
@@ -88,6 +95,10 @@ impl AuxFields {
                 let (name, rules) = split_user(&value).ok_or(InstallError::Field("hf-acl-user"))?;
                 self.users.set(name, rules);
             }
+            Record::Aux { name, value } if name == PURGE_FIELD => {
+                let time_ms = String::from_utf8_lossy(&value).parse();
+                self.last_purge_ms = time_ms.map_err(|_| InstallError::Field("hf-purge"))?;
+            }
             Record::Aux { name, value } if name == SEEDED_FIELD => {
                 self.users.note_seeded(&value);
             }
@@ -114,6 +125,9 @@ impl AuxFields {
         if !self.users.holds_the_same(&other.users) {
             return Err(InstallError::Field("hf-acl-user"));
         }
+        if self.last_purge_ms != other.last_purge_ms {
+            return Err(InstallError::Field("hf-purge"));
+        }
         if self.settings != other.settings {
             return Err(InstallError::Field("hf-config"));
         }
@@ -125,6 +139,7 @@ impl AuxFields {
 
     /// Moves the contents into a replacement keyspace.
     pub(crate) fn put(self, into: &mut Replacement) {
+        into.put_last_purge(self.last_purge_ms);
         into.put_scripts(self.scripts);
         into.put_users(self.users);
         into.put_settings(self.settings);

@@ -294,6 +294,22 @@ pub(crate) fn remove_before(dir: &Path, index: u64) -> io::Result<()> {
     removed.into_iter().try_for_each(RemovedFile::give_back)
 }
 
+/// Removes the `dbfilename` links that were set aside when this node joined or forced a cluster.
+///
+/// # Errors
+/// An I/O error.
+pub(crate) fn remove_kept_dumps(dir: &Path, dump: &str, owner: Owner) -> io::Result<()> {
+    let prefix = format!("{dump}.kept-");
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let is_own = || read_position(&entry.path()).is_ok_and(|it| owner.has_name(it.log_id));
+        if entry.file_name().to_string_lossy().starts_with(&prefix) && is_own() {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    sync_directory(dir)
+}
+
 fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }

@@ -1,0 +1,41 @@
+//! The fields of INFO persistence that describe the history. A time is the log's, in Unix milliseconds, and -1 stands
+//! for none.
+
+use super::sections::Text;
+use crate::shard::{Shard, purges};
+use crate::storage::history::History;
+
+pub(super) fn write(shard: &Shard, text: &mut Text) {
+    let status = shard.snapshots().history().map(History::status);
+    let status = status.unwrap_or_default();
+    let (replication, purges) = (shard.replication(), shard.purges());
+    let index = |index: Option<u64>| index.map_or(-1, i128::from);
+    let latest = status.earliest.and(replication.applied_index());
+    text.line("history_state", status.state.name());
+    for (name, moment) in [
+        ("earliest", status.earliest),
+        ("gapless_from", status.gapless_from),
+    ] {
+        let time_ms = moment.map_or(-1, |it| it.time_ms);
+        text.line(&format!("history_{name}_time_ms"), time_ms);
+        text.line(
+            &format!("history_{name}_index"),
+            index(moment.map(|it| it.index)),
+        );
+    }
+    text.line(
+        "history_latest_time_ms",
+        latest.map_or(-1, |_| replication.log_time_ms()),
+    );
+    text.line("history_latest_index", index(latest));
+    text.line("history_bases", status.bases_count);
+    text.line("history_segments", status.segments_count);
+    text.line("history_bytes", status.bytes);
+    text.line("history_bytes_max", status.bytes_max.unwrap_or(0));
+    let is_purging = purges.is_running || purges::is_pending(shard);
+    text.line("history_purge_in_progress", u8::from(is_purging));
+    let last_purge_ms = Some(purges.completed_ms).filter(|&it| it > 0);
+    text.line("history_last_purge_time_ms", last_purge_ms.unwrap_or(-1));
+    let error = purges.error.clone().or(status.error).unwrap_or_default();
+    text.line("history_last_error", error.replace(char::is_control, " "));
+}

@@ -1,0 +1,207 @@
+//! The task that purges the history, so that deleted data is gone from this node's files.
+//!
+//! 1. The log wipes its spare segments and moves to one of them.
+//! 2. A snapshot covers every entry before that segment.
+//! 3. The log is purged up to the snapshot, and the old segments are wiped or removed.
+//! 4. The older snapshots and the history are removed. The new snapshot becomes the first base.
+//!
+//! Clients are served throughout. After a crash or a failure, a logged purge starts again.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_engine::control;
+use holdfast_wal::{Scrub, ScrubStage};
+use thiserror::Error;
+use tokio::sync::oneshot;
+use tracing::{error, warn};
+
+use crate::client::session::SessionId;
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{blocking, completion};
+use crate::platform::{clock, thread};
+use crate::shard::purges;
+use crate::shard::replication::Phase;
+use crate::shard::snapshots::{self, Purpose};
+use crate::storage::history::records;
+use crate::storage::snapshot::files;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The pause before a failed purge is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Why a purge is incomplete.
+#[derive(Debug, Error)]
+enum PurgeError {
+    #[error("the log has no disk space for a new segment")]
+    LogFull,
+    #[error("there is no quorum, or the leader changed")]
+    NoQuorum,
+    #[error("the snapshot failed")]
+    Snapshot,
+    #[error("cannot remove the files: {0}")]
+    Files(#[from] io::Error),
+}
+
+/// Starts the history's thread once the data has loaded, and a purge if one is due. Called by the cron task.
+pub(crate) fn plan(core: &Core) {
+    let shard = &core.shard;
+    if shard.phase() == Phase::Loading {
+        return;
+    }
+    if let Some(Err(error)) = shard.snapshots().history().map(|it| it.start()) {
+        error!(%error, "cannot start the thread that maintains the history");
+    }
+    if purges::is_due(shard) {
+        shard.purges().due.notify_one();
+    }
+}
+
+/// Carries out each purge until the process exits.
+pub(crate) async fn run_purges(shared: Shared) {
+    let due = Rc::clone(&shared.borrow().shard.purges().due);
+    let mut unfinished = None;
+    loop {
+        due.notified().await;
+        if !purges::is_due(&shared.borrow().shard) {
+            continue;
+        }
+        let clients = {
+            let mut core = shared.borrow_mut();
+            core.shard.purges_mut().is_running = true;
+            std::mem::take(&mut core.shard.purges_mut().waiting)
+        };
+        let result = purge(&shared, &clients, &mut unfinished).await;
+        unfinished.take_if(|_| !purges::is_pending(&shared.borrow().shard));
+        finish(&mut shared.borrow_mut(), clients, &result);
+        if result.is_err() {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+/// `unfinished` keeps the scrub of a failed attempt, with the time of its purge. A new one would cost another segment.
+async fn purge(
+    shared: &Shared,
+    clients: &[SessionId],
+    unfinished: &mut Option<(i64, Scrub)>,
+) -> Result<(), PurgeError> {
+    if shared.borrow().shard.replication().is_log_full() {
+        return Err(PurgeError::LogFull);
+    }
+    if !clients.is_empty() && purges::are_logged(&shared.borrow().shard) {
+        log_purge(shared).await?;
+    }
+    let time_ms = shared.borrow().shard.keyspace().last_purge_ms;
+    warn!("purging the history");
+    unfinished.take_if(|(started_for_ms, _)| *started_for_ms != time_ms);
+    let start = || (time_ms, shared.borrow().shard.raft().wal().scrub());
+    let (_, scrub) = unfinished.get_or_insert_with(start);
+    until(shared, |_| scrub.advance() != ScrubStage::Rotating).await?;
+    let index = take_snapshot(shared).await?;
+    // A rollback may have undone the purge, or a snapshot from the leader may be loading.
+    if shared.borrow().shard.keyspace().last_purge_ms < time_ms {
+        return Err(PurgeError::NoQuorum);
+    }
+    snapshots::purge_through_newest(&mut shared.borrow_mut().shard);
+    until(shared, |_| scrub.advance() == ScrubStage::Done).await?;
+    remove_files(shared, index, time_ms).await?;
+    shared.borrow_mut().shard.purges_mut().completed_ms = time_ms;
+    Ok(())
+}
+
+/// On the leader, tells all nodes to purge.
+async fn log_purge(shared: &Shared) -> Result<(), PurgeError> {
+    let is_decided =
+        |core: &Core| core.shard.phase() != Phase::Leading || core.shard.may_log_control();
+    until(shared, is_decided).await?;
+    let core = &mut *shared.borrow_mut();
+    if core.shard.phase() != Phase::Leading || core.shard.replication().is_quorum_out_of_space() {
+        return Err(PurgeError::NoQuorum);
+    }
+    let engine = core.shard.engine();
+    control::log_purge(engine.keyspace, engine.effects, clock::wall_ms());
+    completion::propagate(core);
+    Ok(())
+}
+
+/// Takes a snapshot of everything that the log holds now. Returns its index.
+async fn take_snapshot(shared: &Shared) -> Result<u64, PurgeError> {
+    let end = shared.borrow().shard.raft().log_end();
+    let is_applied = |core: &Core| {
+        // A new leader may truncate the log.
+        core.shard.replication().applied_end() >= end.min(core.shard.raft().log_end())
+    };
+    until(shared, is_applied).await?;
+    let ended_count = snapshots::request(&mut shared.borrow_mut().shard, Purpose::Save);
+    until(shared, |core| {
+        core.shard.snapshots().facts.ended_count >= ended_count
+    })
+    .await?;
+    let core = shared.borrow();
+    let snapshots = core.shard.snapshots();
+    let newest = snapshots
+        .newest_index()
+        .filter(|_| snapshots.facts.last_succeeded);
+    newest.ok_or(PurgeError::Snapshot)
+}
+
+/// Waits for a condition that a working node reaches by itself.
+async fn until(shared: &Shared, mut is_met: impl FnMut(&Core) -> bool) -> Result<(), PurgeError> {
+    loop {
+        {
+            let core = shared.borrow();
+            if is_met(&core) {
+                return Ok(());
+            }
+            if core.shard.raft().wal().has_drawn_on_reserve() {
+                return Err(PurgeError::LogFull);
+            }
+            if (core.shard).has_lacked_leader_for(core.config.forwarding.leader_wait) {
+                return Err(PurgeError::NoQuorum);
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<()> {
+    let history = shared.borrow().shard.snapshots().history().cloned();
+    let dir = shared.borrow().config.dir.clone();
+    let dump_file = shared.borrow().config.dump_file.clone();
+    let owner = shared.borrow().shard.replication().owner();
+    let (sender, result) = oneshot::channel();
+    thread::spawn("purge", move || {
+        let removed = history.map_or(Ok(()), |history| history.purge(index));
+        let removed = removed.and_then(|()| files::remove_kept_dumps(&dir, &dump_file, owner));
+        let noted = removed.and_then(|()| match time_ms {
+            0 => Ok(()),
+            _ => records::note_purge(&dir, time_ms),
+        });
+        drop(sender.send(noted));
+    })?;
+    result.await.map_err(io::Error::other)?
+}
+
+fn finish(core: &mut Core, clients: Vec<SessionId>, result: &Result<(), PurgeError>) {
+    let purges = core.shard.purges_mut();
+    purges.is_running = false;
+    purges.error = (result.as_ref().err()).map(|it| format!("the purge is incomplete: {it}"));
+    let reply = purges.error.as_ref().map(|error| format!("ERR {error}"));
+    match result {
+        Ok(()) => warn!("the history was purged"),
+        Err(error) => error!(%error, "ALARM: the purge of the history is incomplete"),
+    }
+    for id in clients {
+        // CLIENT UNBLOCK may have ended the wait.
+        if !core.clients.sessions().is_blocked_in(id, "holdfast") {
+            continue;
+        }
+        match &reply {
+            None => blocking::unblock_with(core, id, |reply| reply.ok()),
+            Some(error) => blocking::unblock_with_error(core, id, error),
+        }
+    }
+    core.clients.wake_pending();
+}

@@ -1,0 +1,438 @@
+//! Brings a history in line with its limits and with the free disk space, one round at a time.
+//!
+//! Each round works from what is on disk, so it also completes whatever a crash interrupted. A failure here never
+//! stops the node: it is logged, shown in INFO, and tried again.
+
+mod reconcile;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use holdfast_config::{Config, HistoryLimits};
+use holdfast_wal::archive::{Base, Control, Extent, HISTORY_DIRECTORY, directory_of};
+use tracing::{error, info, warn};
+
+use super::catalog::Catalog;
+use super::folder::{Folder, Pace};
+use super::origin::{self, Origin};
+use super::retention::{Candidate, Cut, Reason, Retention, Window, oldest_part};
+use super::{Board, GROUP, Moment, State, Status, archive_of, lock};
+use crate::platform::clock::wall_ms;
+use crate::storage::data_files::LOG_DIRECTORY;
+use crate::storage::snapshot::files::{self, Generation};
+
+/// A history that has given up all its space stays empty for this long. A quota does not show in the free space.
+const RESUME_AFTER: Duration = Duration::from_secs(10);
+
+/// The state behind a [`History`](super::History).
+pub(super) struct Keeper {
+    dir: PathBuf,
+    archive: PathBuf,
+    log_id: [u8; 16],
+    segment_bytes: u64,
+    kind: Kind,
+    control: Control,
+    board: Arc<Mutex<Board>>,
+    folder: Folder,
+    /// The log's own directory at the start of the round.
+    live: Extent,
+    /// The usable snapshots at the start of the round, oldest first.
+    snapshots: Vec<Candidate>,
+    /// Snapshots that the node could not start from.
+    damaged: Vec<u64>,
+    origin: Origin,
+    state: State,
+    /// When the history last gave up all its space.
+    gave_way_at: Option<Instant>,
+    error: Option<String>,
+}
+
+enum Kind {
+    /// The default history, which `holdfast-history-seconds` and `holdfast-history-bytes-max` limit.
+    Default,
+    /// `log-archive-dir`.
+    Archive {
+        bytes_max: Option<u64>,
+        /// The default history from before the option was set.
+        leftover: Option<Folder>,
+    },
+}
+
+/// The file system of the data directory.
+struct Disk {
+    size_bytes: u64,
+    free_bytes: u64,
+}
+
+impl Keeper {
+    pub(super) fn new(
+        config: &Config,
+        log_id: [u8; 16],
+        control: Control,
+        board: Arc<Mutex<Board>>,
+    ) -> Self {
+        let archive = archive_of(config);
+        let folder = Folder::open(directory_of(&archive, &log_id));
+        let default = directory_of(&config.dir.join(HISTORY_DIRECTORY), &log_id);
+        let is_other = |it: PathBuf| folder.path.canonicalize().is_ok_and(|own| own != it);
+        let kind = match config.log_archive.dir {
+            None => Kind::Default,
+            Some(_) => Kind::Archive {
+                bytes_max: config.log_archive.bytes_max,
+                leftover: (default.canonicalize().is_ok_and(is_other))
+                    .then(|| Folder::open(default)),
+            },
+        };
+        Self {
+            dir: config.dir.clone(),
+            archive,
+            log_id,
+            segment_bytes: config.log_files.segment_bytes,
+            kind,
+            control,
+            board,
+            folder,
+            live: Extent::default(),
+            snapshots: Vec::new(),
+            damaged: Vec::new(),
+            origin: Origin::Unknown(None),
+            state: State::Off,
+            gave_way_at: None,
+            error: None,
+        }
+    }
+
+    /// Does one round.
+    pub(super) fn update(&mut self) {
+        let result = self.try_update();
+        self.note(result);
+        self.publish();
+    }
+
+    fn try_update(&mut self) -> io::Result<()> {
+        let limits = lock(&self.board).limits;
+        self.observe()?;
+        let disk = Disk::of(&self.dir)?;
+        let retention = self.retention(limits, &disk);
+        lock(&self.board).status.bytes_max = retention.bytes_max;
+        let state = match self.kind {
+            Kind::Default => self.state_within(limits, retention)?,
+            Kind::Archive { .. } => State::On,
+        };
+        self.enter(state);
+        if state != State::On {
+            if !self.is_protected() {
+                self.clear()?;
+            }
+            return self.folder.remove_if_empty();
+        }
+        self.folder.prepare()?;
+        self.control.resume();
+        if let Some(index) = self.live.resumed_after {
+            self.folder.note_gap(index)?;
+        }
+        // Prune even if no base can be added: the archive's disk may be full.
+        let added = self.add_bases(retention);
+        self.prune(retention)?;
+        added?;
+        self.add_bases(retention)?;
+        self.expire_leftover(limits, &disk)
+    }
+
+    fn observe(&mut self) -> io::Result<()> {
+        self.live = self.control.extent(GROUP).map_err(io::Error::other)?;
+        self.folder.refresh()?;
+        let generations = files::list(&self.dir)?;
+        let usable = generations.iter().rev();
+        let usable = usable.filter(|it| !self.damaged.contains(&it.index));
+        let known = |index| self.snapshots.iter().find(|it| it.base.index == index);
+        let read = |it: &Generation| known(it.index).copied().or_else(|| candidate(it));
+        self.snapshots = usable.filter_map(read).collect();
+        if !self.has_first_segment() {
+            self.origin = Origin::Missing;
+        } else if matches!(self.origin, Origin::Unknown(last) if last != self.live.last_index) {
+            let found = origin::find(&self.archive, self.log_id, &self.dir.join(LOG_DIRECTORY));
+            // After an error the next round tries again.
+            if let Ok(found) = found {
+                self.origin = found.unwrap_or(Origin::Unknown(self.live.last_index));
+            }
+        }
+        Ok(())
+    }
+
+    fn has_first_segment(&self) -> bool {
+        self.live.first_sequence == 1 || self.folder.catalog.has_first_segment()
+    }
+
+    fn retention(&self, limits: HistoryLimits, disk: &Disk) -> Retention {
+        let length_ms = i64::try_from(limits.window.as_millis()).unwrap_or(i64::MAX);
+        let start_ms = wall_ms().saturating_sub(length_ms);
+        match self.kind {
+            Kind::Default => Retention {
+                window: Some(Window {
+                    start_ms,
+                    length_ms,
+                }),
+                bytes_max: limits.bytes_max(disk.size_bytes),
+            },
+            Kind::Archive { bytes_max, .. } => Retention {
+                window: None,
+                bytes_max,
+            },
+        }
+    }
+
+    /// Whether the default history can be kept. Prunes it until the log and the next snapshot have room.
+    fn state_within(&mut self, limits: HistoryLimits, retention: Retention) -> io::Result<State> {
+        if limits.window.is_zero() {
+            return Ok(State::Off);
+        }
+        // One segment for the copy in progress. Resuming takes more, so that the history does not come and go.
+        let wanted_bytes = self.control.needed_bytes() + self.segment_bytes;
+        if self.state == State::NoSpace {
+            let is_recent = self
+                .gave_way_at
+                .is_some_and(|at| at.elapsed() < RESUME_AFTER);
+            if is_recent || Disk::of(&self.dir)?.free_bytes < wanted_bytes + self.segment_bytes {
+                return Ok(State::NoSpace);
+            }
+        }
+        loop {
+            let missing_bytes = wanted_bytes.saturating_sub(Disk::of(&self.dir)?.free_bytes);
+            if missing_bytes == 0 || missing_bytes <= self.control.release_surplus() {
+                break;
+            }
+            if !self.remove_oldest()? {
+                return Ok(State::NoSpace);
+            }
+        }
+        let fits = |it: &Candidate| retention.has_room_for(it.bytes);
+        let has_start = !self.folder.catalog.bases.is_empty()
+            || self.snapshots.is_empty()
+            || self.snapshots.iter().any(fits);
+        Ok(if has_start {
+            State::On
+        } else {
+            State::TooLarge
+        })
+    }
+
+    fn enter(&mut self, state: State) {
+        if state != State::On {
+            self.control.pause();
+        }
+        match (std::mem::replace(&mut self.state, state), state) {
+            (State::NoSpace | State::TooLarge, State::On) => info!("the history is kept again"),
+            (old, _) if old == state => {}
+            (_, State::NoSpace) => warn!(
+                "the history window shrinks to the node's snapshots: the disk is too full to keep a history"
+            ),
+            (_, State::TooLarge) => warn!(
+                "the history window shrinks to the node's snapshots: one snapshot exceeds holdfast-history-bytes-max"
+            ),
+            (_, State::On | State::Off) => {}
+        }
+    }
+
+    fn add_bases(&mut self, retention: Retention) -> io::Result<()> {
+        loop {
+            let catalog = &self.folder.catalog;
+            let last_index = catalog.bases.last().map(|(base, _)| base.index);
+            if self.snapshots.last().map(|it| it.base.index) <= last_index {
+                return Ok(());
+            }
+            let last_owner = catalog.bases.last().and_then(|&(base, _)| {
+                let (index, path) = (base.index, self.folder.path_of(base));
+                Some(files::position_of(&Generation { index, path }).ok()?.log_id)
+            });
+            let gapless_from = catalog.gapless_from(&self.live);
+            let next = retention.next_base(catalog, gapless_from, last_owner, &self.snapshots);
+            let Some(Candidate { base, bytes, .. }) = next else {
+                return Ok(());
+            };
+            let snapshot = files::path_of(&self.dir, base.index);
+            match self.folder.add_base(&snapshot, base) {
+                Ok(()) => info!(index = base.index, bytes, "added a base to the history"),
+                Err(_) if !snapshot.exists() => self.snapshots.retain(|it| it.base != base),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    fn prune(&mut self, retention: Retention) -> io::Result<()> {
+        while let Some((cut, reason)) = retention.next_cut(&self.folder.catalog) {
+            if self.is_protected() {
+                break;
+            }
+            self.remove(cut, Pace::Gradual)?;
+            if reason == Reason::Size && retention.window.is_some() {
+                self.warn_of_shrinking("it has reached holdfast-history-bytes-max");
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the default history's folder is an operator's archive from a release without bases.
+    fn is_protected(&self) -> bool {
+        matches!(self.kind, Kind::Default) && self.folder.catalog.baseless_count() > 0
+    }
+
+    /// Frees disk space at once. Returns whether it did.
+    pub(super) fn give_way(&mut self) -> bool {
+        if !matches!(self.kind, Kind::Default) || self.state == State::NoSpace {
+            return false;
+        }
+        let result = self.observe().and_then(|()| self.remove_oldest());
+        let has_removed = matches!(result, Ok(true));
+        if !has_removed && self.state == State::On {
+            self.gave_way_at = Some(Instant::now());
+            self.enter(State::NoSpace);
+        }
+        self.note(result.map(drop));
+        self.publish();
+        has_removed
+    }
+
+    /// Removes the oldest part of the default history for lack of space. Returns whether there was one.
+    fn remove_oldest(&mut self) -> io::Result<bool> {
+        let oldest = oldest_part(&self.folder.catalog).filter(|_| !self.is_protected());
+        let Some((cut, _)) = oldest else {
+            return Ok(false);
+        };
+        self.remove(cut, Pace::Immediate)?;
+        self.warn_of_shrinking("the disk is nearly full");
+        Ok(true)
+    }
+
+    fn warn_of_shrinking(&self, reason: &str) {
+        let earliest_ms = self.starts().map(|it| it.time_ms).min();
+        let seconds_left = earliest_ms.map_or(0, |it| wall_ms().saturating_sub(it) / 1000);
+        warn!(reason, seconds_left, "the history window shrinks");
+    }
+
+    fn remove(&mut self, cut: Cut, pace: Pace) -> io::Result<()> {
+        let files = self.folder.take(cut);
+        // First, so that INFO never states a moment that is gone.
+        self.publish();
+        self.folder.remove_files(&files, pace)?;
+        self.forget(&files);
+        Ok(())
+    }
+
+    fn forget(&self, files: &Catalog) {
+        for (segment, _) in &files.segments {
+            self.control.forget(segment.sequence);
+        }
+    }
+
+    /// Removes all bases and segments.
+    fn clear(&mut self) -> io::Result<()> {
+        let cut = Cut::everything(&self.folder.catalog);
+        if cut.is_empty() {
+            return Ok(());
+        }
+        self.remove(cut, Pace::Gradual)
+    }
+
+    /// Removes the default history from before `log-archive-dir`, once it has left the window or its space is needed.
+    fn expire_leftover(&mut self, limits: HistoryLimits, disk: &Disk) -> io::Result<()> {
+        let Kind::Archive { leftover, .. } = &mut self.kind else {
+            return Ok(());
+        };
+        let is_short = disk.free_bytes < self.control.needed_bytes() + self.segment_bytes;
+        let is_due = |folder: &mut Folder| {
+            let age = folder.modified().and_then(|it| it.elapsed().ok());
+            is_short || age >= Some(limits.window)
+        };
+        leftover.take_if(is_due).map_or(Ok(()), remove_leftover)
+    }
+
+    /// Removes the whole history, and the snapshots before `index`.
+    pub(super) fn purge(&mut self, index: u64) -> io::Result<()> {
+        files::remove_before(&self.dir, index)?;
+        self.damaged.clear();
+        self.observe()?;
+        self.clear()?;
+        if let Kind::Archive { leftover, .. } = &mut self.kind {
+            leftover.take().map_or(Ok(()), remove_leftover)?;
+        }
+        self.update();
+        Ok(())
+    }
+
+    /// The states from which the log can be replayed.
+    fn starts(&self) -> impl Iterator<Item = Moment> {
+        let origin = match self.origin {
+            Origin::At(time_ms) if self.has_first_segment() => Some(Moment { index: 0, time_ms }),
+            _ => None,
+        };
+        let bases = self.folder.catalog.bases.iter().map(|&(base, _)| base);
+        let bases = bases.chain(self.snapshots.iter().map(|it| it.base));
+        origin.into_iter().chain(bases.map(|base| Moment {
+            index: base.index,
+            time_ms: base.log_time_ms,
+        }))
+    }
+
+    fn publish(&self) {
+        let catalog = &self.folder.catalog;
+        let gapless_from = catalog.gapless_from(&self.live);
+        let mut status = Status {
+            state: self.state,
+            earliest: self.starts().min(),
+            gapless_from: self.starts().filter(|it| it.index >= gapless_from).min(),
+            bases_count: catalog.bases.len(),
+            segments_count: catalog.segments.len(),
+            bytes: catalog.bytes(),
+            bytes_max: None,
+            error: self.error.clone().or_else(|| self.control.error()),
+        };
+        let mut board = lock(&self.board);
+        status.bytes_max = board.status.bytes_max;
+        board.status = status;
+    }
+
+    fn note(&mut self, result: io::Result<()>) {
+        let error = result.err().map(|error| error.to_string());
+        if let Some(error) = error.as_ref().filter(|_| self.error.is_none()) {
+            error!(path = %self.folder.path.display(), error, "ALARM: cannot maintain the history");
+        }
+        self.error = error;
+    }
+}
+
+fn remove_leftover(mut folder: Folder) -> io::Result<()> {
+    if folder.catalog.baseless_count() > 0 {
+        return Ok(());
+    }
+    let files = folder.take(Cut::everything(&folder.catalog));
+    folder.remove_files(&files, Pace::Gradual)?;
+    folder.remove_unfinished()?;
+    folder.remove_if_empty()
+}
+
+/// `None` if the snapshot has just been removed, or its head is damaged.
+fn candidate(generation: &Generation) -> Option<Candidate> {
+    let position = files::position_of(generation).ok()?;
+    Some(Candidate {
+        base: Base {
+            index: generation.index,
+            log_time_ms: position.log_time_ms,
+        },
+        bytes: fs::metadata(&generation.path).ok()?.len(),
+        owner: position.log_id,
+    })
+}
+
+impl Disk {
+    fn of(dir: &Path) -> io::Result<Self> {
+        let disk = rustix::fs::statvfs(dir)?;
+        Ok(Self {
+            size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+        })
+    }
+}

@@ -1,0 +1,48 @@
+//! At startup, takes out of the history what a crash left unfinished, and what the node's data no longer matches.
+
+use std::{fs, io};
+
+use tracing::warn;
+
+use super::{GROUP, Keeper, Kind};
+use crate::storage::snapshot::files;
+use crate::storage::snapshot::reader::{self, ReadMode};
+
+impl Keeper {
+    /// Takes out what does not belong to a node that starts from the snapshot at `start_index`.
+    pub(in super::super) fn reconcile(&mut self, start_index: Option<u64>) {
+        let result = self.try_reconcile(start_index);
+        self.note(result);
+    }
+
+    fn try_reconcile(&mut self, start_index: Option<u64>) -> io::Result<()> {
+        let indexes = files::list(&self.dir)?.into_iter().map(|it| it.index);
+        self.damaged = indexes.filter(|&it| Some(it) > start_index).collect();
+        match self.kind {
+            Kind::Default => self.folder.remove_unfinished()?,
+            // Its archiver is running, and has cleaned up after itself.
+            Kind::Archive { .. } => self.folder.remove_unfinished_base()?,
+        }
+        // A base is a hard link, so it shares the damage of its snapshot.
+        for (base, _) in self.folder.catalog.bases.clone() {
+            let path = self.folder.path_of(base);
+            if self.damaged.contains(&base.index) && reader::check(&path, ReadMode::Start).is_err()
+            {
+                warn!(path = %path.display(), "removing a base that is as damaged as its snapshot");
+                fs::remove_file(path)?;
+            }
+        }
+        self.folder.refresh()?;
+        let live = self.control.extent(GROUP).map_err(io::Error::other)?;
+        let catalog = self.folder.catalog.clone();
+        let last_segment = catalog.segments.last().map(|(it, _)| it.sequence);
+        let last_base = catalog.bases.last().map(|(it, _)| it.index);
+        if last_segment >= Some(live.last_sequence) || last_base > live.last_index.max(start_index)
+        {
+            let aside = self.folder.set_aside()?;
+            warn!(aside = %aside.display(), "the log no longer continues its history, which was set aside");
+            self.forget(&catalog);
+        }
+        Ok(())
+    }
+}

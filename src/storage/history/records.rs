@@ -1,0 +1,55 @@
+//! The history's two files in the data directory. `archive-path` tells the doctor where `log-archive-dir` is.
+//! `history-purged` holds the time of the last logged purge that this node has carried out.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::Path;
+
+use holdfast_config::Config;
+use holdfast_wal::archive::PATH_FILE;
+use tracing::warn;
+
+const PURGED_FILE: &str = "history-purged";
+const UNFINISHED: &str = "history-record.tmp";
+
+/// Whether a file in the data directory is one of these, judged by its name.
+pub(crate) fn is_own_name(name: &str) -> bool {
+    [PATH_FILE, PURGED_FILE, UNFINISHED].contains(&name)
+}
+
+/// Makes `archive-path` agree with `log-archive-dir`.
+pub(super) fn name_archive(config: &Config) {
+    let path = config.dir.join(PATH_FILE);
+    let wanted = config.log_archive.dir.as_ref().map(|it| format!("{it}\n"));
+    let result = match wanted {
+        Some(text) if fs::read_to_string(&path).is_ok_and(|found| found == text) => Ok(()),
+        Some(text) => write(&config.dir, PATH_FILE, &text),
+        None => fs::remove_file(&path).or_else(|error| match error.kind() {
+            ErrorKind::NotFound => Ok(()),
+            _ => Err(error),
+        }),
+    };
+    if let Err(error) = result {
+        warn!(path = %path.display(), %error, "cannot record where the archive is; holdfast-doctor needs --archive");
+    }
+}
+
+/// The time of the last logged purge that this node has carried out; 0 if there was none.
+pub(crate) fn last_purge_ms(dir: &Path) -> i64 {
+    let text = fs::read_to_string(dir.join(PURGED_FILE)).unwrap_or_default();
+    text.trim_end().parse().unwrap_or(0)
+}
+
+/// Records durably that the purge logged at this time is complete.
+pub(crate) fn note_purge(dir: &Path, time_ms: i64) -> io::Result<()> {
+    write(dir, PURGED_FILE, &format!("{time_ms}\n"))
+}
+
+fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let unfinished = dir.join(UNFINISHED);
+    let mut file = File::create(&unfinished)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(&unfinished, dir.join(name))?;
+    File::open(dir)?.sync_all()
+}
