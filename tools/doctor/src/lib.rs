@@ -11,8 +11,8 @@
 //! | `base` | errors, reports, atomic output files and process services |
 //! | `model` | keys and values, independent of any file format |
 //! | `encode` | writes keys in each output format |
-//! | `inputs` | checks, inspects and repairs each kind of input: RDB, AOF, log, DUMP payload |
-//! | `ops` | operations on the keys of any input: convert, diff, memory, restore |
+//! | `inputs` | checks, inspects and repairs each kind of input: RDB, AOF, log, backup, DUMP payload |
+//! | `ops` | operations on the keys of any input: convert, diff, memory, restore, backup |
 //! | `cli` | the command line, with one file for each subcommand |
 
 pub mod base;

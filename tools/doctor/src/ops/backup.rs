@@ -24,7 +24,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::agreement::Agreement;
-use self::copier::{Copier, Extent};
+use self::copier::{Copier, Goal};
 use self::destination::Destination;
 pub(crate) use self::report::BackupReport;
 use self::upkeep::Upkeep;
@@ -34,8 +34,10 @@ use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::{self, Store};
 use crate::inputs::timeline::{self, Timeline};
 
-/// After this many sessions in a row that a concurrent run has disturbed, that counts as a failure.
+/// A single run gives up after this many sessions that a concurrent run has disturbed.
 const RACES_MAX: u32 = 30;
+/// A run that follows and loses this often in a row tries only once per interval.
+const RACES_BEFORE_STANDBY: u32 = 3;
 const RACE_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after a failure doubles from the interval up to this.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
@@ -94,6 +96,7 @@ pub(crate) fn backup(
         report: BackupReport::new(options),
         failures: 0,
         races: 0,
+        goal: None,
     };
     let result = match options.follow {
         Some(interval) => run.follow(interval, interrupt),
@@ -118,6 +121,8 @@ struct Run<'o> {
     failures: u32,
     /// Sessions in a row that a concurrent run has disturbed.
     races: u32,
+    /// Of a single run. It stays over all attempts, so a faster concurrent run only helps.
+    goal: Option<Goal>,
 }
 
 impl Run<'_> {
@@ -138,9 +143,15 @@ impl Run<'_> {
                 BackupError::Doctor(DoctorError::Interrupted) => break,
                 BackupError::Refused { .. }
                 | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
-                _ if error.is_race() && self.races < RACES_MAX => {
-                    self.races += 1;
-                    RACE_PAUSE * self.races
+                _ if error.is_race() => {
+                    self.races = self.races.saturating_add(1);
+                    if self.races == RACES_BEFORE_STANDBY {
+                        self.report.note_failure(&format!("{error}; standing by"));
+                    }
+                    match self.races < RACES_BEFORE_STANDBY {
+                        true => RACE_PAUSE,
+                        false => interval,
+                    }
                 }
                 _ => {
                     let backoff = interval.saturating_mul(1 << self.failures.min(16));
@@ -164,11 +175,16 @@ impl Run<'_> {
     fn complete_session(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
         let source = self.options.reopen_source()?;
         let mut destination = Destination::open(&self.store, self.options, &*source, interrupt)?;
+        let goal = self
+            .goal
+            .map_or_else(|| Goal::all(&*source, interrupt), Ok)?;
+        self.goal = Some(goal);
+        let uploaded = self.report.bytes_uploaded;
         match agreement::compare(&*source, &destination, interrupt)? {
             Agreement::Behind => self.report.note_behind(),
             Agreement::Continues => {
                 let mut copier = Copier::new(&*source, self.options, &destination)?;
-                copier.copy(&mut destination, Extent::All, &mut self.report, interrupt)?;
+                copier.copy(&mut destination, goal, &mut self.report, interrupt)?;
                 let context = (&*source, self.options);
                 while self
                     .upkeep
@@ -176,7 +192,12 @@ impl Run<'_> {
                 {
                     self.upkeep.wait();
                 }
-                destination.write_manifest()?;
+                match destination.write_manifest() {
+                    // Another run is busy, and its next manifest names what this session has found.
+                    Err(BackupError::Conflict { .. }) if self.report.bytes_uploaded == uploaded => {
+                    }
+                    written => written?,
+                }
                 self.report.leftovers_removed += destination.clear_leftovers()?;
             }
         }
@@ -204,7 +225,7 @@ impl Run<'_> {
         let mut bases_cleared = None;
         loop {
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
-            copier.copy(&mut destination, Extent::Ready, &mut self.report, interrupt)?;
+            copier.copy(&mut destination, Goal::READY, &mut self.report, interrupt)?;
             let context = (&*source, self.options);
             self.upkeep
                 .step(context, &mut destination, &mut self.report)?;

@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -155,6 +156,18 @@ impl Timeline for Backup {
     fn last_batch(&self, base: &Base, _: &Interrupt) -> Result<Option<BatchId>, DoctorError> {
         let batch = base_object::last_batch(&*self.store, stored(base));
         Ok(self.if_usable(batch)?.flatten())
+    }
+
+    fn seems_complete(
+        &self,
+        indexes: RangeInclusive<u64>,
+        _: &Interrupt,
+    ) -> Result<bool, DoctorError> {
+        let reach = self
+            .catalog
+            .borrow()
+            .reach(indexes.start().saturating_sub(1));
+        Ok(reach >= *indexes.end())
     }
 
     fn notes(&self) -> Vec<String> {

@@ -16,13 +16,27 @@ use crate::inputs::backup::manifest::Tip;
 use crate::inputs::backup::reader::stored;
 use crate::inputs::timeline::{Base, Entries, Next, Timeline};
 
-/// How far one call copies.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
-    /// Every write that the node has logged before the call.
-    All,
+/// How far to copy.
+#[derive(Clone, Copy)]
+pub(super) struct Goal {
+    newest_base: u64,
+    last_index: u64,
+}
+
+impl Goal {
     /// What is known to be committed, without waiting.
-    Ready,
+    pub(super) const READY: Self = Self {
+        newest_base: 0,
+        last_index: u64::MAX,
+    };
+
+    /// Every write that the node has logged so far.
+    pub(super) fn all(source: &dyn Timeline, interrupt: &Interrupt) -> Result<Self, DoctorError> {
+        Ok(Self {
+            newest_base: source.bases()?.last().map_or(0, |base| base.index),
+            last_index: source.horizon(interrupt)?,
+        })
+    }
 }
 
 /// Why no more entries were copied.
@@ -73,14 +87,10 @@ impl<'s> Copier<'s> {
     pub(super) fn copy(
         &mut self,
         destination: &mut Destination<'_>,
-        extent: Extent,
+        goal: Goal,
         report: &mut BackupReport,
         interrupt: &Interrupt,
     ) -> Result<(), BackupError> {
-        let (newest_base, horizon) = match extent {
-            Extent::All => (self.source.bases()?.pop(), self.source.horizon(interrupt)?),
-            Extent::Ready => (None, u64::MAX),
-        };
         loop {
             if let Some(resumes_at) = self.gap_until {
                 self.bridge(resumes_at, destination, report, interrupt)?;
@@ -88,18 +98,17 @@ impl<'s> Copier<'s> {
             let catalog = destination.catalog();
             self.move_to(catalog.reach(self.at));
             let next_stored = catalog.next_chunk_start(self.at).unwrap_or(u64::MAX);
-            let limit = horizon.min(next_stored - 1);
+            let limit = goal.last_index.min(next_stored - 1);
             let stop = match self.at < limit {
                 true => self.copy_chunk(limit, destination, report, interrupt)?,
                 false => Stop::End,
             };
-            // After a snapshot install, the log may have no entry yet.
-            let later_base = newest_base.as_ref().filter(|base| base.index > self.at);
-            self.gap_until = match (stop, later_base) {
-                (Stop::Limit, _) => None,
-                (Stop::Gap { resumes_at }, _) => Some(resumes_at),
-                (Stop::End, Some(base)) => Some(base.index + 1),
-                (Stop::End, None) => return Ok(()),
+            self.gap_until = match stop {
+                Stop::Limit => None,
+                Stop::Gap { resumes_at } => Some(resumes_at),
+                // After a snapshot install, the log may have no entry yet.
+                Stop::End if goal.newest_base > self.at => Some(goal.newest_base + 1),
+                Stop::End => return Ok(()),
             };
         }
     }

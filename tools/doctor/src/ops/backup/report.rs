@@ -20,7 +20,7 @@ pub(crate) struct BackupReport {
     pub(super) bases_uploaded: u64,
     pub(super) chunks_uploaded: u64,
     entries_uploaded: u64,
-    bytes_uploaded: u64,
+    pub(super) bytes_uploaded: u64,
     pub(super) chunks_merged: u64,
     pub(super) objects_expired: u64,
     pub(super) leftovers_removed: u64,
