@@ -2,8 +2,8 @@
 
     python3 tests/docs [--server PATH] [--only TEXT] [--write-commands]
 
-Needs redis-cli, redis-benchmark, redis-server, redis-py, openssl, ip and unshare. Each page runs in
-its own network, mount and process namespaces, which takes root or unprivileged user namespaces.
+Needs redis-cli, redis-benchmark, redis-server, redis-py, openssl, curl, weed, ip and unshare.
+Each page runs in its own network, mount and process namespaces, which takes root or unprivileged user namespaces.
 docs/contributing.md says how to write a runnable block.
 """
 
@@ -27,7 +27,7 @@ PAGES_AT_ONCE = 2
 # These fail if they have nothing to run, as does every runbook.
 MUST_RUN = [ROOT / "README.md", ROOT / "docs" / "getting-started.md"]
 RUNBOOKS = ROOT / "docs" / "runbooks"
-RUNBOOK_NAMES = ["dead-node.md", "lost-quorum.md", "damaged-disk.md", "full-disk.md"]
+RUNBOOK_NAMES = ["dead-node.md", "lost-quorum.md", "lost-cluster.md", "damaged-disk.md", "full-disk.md"]
 
 
 def check_readme_size() -> None:

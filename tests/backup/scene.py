@@ -1,0 +1,126 @@
+"""The processes of one check: nodes, and runs of the doctor against the S3 server."""
+
+import json
+import re
+import signal
+import subprocess
+
+import redis
+from harness import WAIT_SECONDS_MAX, expect, next_port, wait_for
+from proxy import Proxy
+from seaweedfs import BUCKET, KEY_ID, REGION, SECRET
+
+
+class Node:
+    def __init__(self, scene, name, port, options):
+        self.scene, self.name, self.port, self.options = scene, name, port, options
+        self.directory = scene.directory / name
+        self.client = redis.Redis("127.0.0.1", port, socket_timeout=WAIT_SECONDS_MAX)
+        self.start()
+
+    def start(self):
+        command = [self.scene.server, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", self.name]
+        self.process = self.scene.spawn([*command, *self.options], f"{self.name}.log")
+
+    def wait_until_serving(self):
+        def serves():
+            expect(self.process.poll() is None, f"{self.name} has ended")
+            try:
+                return self.client.exists("x") == 0
+            except redis.RedisError:
+                return False
+
+        wait_for(self.name, serves)
+        return self
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+
+class Scene:
+    """Its backup is at `url`. Every process that it starts talks to the S3 server on loopback only."""
+
+    def __init__(self, directory, s3, server, doctor):
+        directory.mkdir()
+        self.directory, self.s3, self.server, self.doctor = directory, s3, server, doctor
+        self.prefix = f"{directory.name}/"
+        self.url = f"s3://{BUCKET}/{directory.name}"
+        self.proxy = Proxy(s3.port)
+        self.processes = []
+        self.environment = {
+            "AWS_ACCESS_KEY_ID": KEY_ID,
+            "AWS_SECRET_ACCESS_KEY": SECRET,
+            "AWS_REGION": REGION,
+            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{s3.port}",
+            "AWS_METADATA_ENDPOINT": f"http://127.0.0.1:{self.proxy.port}",
+            "PATH": str(doctor.parent),
+            "TMPDIR": str(directory),
+        }
+        self.through_proxy = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.proxy.port}"}
+
+    def close(self):
+        for process in self.processes:
+            process.kill()
+            process.wait()
+        self.proxy.close()
+
+    def spawn(self, command, log_name, variables=None):
+        environment = {**self.environment, **(variables or {})}
+        with open(self.directory / log_name, "ab") as log:
+            process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=log, stderr=log)
+        self.processes.append(process)
+        return process
+
+    def log(self, name):
+        return (self.directory / name).read_text(errors="replace")
+
+    def node(self, *options):
+        return Node(self, "node", next_port(), options).wait_until_serving()
+
+    def cluster(self, name, *options):
+        ports = {node_id: next_port() for node_id in (1, 2, 3)}
+        members = " ".join(f"{node_id}=127.0.0.1:{port}:{next_port()}" for node_id, port in ports.items())
+        nodes = [
+            Node(self, f"{name}{node_id}", port, ["--node-id", str(node_id), "--cluster", members, *options])
+            for node_id, port in ports.items()
+        ]
+        return [node.wait_until_serving() for node in nodes]
+
+    def run(self, *arguments, status=0, variables=None):
+        """Runs the doctor, and returns all that it printed."""
+        done = subprocess.run(
+            [self.doctor, *arguments],
+            cwd=self.directory,
+            env={**self.environment, **(variables or {})},
+            capture_output=True,
+            text=True,
+            timeout=WAIT_SECONDS_MAX,
+            check=False,
+        )
+        output = done.stdout + done.stderr
+        expect(done.returncode == status, f"{arguments} ended with {done.returncode}, not {status}:\n{output}")
+        expect(SECRET not in output, f"{arguments} printed the secret")
+        return output
+
+    def backup(self, node, *options, variables=None):
+        return json.loads(self.run("backup", node.name, "--to", self.url, "--json", *options, variables=variables))
+
+    def follow(self, node, *options, variables=None):
+        command = [self.doctor, "backup", node.name, "--to", self.url, "--follow", *options]
+        process = self.spawn(command, f"follow-{node.name}.log", variables)
+        started = re.compile("up to date|standing by")
+        wait_for("the first upload", lambda: started.search(self.log(f"follow-{node.name}.log")))
+        return process
+
+    def stop(self, follower):
+        follower.send_signal(signal.SIGTERM)
+        expect(follower.wait(WAIT_SECONDS_MAX) == 0, f"--follow ended with {follower.returncode}")
+
+    def expect_backup_equals(self, node):
+        """The backup is intact, and its newest state is the node's."""
+        self.run("check", self.url)
+        node.client.save()
+        self.run("restore", self.url, "--output", "restored.rdb")
+        self.run("diff", "restored.rdb", f"{node.name}/dump.rdb")
+        (self.directory / "restored.rdb").unlink()

@@ -1,0 +1,103 @@
+"""A SeaweedFS server on loopback, and the few S3 requests with which the tests look into it."""
+
+import hashlib
+import hmac
+import http.client
+import os
+import shutil
+import subprocess
+import time
+from urllib.parse import quote
+from xml.etree import ElementTree
+
+from harness import Failure, next_port, wait_for
+from servers import target_directory
+
+KEY_ID = "holdfast-test-key"
+SECRET = "holdfast-test-secret"
+REGION = "us-east-1"
+BUCKET = "backups"
+SELF_SIGNED = (
+    "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=s3"
+    " -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE"
+)
+
+
+def program():
+    """`weed` from the PATH, or from where `.ci/run` installs it."""
+    path = f"{os.environ['PATH']}:{target_directory() / 'seaweedfs' / 'bin'}"
+    if found := shutil.which("weed", path=path):
+        return found
+    raise Failure("SeaweedFS is missing: put `weed` on the PATH, or let .ci/run install it")
+
+
+class SeaweedFS:
+    def __init__(self, directory):
+        directory.mkdir()
+        self.port = next_port()
+        command = [program(), "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
+        command += ["-master.telemetry=false", "-master.peers=none", "-volume.max=32", "-volume.minFreeSpace=0"]
+        command += ["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0"]
+        command += [f"-s3.port={self.port}", f"-s3.port.grpc={next_port()}"]
+        self.tls_port, self.certificate = next_port(), directory / "cert.pem"
+        subprocess.run(SELF_SIGNED.split(), cwd=directory, capture_output=True, check=True)
+        command += [f"-s3.port.https={self.tls_port}", "-s3.cert.file=cert.pem", "-s3.key.file=key.pem"]
+        for part in ("master", "volume", "filer"):
+            command += [f"-{part}.port={next_port()}", f"-{part}.port.grpc={next_port()}"]
+        credentials = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
+        with open(directory / "weed.log", "wb") as log:
+            self.process = subprocess.Popen(command, cwd=directory, env=credentials, stdout=log, stderr=log)
+
+    def wait_until_ready(self):
+        def succeeds(*request):
+            try:
+                self.request(*request)
+            except (OSError, Failure):
+                return False
+            return True
+
+        wait_for("the bucket", lambda: succeeds("PUT"))
+        wait_for("the first object", lambda: succeeds("PUT", "ready", b"yes"))
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def request(self, method, key="", body=b"", query=None):
+        """Sends a request with Signature Version 4, and returns the response's body."""
+        path = quote(f"/{BUCKET}/{key}".rstrip("/"))
+        arguments = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted((query or {}).items()))
+        now, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
+        headers = {"host": f"127.0.0.1:{self.port}", "x-amz-content-sha256": digest, "x-amz-date": now}
+        names, scope = ";".join(headers), f"{now[:8]}/{REGION}/s3/aws4_request"
+        lines = [method, path, arguments, *(f"{name}:{value}" for name, value in headers.items()), "", names, digest]
+        signed = "\n".join(["AWS4-HMAC-SHA256", now, scope, hashlib.sha256("\n".join(lines).encode()).hexdigest()])
+        signature = f"AWS4{SECRET}".encode()
+        for part in (*scope.split("/"), signed):
+            signature = hmac.digest(signature, part.encode(), "sha256")
+        headers["authorization"] = (
+            f"AWS4-HMAC-SHA256 Credential={KEY_ID}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
+        )
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
+        try:
+            connection.request(method, f"{path}?{arguments}", body, headers)
+            response = connection.getresponse()
+            content = response.read()
+        finally:
+            connection.close()
+        if response.status >= 300:
+            raise Failure(f"{method} {path}: {response.status} {content!r}")
+        return content
+
+    def keys(self, prefix):
+        found, query = [], {"list-type": "2", "prefix": prefix}
+        while True:
+            page = ElementTree.fromstring(self.request("GET", query=query))
+            found += [key.text for key in page.iterfind("{*}Contents/{*}Key")]
+            if page.findtext("{*}IsTruncated") != "true":
+                return found
+            query["continuation-token"] = page.findtext("{*}NextContinuationToken")
+
+    def unfinished_uploads(self, prefix):
+        page = ElementTree.fromstring(self.request("GET", query={"uploads": ""}))
+        return [key.text for key in page.iterfind("{*}Upload/{*}Key") if key.text.startswith(prefix)]
