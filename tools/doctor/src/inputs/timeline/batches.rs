@@ -58,3 +58,49 @@ pub(crate) fn for_each_change<E>(mut body: &[u8], each: EachChange<'_, E>) -> Re
     }
     Ok(true)
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use holdfast_engine::batch::Epoch;
+
+    use super::*;
+
+    /// Which of these batches count. Each is the term and number of itself and of its predecessor.
+    fn valid(mut chain: Chain, batches: &[[u64; 4]]) -> Vec<bool> {
+        let id = |term, seq| BatchId {
+            epoch: Epoch {
+                term,
+                incarnation: 0,
+            },
+            seq,
+        };
+        let judge = |&[term, seq, prev_term, prev_seq]: &[u64; 4]| {
+            let header = BatchHeader {
+                id: id(term, seq),
+                prev: id(prev_term, prev_seq),
+                time_ms: 0,
+                part: 0,
+                parts: 1,
+            };
+            let entries = header.entries(BytesMut::zeroed(1));
+            matches!(chain.judge(&entries[0]), Ok(Verdict::Valid { .. }))
+        };
+        batches.iter().map(judge).collect()
+    }
+
+    #[test]
+    fn without_a_base_stale_batches_are_skipped_and_a_wrong_start_is_corrected() {
+        let repeated = [[1, 6, 1, 5], [1, 5, 1, 4], [1, 6, 1, 5], [1, 7, 1, 6]];
+        assert_eq!(
+            valid(Chain::default(), &repeated),
+            [true, false, false, true]
+        );
+        let replaced = [[1, 6, 1, 5], [2, 1, 1, 4], [2, 2, 2, 1]];
+        assert_eq!(valid(Chain::default(), &replaced), [true, true, true]);
+        assert_eq!(
+            valid(Chain::after(BatchId::default()), &replaced),
+            [false; 3]
+        );
+    }
+}

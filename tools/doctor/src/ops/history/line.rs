@@ -58,7 +58,12 @@ struct JsonLine {
 
 impl Change<'_> {
     pub(super) fn line(&self, format: Format, length: Length) -> String {
-        let shown = self.shown(length);
+        let name = self.words.first().map(|name| name.to_ascii_uppercase());
+        let mut shown = self.shown(length);
+        // The log keeps the client's spelling, which would escape a search.
+        if let (Some(first), Some(name)) = (shown.first_mut(), &name) {
+            *first = Shown::Whole(name);
+        }
         match format {
             Format::Text => self.text(&shown),
             Format::Json => self.json(&shown),
@@ -159,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_value_cannot_pass_for_a_line_or_for_other_arguments() {
-        let words: [&[u8]; 4] = [b"RPUSH", b"a\n8\xff", b"two \"words\"", b""];
+        let words: [&[u8]; 4] = [b"rpush", b"a\n8\xff", b"two \"words\"", b""];
         let want = r#"RPUSH a\x0a8\xff "two \x22words\x22" """#;
         assert_eq!(text(&words, 1, Length::Short), want);
         let want = r#"{"index":7,"time_ms":1795577400250,"time":"2026-11-25T03:30:00.250Z","database":3,"keys":["a\n8ÿ"],"command":["RPUSH","a\n8ÿ","two \"words\"",""],"shortened":false}"#;
