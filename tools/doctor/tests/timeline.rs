@@ -92,9 +92,9 @@ fn index_of(snapshot: &Path) -> u64 {
     digits.parse().expect("an index")
 }
 
-fn flip_byte(path: &Path, at: impl Fn(usize) -> usize) {
+fn flip_byte(path: &Path, percent: usize) {
     let mut bytes = fs::read(path).expect("a file");
-    let at = at(bytes.len());
+    let at = (bytes.len() - 1) * percent / 100;
     bytes[at] ^= 0x10;
     fs::write(path, bytes).expect("written");
 }
@@ -156,13 +156,12 @@ fn check_finds_damage_in_bases_and_archived_segments() {
     let node = Node::new();
     let (_, base) = node.make_bases().remove(0);
     let segment = node.segments().remove(0).1;
-    let (middle, end): (fn(usize) -> usize, fn(usize) -> usize) = (|n| n / 2, |n| n - 1);
-    for (file, at) in [(&base, middle), (&segment, middle), (&segment, end)] {
-        flip_byte(file, at);
+    for (file, percent) in [(&base, 50), (&segment, 50), (&segment, 100)] {
+        flip_byte(file, percent);
         let (status, text, _) = node.run("check data");
         assert_eq!(status, 1, "{text}");
         assert!(text.contains(name_of(file)), "{text}");
-        flip_byte(file, at);
+        flip_byte(file, percent);
     }
     assert_eq!(node.run("check data").0, 0);
 }

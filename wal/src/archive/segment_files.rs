@@ -65,7 +65,9 @@ impl SegmentFiles {
         self.archived.clear();
         for folder in self.folders.iter().filter(|folder| folder.exists()) {
             for (name, path) in files_in(folder)? {
-                if let Some(segment) = ArchivedSegment::of_name(&name) {
+                if let Some(segment) = ArchivedSegment::of_name(&name)
+                    && has_successor(segment.sequence)
+                {
                     self.archived.insert(segment.sequence, (segment, path));
                 }
             }
@@ -81,7 +83,8 @@ impl SegmentFiles {
     }
 
     pub(super) fn live_path(&self, sequence: u64) -> Option<PathBuf> {
-        Some(self.wal.as_ref()?.join(file_name(sequence)))
+        let wal = self.wal.as_ref().filter(|_| has_successor(sequence))?;
+        Some(wal.join(file_name(sequence)))
     }
 
     /// The file with this sequence number, whatever it holds.
@@ -147,6 +150,11 @@ impl SegmentFiles {
             form,
         }))
     }
+}
+
+/// No log gets as far as the highest number, and a cursor could not move past it.
+const fn has_successor(sequence: u64) -> bool {
+    sequence < u64::MAX
 }
 
 /// `None` for a file that does not exist.
