@@ -77,6 +77,11 @@ impl Progress {
         Self::with_template(template, doing, count, interrupt)
     }
 
+    /// Begins work on an unknown number of log entries.
+    pub(crate) fn of_entries(doing: &'static str, interrupt: &Interrupt) -> Self {
+        Self::with_template("{msg}: entry {pos}, {elapsed}", doing, u64::MAX, interrupt)
+    }
+
     fn with_template(template: &str, doing: &'static str, end: u64, interrupt: &Interrupt) -> Self {
         let style = ProgressStyle::with_template(template).expect("the template is well formed");
         let bar = ProgressBar::new(end).with_style(style).with_message(doing);

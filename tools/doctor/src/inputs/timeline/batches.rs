@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
-use holdfast_engine::control::is_control;
+use holdfast_engine::control::{LEVEL, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
 
@@ -42,7 +42,23 @@ type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;
 
 /// Visits the effects of a batch, except for control effects. Returns false if the rest of the body
 /// is malformed.
-pub(crate) fn for_each_change<E>(mut body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
+pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
+    for_each_effect(body, &mut |database, words| match is_control(words) {
+        true => Ok(()),
+        false => each(database, words),
+    })
+}
+
+/// Whether a batch raises the format level.
+pub(crate) fn raises_level(body: &[u8]) -> bool {
+    let stop_at_level = &mut |_, words: &[&[u8]]| match words {
+        [LEVEL, ..] => Err(()),
+        _ => Ok(()),
+    };
+    for_each_effect(body, stop_at_level).is_err()
+}
+
+fn for_each_effect<E>(mut body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
     let (mut words, mut database) = (Vec::new(), 0);
     while !body.is_empty() {
         words.clear();
@@ -51,7 +67,6 @@ pub(crate) fn for_each_change<E>(mut body: &[u8], each: EachChange<'_, E>) -> Re
         };
         match piece {
             Piece::Database(number) => database = number.0,
-            Piece::Command if is_control(&words) => {}
             Piece::Command => each(database, &words)?,
         }
         body = body.get(length..).unwrap_or_default();

@@ -13,7 +13,7 @@ use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 use super::{Base, Next, Timeline};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
-use crate::base::progress::Interrupt;
+use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::Finding;
 use crate::inputs::log::KIND_PROPOSAL;
 
@@ -123,7 +123,9 @@ fn walk(
     };
     let mut entries = timeline.entries(1)?;
     walk.begin_ranges_before(1)?;
+    let progress = Progress::of_entries("Reading the history", interrupt);
     while walk.next_index <= horizon {
+        progress.at(walk.next_index)?;
         if let Some(doubtful) = doubtful
             && walk.skip(doubtful)?
         {

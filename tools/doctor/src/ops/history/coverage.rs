@@ -103,7 +103,7 @@ impl Coverage {
         if let Some(before) = self.last_flush.and_then(|index| index.checked_sub(1)) {
             let _ = write!(
                 text,
-                "\nthe state before the last flush: restore --to-index {before}"
+                "\nthe state before the last flush: restore --to-index {before}, or --before-flush"
             );
         }
         text

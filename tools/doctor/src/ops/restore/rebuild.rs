@@ -162,11 +162,20 @@ impl Rebuild<'_> {
     fn shortfall(&self, end: &ReplayEnd, restored: &Restored) -> Option<String> {
         let unreachable =
             |time_ms, why: &str| format!("cannot restore {}: {why}", utc_text(time_ms));
+        let has_nothing = restored.last_index == 0 && restored.snapshot.is_none();
+        let is_too_early = has_nothing && self.damaged.is_empty();
         match (end, self.options.until) {
             (ReplayEnd::Diverged { why, .. }, _) => Some(why.clone()),
             // The last moment before a gap is part of the range that ends there.
             (_, Until::TimeMs(time_ms)) if restored.time_ms == Some(time_ms) => None,
+            (ReplayEnd::Broken(_), Until::TimeMs(time_ms)) if is_too_early => Some(unreachable(
+                time_ms,
+                "the history does not reach back that far",
+            )),
             (ReplayEnd::Broken(why), Until::TimeMs(time_ms)) => Some(unreachable(time_ms, why)),
+            (ReplayEnd::Broken(why), Until::Index(index)) => {
+                Some(format!("cannot restore index {index}: {why}"))
+            }
             (ReplayEnd::Broken(why), _) => Some(why.clone()),
             (ReplayEnd::BeforeStart, Until::TimeMs(time_ms)) => {
                 Some(unreachable(time_ms, "the log begins later"))
@@ -178,9 +187,7 @@ impl Rebuild<'_> {
                 let why = "the copy of the log ends before that time, and the live log is missing";
                 Some(unreachable(time_ms, why))
             }
-            _ if restored.last_index == 0 && restored.snapshot.is_none() => {
-                Some("there is no snapshot and no log entry".to_owned())
-            }
+            _ if has_nothing => Some("there is no snapshot and no log entry".to_owned()),
             _ => None,
         }
     }

@@ -7,11 +7,11 @@ use super::Until;
 use super::report::Restored;
 use super::state::State;
 use crate::base::error::DoctorError;
-use crate::base::progress::Interrupt;
+use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Severity, shown_path};
 use crate::inputs::log::KIND_PROPOSAL;
 use crate::inputs::newer;
-use crate::inputs::timeline::batches::for_each_change;
+use crate::inputs::timeline::batches::raises_level;
 use crate::inputs::timeline::{CommitWait, Entries, Next, Timeline};
 
 /// Which of the last entries of a stopped node count. On a running node only committed ones do.
@@ -79,7 +79,9 @@ impl Replayer<'_> {
         last: u64,
     ) -> Result<Option<ReplayEnd>, DoctorError> {
         let mut wait = None;
+        let progress = Progress::of_entries("Replaying", self.interrupt);
         while self.state.index < last {
+            progress.at(self.state.index)?;
             let end = match entries.next(self.interrupt)? {
                 Next::Entry(entry) => self.step(&entry)?,
                 Next::Gap { resumes_at, damage } => {
@@ -173,12 +175,11 @@ impl Replayer<'_> {
         Ok(None)
     }
 
-    /// How a replay ends before a batch that is later than the target. A first batch without
-    /// changes was written when the node started, so the target is older than the node. Before a
-    /// first batch with changes, the node was empty.
+    /// How a replay ends before a batch that is later than the target. A new node logs its format
+    /// level as it starts, so an earlier target is older than the node. Release 0.1.0 logged nothing
+    /// until the first write, and was empty before it.
     fn end_before(&self, body: &[u8]) -> ReplayEnd {
-        let has_changes = for_each_change(body, &mut |_, _| Err(())).is_err();
-        match self.restored.time_ms.is_none() && !has_changes {
+        match self.restored.time_ms.is_none() && raises_level(body) {
             true => ReplayEnd::BeforeStart,
             false => ReplayEnd::Reached,
         }
