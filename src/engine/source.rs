@@ -6,7 +6,7 @@
 use std::fmt;
 
 use crate::control::SOURCE;
-use crate::effects::Effects;
+use crate::effects::{Effects, next_piece};
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
 /// The snapshot field that holds the state.
@@ -71,6 +71,20 @@ pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, source: Source) {
     keyspace.source = Some(source);
 }
 
+/// The last state that the body of a batch logs.
+pub fn last_in(mut body: &[u8]) -> Option<Source> {
+    let (mut last, mut words) = (None, Vec::new());
+    while !body.is_empty() {
+        words.clear();
+        let (_, length) = next_piece(body, &mut words).ok()?;
+        if let [SOURCE, text] = words[..] {
+            last = Source::parse(text);
+        }
+        body = body.get(length..)?;
+    }
+    last
+}
+
 impl Source {
     /// The state of a cluster that waits for its initial import.
     pub const AWAITED: Self = Self {
@@ -81,6 +95,11 @@ impl Source {
     /// The primary's host and port.
     pub fn primary(&self) -> Option<(&str, u16)> {
         self.link.as_ref().map(|link| (&*link.host, link.port))
+    }
+
+    /// Whether the keyspace has only a part of the data.
+    pub fn is_partial(&self) -> bool {
+        self.contents == Contents::Partial
     }
 
     /// Parses `contents [host port state offset [error]]`.
@@ -155,7 +174,9 @@ mod tests {
             assert_eq!(source.to_string(), text);
             let mut effects = Effects::default();
             log(&mut leader, &mut effects, source.clone());
-            replay(&mut follower, &CommandTable::default(), &effects.take(), 1).expect(text);
+            let body = effects.take();
+            replay(&mut follower, &CommandTable::default(), &body, 1).expect(text);
+            assert_eq!(last_in(&body), follower.source);
             assert_eq!(follower.source, Some(source));
         }
         follower.reset();

@@ -274,3 +274,11 @@ fn a_directory_is_imported_by_the_configured_names_or_refused() {
         assert!(importer.import_path("d").is_err());
     }
 }
+
+#[test]
+fn a_snapshot_from_the_middle_of_an_import_is_refused() {
+    let mut importer = Importer::start(&[]);
+    let part = rdb(&[&aux("hf-source", "partial"), KEY]);
+    let error = importer.import(&part).expect_err("a refusal");
+    assert!(error.contains("only a part of the data"), "{error}");
+}

@@ -180,6 +180,9 @@ pub enum SourceError {
         /// Its format.
         source: holdfast_engine::level::NewerFormat,
     },
+    /// A cluster member wrote this snapshot in the middle of an import or a full sync.
+    #[error("{} was saved during an import or a full sync, and has only a part of the data", .0.display())]
+    Partial(PathBuf),
     /// A manifest is damaged.
     #[error("{}: {source}; `holdfast-doctor repair` can write a new manifest", path.display())]
     Manifest {

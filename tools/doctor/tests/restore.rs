@@ -63,6 +63,24 @@ fn a_hundred_states_of_the_past_equal_those_that_were() {
 }
 
 #[test]
+fn a_state_inside_an_import_is_restored_only_by_its_index() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let world = World::copy_into(folder.path());
+    for path in world.snapshots() {
+        let mut bytes = fs::read(&path).expect("a snapshot");
+        bytes.truncate(bytes.len() - 9);
+        bytes.extend(b"\xfa\x09hf-source\x07partial\xff");
+        bytes.extend(holdfast_formats::crc64(0, &bytes).to_le_bytes());
+        fs::write(path, bytes).expect("written");
+    }
+    let origin = open(&world.data, &world.archive);
+    let error = run(&origin, &wish(Until::End)).expect_err("a refusal");
+    assert!(error.to_string().contains("only a part"), "{error}");
+    let restored = run(&origin, &wish(Until::Index(world.last_index()))).expect("reached");
+    assert!(restored.notes.iter().any(|it| it.contains("only a part")));
+}
+
+#[test]
 fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());

@@ -7,6 +7,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
@@ -88,6 +89,9 @@ impl Reader<'_> {
                     name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
                     // A compressed snapshot has not been checked for this before.
                     b"hf-format" => refuse_newer_level(path, &value)?,
+                    source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
+                        return Err(SourceError::Partial(path.to_owned()));
+                    }
                     b"repl-stream-db" => {
                         self.counts.stream_database = parse_i64(&value).unwrap_or(0);
                     }

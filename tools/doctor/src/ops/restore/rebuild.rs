@@ -55,7 +55,18 @@ pub(super) fn reach_with(
         interrupt,
         damaged: Vec::new(),
     };
-    let (state, restored, end) = rebuild.run()?;
+    let (state, mut restored, end) = rebuild.run()?;
+    if state.is_partial && restored.is_complete() {
+        let index = state.index;
+        let what =
+            format!("at index {index} the cluster had only a part of an import or a full sync");
+        if tail == Tail::Committed {
+            let advice =
+                format!("choose another time, or take that part with `--to-index {index}`");
+            return Err(failed(format!("{what}; {advice}")));
+        }
+        restored.notes.push(what);
+    }
     if restored.is_complete() || (is_repair && restored.last_index > 0) {
         return Ok((state, restored));
     }

@@ -1,6 +1,7 @@
 //! Replays the entries of a timeline on a state, up to a target.
 
 use holdfast_engine::lineage::Verdict;
+use holdfast_engine::source;
 use holdfast_wal::Entry;
 
 use super::Until;
@@ -165,6 +166,9 @@ impl Replayer<'_> {
                     match self.state.build.execute_batch(&body, time_ms) {
                         Err(DoctorError::Diverged(error)) => return diverged(error.to_string()),
                         count => self.restored.effects += count? as u64,
+                    }
+                    if let Some(source) = source::last_in(&body) {
+                        self.state.is_partial = source.is_partial();
                     }
                     self.restored.batches += 1;
                     self.restored.time_ms = self.restored.time_ms.max(Some(time_ms));

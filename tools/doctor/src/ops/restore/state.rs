@@ -6,6 +6,7 @@ use holdfast_engine::batch::BatchId;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::source::Source;
 use holdfast_formats::rdb::{Checksum, RdbReader};
 
 use super::report::Restored;
@@ -31,6 +32,8 @@ pub(super) struct State {
     pub(super) lineage: Lineage,
     /// The last entry that it contains.
     pub(super) index: u64,
+    /// Whether it lies inside an import or a full sync of a cluster.
+    pub(super) is_partial: bool,
 }
 
 impl State {
@@ -39,6 +42,7 @@ impl State {
             build: Build::new(bound, interrupt),
             lineage: Lineage::from(BatchId::default()),
             index: 0,
+            is_partial: false,
         }
     }
 
@@ -56,10 +60,11 @@ impl State {
         };
         let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
         match load_into(&mut build, base, interrupt) {
-            Ok(()) => Ok(Ok(Self {
+            Ok(source) => Ok(Ok(Self {
                 build,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
+                is_partial: source.is_partial(),
             })),
             Err(ImageError::Format(error)) => Ok(Err(error.to_string())),
             Err(ImageError::Doctor(
@@ -127,7 +132,11 @@ impl State {
     }
 }
 
-fn load_into(build: &mut Build, base: &BaseFile, interrupt: &Interrupt) -> Result<(), ImageError> {
+fn load_into(
+    build: &mut Build,
+    base: &BaseFile,
+    interrupt: &Interrupt,
+) -> Result<Source, ImageError> {
     let (path, mut file) = (base.path(), &base.file);
     let wrong = |what: &str| {
         ImageError::Doctor(DoctorError::NothingDone {
@@ -162,5 +171,6 @@ fn load_into(build: &mut Build, base: &BaseFile, interrupt: &Interrupt) -> Resul
     if keys_said != Some(keys) || !is_same {
         return Err(wrong("its keys do not match its recorded count or digest"));
     }
-    Ok(())
+    let source = fields.text("hf-source").map(str::as_bytes);
+    Ok(source.and_then(Source::parse).unwrap_or_default())
 }
