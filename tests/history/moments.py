@@ -1,0 +1,175 @@
+"""Restores at random moments equal a live replay, while and after the nodes suffer faults."""
+
+import contextlib
+import json
+import random
+import socket
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import redis
+from doctor import Doctor
+from ledger import Ledger, QuietCluster, arguments_of
+from servers import Server, flavour_of
+
+MOMENTS = 100
+ATTEMPTS_MAX = 20
+# A commit takes at least 4 KiB, so this many steps fill a segment.
+SEGMENT_STEPS = 200
+OPTIONS = ("--wal-segment-bytes", "1mb", "--holdfast-lagging-log-bytes-max", "1", "--holdfast-snapshot-log-bytes", "300kb")
+
+
+def run(binary: str, doctor: Doctor, seed: int) -> str:
+    """Runs the trial, and says what was compared."""
+    dice = random.Random(seed)
+    with QuietCluster(binary, options=OPTIONS) as cluster, ThreadPoolExecutor(2) as pool:
+        cluster.all_follow()
+        ledger, reader = Ledger(cluster, seed), Reader(cluster, doctor)
+        ledger.start()
+        ledger.write(20)
+        reading = pool.submit(reader.run)
+        try:
+            for fault in (transfer, kill_while_archiving, install_snapshot, lose_uncommitted_write, kill_while_archiving):
+                fault(cluster, ledger, doctor)
+                cluster.all_follow()
+            ledger.write(50)
+        finally:
+            ledger.is_finished = True
+            reader.stop.set()
+        reading.result()
+        digests = replay(binary, seed, len(ledger.times_ms))
+        assert reader.digests, "nothing was restored during the faults"
+        assert reader.digests <= set(digests.values()), "a restore during the faults gave a state that never was"
+        ranges = {node: doctor.report("check", cluster.data(node))["restorable"]["ranges"] for node in cluster.ports}
+        assert any(len(of_node) > 1 for of_node in ranges.values()), f"no snapshot install left a gap: {ranges}"
+
+        def compare(step: int, nodes: list[int]) -> None:
+            digest = restore(cluster, doctor, ranges, nodes, ledger.times_ms[step])
+            assert digest == digests[step], f"step {step} at {ledger.times_ms[step]} differs; nodes {nodes}"
+
+        steps = dice.sample(sorted(ledger.times_ms), MOMENTS)
+        list(pool.map(compare, steps, [dice.sample(sorted(cluster.ports), 3) for _ in steps]))
+        for node in cluster.ports:
+            assert not doctor.history(cluster.data(node), "never"), f"node {node} lists an uncommitted write"
+    return f"{MOMENTS} moments of {len(digests)} steps, and {len(reader.digests)} states during the faults, equal a live replay"
+
+
+def restore(cluster: QuietCluster, doctor: Doctor, ranges: dict[int, Any], nodes: list[int], time_ms: int) -> str:
+    """The digest at a moment, from the first node that has it. The others must say what they have."""
+    for node in nodes:
+        done = doctor.run("restore", cluster.data(node), "--to-time", time_ms, "--json")
+        if done.returncode == 0:
+            return json.loads(done.stdout)["digest"]
+        assert done.returncode == 4, done.stderr
+        for known in ranges[node]:
+            first, last = known["earliest"], known["latest"]
+            assert not first["time_ms"] <= time_ms <= last["time_ms"], f"check promised {time_ms}: {done.stderr}"
+            assert first["time"] in done.stderr, done.stderr
+    raise AssertionError(f"no node can restore {time_ms}: {ranges}")
+
+
+def replay(binary: str, seed: int, steps: int) -> dict[int, str]:
+    """The digest after each step, on a server that has no faults."""
+    with Server(flavour_of(binary)) as server:
+        pipeline = redis.Redis(port=server.port, decode_responses=True).pipeline(transaction=False)
+        for step in range(1, steps + 1):
+            pipeline.execute_command(*arguments_of(seed, step))
+            pipeline.execute_command("DEBUG", "DIGEST")
+        return dict(enumerate(pipeline.execute()[1::2], start=1))
+
+
+class Reader:
+    """Checks, lists and restores each data directory in turn, whether or not its node is running."""
+
+    def __init__(self, cluster: QuietCluster, doctor: Doctor) -> None:
+        self.directories = [cluster.data(node) for node in cluster.ports]
+        self.doctor = doctor
+        self.digests: set[str] = set()
+        self.stop = threading.Event()
+
+    def run(self) -> None:
+        """Reads until it is stopped."""
+        while not self.stop.wait(0.1):
+            for data in self.directories:
+                self.doctor.report("check", data)
+                self.digests.add(self.doctor.report("restore", data)["digest"])
+                listed = self.doctor.run("history", data, "step", "--json")
+                assert listed.returncode == 0, listed.stderr
+                steps = [int(json.loads(line)["command"][2]) for line in listed.stdout.splitlines()]
+                assert steps == sorted(set(steps)), f"{data} lists a step twice or out of order"
+                assert json.loads(listed.stderr)["gaps"] or steps == list(range(1, len(steps) + 1)), f"{data} skips a step"
+
+
+def transfer(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+    """Leadership moves under load."""
+    ledger.order(SEGMENT_STEPS)
+    # An election may get there first.
+    with contextlib.suppress(redis.ResponseError):
+        cluster.client(cluster.leader()).execute_command("RAFT", "TRANSFER", cluster.follower())
+    ledger.wait()
+
+
+def kill_while_archiving(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+    """The leader is killed while it has an unfinished file in its history."""
+    leader = cluster.leader()
+    [history] = (cluster.data(leader) / "history").iterdir()
+    ledger.order(SEGMENT_STEPS)
+    for _attempt in range(ATTEMPTS_MAX):
+        while not (is_archiving := any(history.glob("0*.tmp"))) and len(ledger.times_ms) < ledger.goal:
+            assert ledger.is_alive(), "the writer has failed"
+            time.sleep(0.0002)
+        if is_archiving:
+            break
+        ledger.order(SEGMENT_STEPS // 2)
+    assert is_archiving, "no segment was seen being archived"
+    cluster.kill(leader)
+    ledger.wait()
+    cluster.start(leader)
+
+
+def install_snapshot(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+    """A follower misses entries that the others then purge."""
+    follower = cluster.follower()
+    cluster.kill(follower)
+    for _round in range(4):
+        ledger.write(SEGMENT_STEPS // 4)
+        for node in cluster.processes:
+            save(cluster.client(node))
+    cluster.start(follower)
+    ledger.write(SEGMENT_STEPS // 4)
+
+
+def lose_uncommitted_write(cluster: QuietCluster, ledger: Ledger, doctor: Doctor) -> None:
+    """The leader logs a write that no other node gets, and later has to truncate it."""
+    # The leader logs nothing if it has lost its lease by then.
+    for _attempt in range(ATTEMPTS_MAX):
+        leader = cluster.leader()
+        followers = [node for node in cluster.ports if node != leader]
+        with socket.create_connection(("127.0.0.1", cluster.ports[leader])) as link:
+            for node in followers:
+                cluster.kill(node)
+            link.sendall(b"SET never committed\r\n")
+            assert not doctor.history(cluster.data(leader), "never"), "an uncommitted write is listed"
+            cluster.kill(leader)
+        is_logged = "SET never" in doctor.output("inspect", cluster.data(leader), "--commands", "--pattern", "never")
+        for node in followers:
+            cluster.start(node)
+        ledger.write(20)
+        cluster.start(leader)
+        if is_logged:
+            return
+        cluster.all_follow()
+    raise AssertionError("no leader logged the write")
+
+
+def save(client: redis.Redis) -> None:
+    """Takes a snapshot, after any that is in progress."""
+    while True:
+        try:
+            client.save()
+            return
+        except redis.ResponseError as error:
+            assert "in progress" in str(error), error
+            time.sleep(0.01)
