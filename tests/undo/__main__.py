@@ -15,9 +15,11 @@ import sys
 import time
 import unittest
 
-sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
 
 import redis
+from nodes import Cluster, eventually
 from servers import Server, doctor_program, flavour_of, free_port, target_directory, temporary_directory
 
 EVERY_TYPE = [
@@ -44,7 +46,7 @@ EVERY_TYPE = [
 class Undo(unittest.TestCase):
     def start(self, *options):
         self.server = self.enterContext(Server(flavour_of(OPTIONS.server), extra=options))
-        self.url = f"redis://127.0.0.1:{self.server.port}"
+        self.url, self.directory = f"redis://127.0.0.1:{self.server.port}", self.server.directory
         return self.connect()
 
     def connect(self, **options):
@@ -58,7 +60,7 @@ class Undo(unittest.TestCase):
         return now
 
     def doctor(self, moment, *options, url=None, status=0, **environment):
-        command = [DOCTOR, "restore", self.server.directory, "--to-time", moment, "--into", url or self.url, *options]
+        command = [DOCTOR, "restore", self.directory, "--to-time", moment, "--into", url or self.url, *options]
         done = subprocess.run(command, capture_output=True, text=True, timeout=120, env={**os.environ, **environment})
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done
@@ -106,10 +108,50 @@ class Undo(unittest.TestCase):
         client.pipeline().set("third", 3).flushdb().set("later", 4).execute()
         self.connect(db=1).pipeline().set("scratch", 1).flushdb().execute()
         client.save()
+        self.assertEqual(self.counts("now", "--before-flush", "--dry-run", url=f"{self.url}/0"), {"restored": 2})
         self.assertEqual(self.counts("now", "--before-flush", "--db", "0"), {"restored": 2})
         self.assertEqual(sorted(client.keys()), [b"later", b"second", b"third"])
         self.assertEqual(self.counts(between, "--before-flush"), {"restored": 1})
         self.assertEqual(client.get("first"), b"1")
+
+    def test_before_flush_does_not_look_past_a_gap(self):
+        client = self.start("--wal-segment-bytes", "1mb")
+
+        def write_past_the_log():
+            for _ in range(4):
+                client.set("padding", os.urandom(1 << 20))
+                client.save()
+
+        client.set("a", "old")
+        client.flushall()
+        write_past_the_log()
+        client.set("a", "new")
+        client.set("padding", os.urandom(3 << 20))
+        client.flushall()
+        write_past_the_log()
+        index = json.loads(self.doctor("now", "--before-flush", "--dry-run", "--json").stdout)["last_index"]
+        eventually(lambda: client.info()["history_segments"] >= 9)
+        segments = sorted(self.directory.glob("history/*/*.*-*.seg.zst"))
+        with_flush = next(path for path in segments if int(path.name.split("-")[1][:20]) > index)
+        eventually(lambda: not (self.directory / "wal" / f"{with_flush.name[:16]}.seg").exists())
+        with_flush.unlink()
+        self.assertIn("may be in the gap", self.doctor("now", "--before-flush", status=4).stderr)
+
+    def test_a_time_that_the_log_cannot_vouch_for_is_refused(self):
+        with Cluster(OPTIONS.server) as cluster:
+            cluster.all_follow()
+            stopped, running = [node for node in cluster.ports if node != cluster.leader()]
+            cluster.client(running).set("a", 1)
+            cluster.kill(stopped)
+            cluster.client(running).set("a", 2)
+            moment, self.url = self.moment(), f"redis://127.0.0.1:{cluster.ports[running]}"
+            cluster.client(running).set("a", 3)
+            self.directory = cluster.directory / f"node{stopped}"
+            self.assertIn("may lack writes", self.doctor(moment, "--replace", status=4).stderr)
+            self.directory = cluster.directory / f"node{running}"
+            self.assertIn("in the future", self.doctor("2099-01-01 12:00", "--replace", status=2).stderr)
+            self.assertEqual(self.counts(moment, "--replace", "--pattern", "a"), {"replaced": 1})
+            self.assertEqual(cluster.client(running).get("a"), "2")
 
     def test_a_key_that_has_expired_since_replaces_nothing(self):
         client = self.start()

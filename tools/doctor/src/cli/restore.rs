@@ -108,29 +108,27 @@ pub(crate) fn run(
         bound: arguments.bound,
     };
     let selection = &arguments.selection;
-    let last_flush = || {
-        Flush::last(
-            &*timeline,
-            &selection.databases,
-            arguments.to_time,
-            interrupt,
-        )
-    };
+    let parse = |url: &String| Endpoint::new(url, &arguments.login);
+    let endpoint = arguments.into.as_ref().map(parse).transpose()?;
+    let mut databases = selection.databases.clone();
+    if databases.is_empty() {
+        databases.extend(endpoint.as_ref().and_then(|it| it.address().database));
+    }
+    let last_flush = || Flush::last(&*timeline, &databases, arguments.to_time, interrupt);
     let target = Target {
         timeline: &*timeline,
         options: &options,
         flush: arguments.before_flush.then(last_flush).transpose()?,
     };
-    let (restored, tally) = match &arguments.into {
+    let (restored, tally) = match &endpoint {
         None => (restore::restore_from(&target, selection, interrupt)?, None),
-        Some(url) => {
-            let endpoint = Endpoint::new(url, &arguments.login)?;
+        Some(endpoint) => {
             let plan = Plan {
                 selection,
                 replaces: arguments.replace,
                 is_dry_run: arguments.dry_run,
             };
-            let restorer = Restorer::new(&endpoint, plan)?;
+            let restorer = Restorer::new(endpoint, plan)?;
             let (restored, tally) = restore::restore_into(&target, restorer, interrupt)?;
             (restored, Some(tally))
         }

@@ -68,7 +68,7 @@ impl Conversion<'_> {
     }
 
     pub(crate) fn to_file_with(
-        &self,
+        self,
         text: TextOptions,
         output: &Path,
     ) -> Result<Converted, DoctorError> {
@@ -82,7 +82,7 @@ impl Conversion<'_> {
         let (file, converted) = match written {
             Some(written) => written,
             None => {
-                let mut names = WrittenKeys::new(self, text.json);
+                let mut names = WrittenKeys::new(&self, text.json);
                 write(&mut |key| names.note(key))?
             }
         };
@@ -103,7 +103,7 @@ impl Conversion<'_> {
     }
 
     pub(crate) fn to_stream_with<W: Write>(
-        &self,
+        self,
         text: TextOptions,
         stream: W,
         name: &Path,
@@ -115,7 +115,7 @@ impl Conversion<'_> {
             }
             _ => self.is_built()?,
         };
-        let mut names = WrittenKeys::new(self, text.json);
+        let mut names = WrittenKeys::new(&self, text.json);
         let note: KeyObserver<'_> = match are_distinct {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),

@@ -31,13 +31,14 @@ use self::into::{Restorer, Tally};
 use self::replay::Tail;
 use super::selection::Selection;
 use super::source::{Source, hand_over};
+use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::inputs::log::Origin;
-use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::{Next, Timeline};
 use crate::model::{Item, digest, name_digest};
 
 pub(crate) use flush::Flush;
@@ -105,6 +106,38 @@ impl Target<'_> {
         restored.notes.push(flush.note());
         Ok((state, restored))
     }
+
+    /// Refuses a time for which the log may not have the state. In a file that is only worth a
+    /// note, but on a server it would overwrite good keys.
+    fn check_is_certain(
+        &self,
+        restored: &Restored,
+        interrupt: &Interrupt,
+    ) -> Result<(), DoctorError> {
+        let (Until::TimeMs(time_ms), None) = (self.options.until, &self.flush) else {
+            return Ok(());
+        };
+        let (timeline, time) = (self.timeline, utc_text(time_ms));
+        if time_ms > now_ms() {
+            let what = format!("{time} is in the future; a time without an offset is UTC");
+            return Err(DoctorError::Usage(what));
+        }
+        let is_stopped_member = !timeline.is_live() && timeline.data_set_id() != timeline.log_id();
+        if !is_stopped_member || restored.time_ms == Some(time_ms) {
+            return Ok(());
+        }
+        match timeline.entries(restored.last_index + 1)?.next(interrupt)? {
+            Next::Entry(_) => Ok(()),
+            _ => Err(DoctorError::NothingDone {
+                path: timeline.location().to_path_buf(),
+                what: format!(
+                    "this node is stopped and its log ends before {time}, so it may lack writes; \
+                     use a running node's directory, or --to-index {}",
+                    restored.last_index
+                ),
+            }),
+        }
+    }
 }
 
 /// Rebuilds a state and writes it.
@@ -151,6 +184,7 @@ pub(crate) fn restore_into(
     interrupt: &Interrupt,
 ) -> Result<(Restored, Tally), DoctorError> {
     let (state, mut restored) = target.reach(interrupt)?;
+    target.check_is_certain(&restored, interrupt)?;
     let mut has_begun = false;
     let finished = state.finish(target.timeline, &mut restored, &mut |part, _| {
         has_begun = true;

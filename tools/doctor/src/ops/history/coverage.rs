@@ -72,6 +72,11 @@ impl Coverage {
         }
     }
 
+    /// The first index of the last gap.
+    pub(crate) fn last_gap(&self) -> Option<u64> {
+        self.gaps.last().map(|gap| gap.first_index)
+    }
+
     pub(crate) fn outcome(&self) -> Outcome {
         match self.gaps.iter().any(|gap| gap.damage.is_some()) {
             true => Outcome::Damaged,

@@ -23,7 +23,7 @@ impl Flush {
     /// The last flush up to `until_ms` that emptied one of `databases`, or any if that is empty.
     ///
     /// # Errors
-    /// There is none, or the timeline cannot be read.
+    /// There is none, a gap in the log may hide it, or the timeline cannot be read.
     pub(crate) fn last(
         timeline: &dyn Timeline,
         databases: &[u64],
@@ -75,8 +75,18 @@ impl Flush {
             effects.push(DatabaseIndex(change.database), change.words);
             Ok(())
         };
-        history::visit(timeline, &Filter::default(), window, interrupt, &mut visit)?;
-        Ok(last)
+        let searched = history::visit(timeline, &Filter::default(), window, interrupt, &mut visit)?;
+        let found_at = last.as_ref().map(|flush| flush.index);
+        match searched.last_gap().filter(|gap| Some(*gap) > found_at) {
+            None => Ok(last),
+            Some(gap) => Err(DoctorError::NothingDone {
+                path: timeline.location().to_path_buf(),
+                what: format!(
+                    "the last flush may be in the gap that begins at index {gap}; use another \
+                     node's directory, or choose the state with `history` and --to-index"
+                ),
+            }),
+        }
     }
 
     /// For the report.
