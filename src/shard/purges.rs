@@ -20,7 +20,7 @@ pub(crate) struct Purges {
     pub(crate) is_running: bool,
     /// The time of the last logged purge that this node has completed.
     pub(crate) completed_ms: i64,
-    /// Why the last attempt failed, if it did.
+    /// Why the last attempt at the pending purge failed, if it did.
     pub(crate) error: Option<String>,
     /// Notified when a purge is due.
     pub(crate) due: Rc<Notify>,

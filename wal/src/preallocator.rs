@@ -541,11 +541,12 @@ impl Preallocator {
         drop(self.changed.wait_timeout_while(self.lock(), pause, goes_on));
     }
 
-    /// Whether the segment in progress is urgent: the writer waits for it, clients' writes are being refused, or the
-    /// reserve is incomplete.
+    /// Whether the segment in progress is urgent: the writer or a scrub waits for it, clients' writes are being
+    /// refused, or the reserve is incomplete.
     fn is_urgent(&self, pool: &Pool) -> bool {
         let is_reserve = pool.spares.len() < self.reserve_count;
-        pool.is_awaited || pool.is_draining || pool.is_blocked || is_reserve
+        let is_awaited = pool.is_awaited || pool.clean_from.is_some();
+        is_awaited || pool.is_draining || pool.is_blocked || is_reserve
     }
 
     /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
@@ -626,6 +627,11 @@ mod tests {
         disk.limit_bytes(9 * options.segment_bytes);
         assert!(turn());
         assert!(!preallocator.is_urgent(&preallocator.lock()));
+        preallocator.start_wiping();
+        assert!(
+            preallocator.is_urgent(&preallocator.lock()),
+            "a scrub waits"
+        );
     }
 
     #[test]

@@ -185,10 +185,11 @@ async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<(
 }
 
 fn finish(core: &mut Core, clients: Vec<SessionId>, result: &Result<(), PurgeError>) {
+    let error = (result.as_ref().err()).map(|it| format!("the purge is incomplete: {it}"));
+    let reply = error.as_ref().map(|error| format!("ERR {error}"));
+    let is_pending = purges::is_pending(&core.shard);
     let purges = core.shard.purges_mut();
-    purges.is_running = false;
-    purges.error = (result.as_ref().err()).map(|it| format!("the purge is incomplete: {it}"));
-    let reply = purges.error.as_ref().map(|error| format!("ERR {error}"));
+    (purges.is_running, purges.error) = (false, error.filter(|_| is_pending));
     match result {
         Ok(()) => warn!("the history was purged"),
         Err(error) => error!(%error, "ALARM: the purge of the history is incomplete"),

@@ -33,6 +33,8 @@ pub(super) struct Keeper {
     archive: PathBuf,
     log_id: [u8; 16],
     segment_bytes: u64,
+    /// No other node can supply entries that this log lacks.
+    starts_alone: bool,
     kind: Kind,
     control: Control,
     board: Arc<Mutex<Board>>,
@@ -91,6 +93,7 @@ impl Keeper {
             archive,
             log_id,
             segment_bytes: config.log_files.segment_bytes,
+            starts_alone: config.cluster.is_empty() || config.once.force_new_cluster,
             kind,
             control,
             board,
@@ -366,7 +369,7 @@ impl Keeper {
     /// The states from which the log can be replayed.
     fn starts(&self) -> impl Iterator<Item = Moment> {
         let origin = match self.origin {
-            Origin::At(time_ms) if self.has_first_segment() => Some(Moment { index: 0, time_ms }),
+            Origin::At(time_ms) if self.has_first_segment() => Some(Moment { index: 1, time_ms }),
             _ => None,
         };
         let bases = self.folder.catalog.bases.iter().map(|&(base, _)| base);

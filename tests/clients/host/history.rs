@@ -151,7 +151,7 @@ fn expect_info_to_be_true(host: &mut Host, client: &mut Client) {
     eventually("the history has settled", || {
         from = number(client, "gapless_from_index");
         let kept = Kept::of(host);
-        from == 0 || kept.bases().iter().any(|base| base.index == from)
+        from == 1 || kept.bases().iter().any(|base| base.index == from)
     });
     let latest = u64::try_from(client.info("log_last_index")).expect("small");
     eventually("the last write counts", || {
@@ -175,7 +175,7 @@ fn by_default_the_whole_log_outlives_its_snapshots_and_kills() {
     eventually("segments are archived", || {
         number(&mut client, "segments") >= 5
     });
-    assert_eq!(number(&mut client, "gapless_from_index"), 0);
+    assert_eq!(number(&mut client, "gapless_from_index"), 1);
     let first_base = Kept::of(&host).bases()[0].log_time_ms.cast_unsigned();
     assert!((1..=first_base).contains(&number(&mut client, "earliest_time_ms")));
     assert!(!client.ask("INFO persistence").contains("log_archive_"));
@@ -323,6 +323,6 @@ fn a_snapshot_from_the_leader_becomes_a_base_and_idle_nodes_log_their_last_commi
         let mut client = lagging.start(&[]);
         await_field(&mut client, "bases", "2");
         await_field(&mut client, "gapless_from_index", &installed);
-        assert_eq!(field(&mut client, "earliest_index"), "0");
+        assert_eq!(field(&mut client, "earliest_index"), "1");
     }
 }

@@ -26,6 +26,23 @@ fn the_archive_restores_all_its_contents_from_its_first_entry() {
     check_restore("archive", &["log"]);
 }
 
+/// The fixture was archived after a purge. Its base is entry 6, and entry 9 is a FLUSHALL.
+#[test]
+fn an_archive_with_a_base_restores_by_itself() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/history-1");
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    let output = scratch.path().join("restored.rdb");
+    let output = output.to_str().expect("a plain path");
+    for arguments in [
+        &["check", "archive"][..],
+        &["restore", "archive", "--to-index", "8", "--output", output],
+        &["diff", output, "expected.rdb"],
+    ] {
+        let ran = doctor(arguments, &fixture);
+        assert!(ran.status.success(), "{ran:?}");
+    }
+}
+
 #[test]
 fn a_data_directory_restores_all_its_contents() {
     check_restore("single", &["node-1"]);

@@ -37,8 +37,9 @@ impl Keeper {
         let catalog = self.folder.catalog.clone();
         let last_segment = catalog.segments.last().map(|(it, _)| it.sequence);
         let last_base = catalog.bases.last().map(|(it, _)| it.index);
-        if last_segment >= Some(live.last_sequence) || last_base > live.last_index.max(start_index)
-        {
+        // A follower's snapshot may be ahead of its log, which then gets the same entries again.
+        let is_base_ahead = self.starts_alone && last_base > live.last_index.max(start_index);
+        if last_segment >= Some(live.last_sequence) || is_base_ahead {
             let aside = self.folder.set_aside()?;
             warn!(aside = %aside.display(), "the log no longer continues its history, which was set aside");
             self.forget(&catalog);
