@@ -87,7 +87,6 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
         log_as_aof(&core.shard, text);
     }
     snapshots(&core.shard, text);
-    super::history::write(&core.shard, text);
     transfers(core.transfers.jobs(), text);
     if is_loading {
         loading(&core.shard, text);
@@ -152,6 +151,7 @@ fn snapshots(shard: &Shard, text: &mut Text) {
     text.line("log_last_index", index(log.last_log_index));
     text.line("log_disk_bytes", log.wal.disk_bytes);
     text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(shard));
+    super::history::write(shard, text);
     let Some(archive) = log.wal.archive else {
         return;
     };

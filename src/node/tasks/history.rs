@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use holdfast_engine::control;
+use holdfast_resp::Reply;
 use holdfast_wal::{Scrub, ScrubStage};
 use thiserror::Error;
 use tokio::sync::oneshot;
@@ -24,7 +25,7 @@ use crate::platform::{clock, thread};
 use crate::shard::purges;
 use crate::shard::replication::Phase;
 use crate::shard::snapshots::{self, Purpose};
-use crate::storage::history::records;
+use crate::storage::history::{History, records};
 use crate::storage::snapshot::files;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -50,7 +51,7 @@ pub(crate) fn plan(core: &Core) {
     if shard.phase() == Phase::Loading {
         return;
     }
-    if let Some(Err(error)) = shard.snapshots().history().map(|it| it.start()) {
+    if let Some(Err(error)) = shard.snapshots().history().map(History::start) {
         error!(%error, "cannot start the thread that maintains the history");
     }
     if purges::is_due(shard) {
@@ -200,7 +201,7 @@ fn finish(core: &mut Core, clients: Vec<SessionId>, result: &Result<(), PurgeErr
             continue;
         }
         match &reply {
-            None => blocking::unblock_with(core, id, |reply| reply.ok()),
+            None => blocking::unblock_with(core, id, Reply::ok),
             Some(error) => blocking::unblock_with_error(core, id, error),
         }
     }

@@ -275,6 +275,23 @@ fn a_history_that_cannot_be_written_holds_up_neither_writes_nor_the_log() {
 }
 
 #[test]
+fn a_base_that_shares_the_damage_of_its_snapshot_is_removed() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    write_and_save(&mut client);
+    await_field(&mut client, "bases", "1");
+    host.kill();
+    let kept = Kept::of(&host);
+    let path = kept.folder().join(kept.bases()[0].file_name());
+    let mut bytes = fs::read(&path).expect("a base");
+    bytes[10_000] ^= 1;
+    fs::write(path, bytes).expect("written");
+    let mut client = host.start(&[]);
+    await_field(&mut client, "gapless_from_index", "1");
+    assert_eq!(kept.bases(), []);
+}
+
+#[test]
 fn a_log_that_was_given_up_leaves_its_history_behind() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);
