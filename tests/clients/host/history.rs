@@ -286,8 +286,10 @@ fn a_base_that_shares_the_damage_of_its_snapshot_is_removed() {
     let mut bytes = fs::read(&path).expect("a base");
     bytes[10_000] ^= 1;
     fs::write(path, bytes).expect("written");
-    let mut client = host.start(&[]);
-    await_field(&mut client, "gapless_from_index", "1");
+    // The node closes its connections when it falls back, which is before it removes the base.
+    host.spawn(&[]);
+    eventually("the base is removed", || kept.bases().is_empty());
+    await_field(&mut host.client(), "gapless_from_index", "1");
     assert_eq!(kept.bases(), []);
 }
 

@@ -205,6 +205,9 @@ fn the_archive_stays_within_its_bound_and_keeps_the_newest() {
     });
     let stats = wal.stats().archive.expect("the log has an archive");
     assert!(stats.segments_count > 1, "{stats:?}");
+    // Until it is recycled, the first segment is still a part of the history.
+    let first = crate::segment::file_name(1);
+    wait_until(&wal, |_| log.files().iter().all(|(name, _)| *name != first));
     wal.close().expect("the disks are well");
     let held: usize = archive.files().iter().map(|(_, bytes)| bytes).sum();
     assert!(held as u64 <= bytes_max, "{held} bytes");
