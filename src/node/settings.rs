@@ -110,14 +110,19 @@ fn log(core: &mut Core, change: Change) {
     sync(core);
 }
 
-/// On the leader, replicates the login for the primary if only this node has one.
-pub(crate) fn share_primary_login(core: &mut Core) {
+/// The options of this node's login for a primary that have no replicated value.
+pub(crate) fn unshared_primary_login(core: &Core) -> Values {
     let own = |name: &str| {
         let value = core.config.settings.text(name)?;
         let is_news = !value.is_empty() && !is_replicated(core, name);
         is_news.then(|| (name.as_bytes().into(), value.into()))
     };
-    let values: Values = PRIMARY_LOGIN.into_iter().filter_map(own).collect();
+    PRIMARY_LOGIN.into_iter().filter_map(own).collect()
+}
+
+/// On the leader, replicates the login for the primary if only this node has one.
+pub(crate) fn share_primary_login(core: &mut Core) {
+    let values = unshared_primary_login(core);
     if !values.is_empty() {
         log(core, Change::Set(values));
     }

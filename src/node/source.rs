@@ -30,7 +30,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// What a member remembers between two changes of the replicated state.
 #[derive(Debug, Default)]
 pub(crate) struct SourceTracker {
-    /// The `replicaof` option. It applies only to a cluster that has never had a source.
+    /// The `replicaof` option. It applies only to a cluster that was bootstrapped with it.
     configured: Option<Address>,
     /// The state that this node acts on.
     applied: Option<Source>,
@@ -210,25 +210,19 @@ fn continue_alone(core: &mut Core) {
     }
 }
 
-/// Starts the copy that `replicaof` asks for, unless the cluster has data or has had a source.
+/// Starts the copy that `replicaof` asks for, if the cluster still waits for its first data.
 fn apply_option(core: &mut Core) {
     let Some(address) = core.transfers.source_mut().configured.clone() else {
         return;
     };
-    let keyspace = core.shard.keyspace();
-    let (is_first, has_data) = (keyspace.source.is_none(), holds_data(keyspace));
-    if !has_data && (is_first || awaits_import(&core.shard)) {
-        return log_primary(core, address, Contents::Own);
-    } else if awaits_import(&core.shard) {
-        return log_primary(core, address, Contents::Partial);
-    } else if core.has_primary() {
-        return;
-    } else if is_first {
-        // The option must not take effect after a later FLUSHALL.
-        log(core, Source::default());
+    if awaits_import(&core.shard) {
+        log_primary(core, address, Contents::Partial);
+    } else if !core.has_primary() {
+        warn!(
+            "`replicaof` is ignored because this cluster is not new; remove it, or run REPLICAOF"
+        );
+        core.transfers.source_mut().configured = None;
     }
-    warn!("`replicaof` is ignored because this cluster has data of its own; remove the option");
-    core.transfers.source_mut().configured = None;
 }
 
 /// Logs the state of the link if the followers have another one.

@@ -3,7 +3,7 @@
 
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
-use holdfast_raft::InitialImport;
+use holdfast_raft::{InitialImport, SourceKind};
 
 use super::ServerError;
 use crate::storage::identity::{self, Identity};
@@ -82,9 +82,10 @@ pub(super) fn initial_import(config: &Config) -> InitialImport {
         false => marker.remove(&dir),
     };
     let stored = InitialImport::new(marker.is_set(&config.dir), Box::new(persist));
-    match config.once.import.is_some() || config.redis_replication.primary.is_some() {
-        true => stored.with_source(),
-        false => stored,
+    match (&config.once.import, &config.redis_replication.primary) {
+        (Some(_), _) => stored.with_source(SourceKind::Import),
+        (None, Some(_)) => stored.with_source(SourceKind::Primary),
+        (None, None) => stored,
     }
 }
 

@@ -29,7 +29,7 @@ use crate::storage::state_machine::OpenRaft;
 use crate::transport::{Listed, LocalNode, Purpose};
 use crate::types::Members;
 use crate::types::error::fatal;
-use crate::{ChangeError, ClusterId, FORMAT_LEVEL_MAX, Node, RaftError};
+use crate::{ChangeError, ClusterId, FORMAT_LEVEL_MAX, Node, RaftError, SourceKind};
 
 /// The smallest node list that bootstraps automatically.
 const LISTED_COUNT_MIN: usize = 3;
@@ -51,6 +51,8 @@ enum Wait {
     Replaced(ClusterId),
     /// It has the lowest id, so it bootstraps the cluster.
     Bootstraps,
+    /// It would copy a primary, while another node would import.
+    OtherSource,
     /// It was started to rejoin a cluster.
     Rejoins,
     /// This node would bootstrap, but its list is too short to do so without `RAFT INIT`.
@@ -73,6 +75,9 @@ impl Wait {
                  (run RAFT REPLACE on any node of that cluster)"
             ),
             Self::Bootstraps => format!("waiting for node {id} to bootstrap the cluster"),
+            Self::OtherSource => format!(
+                "node {id} has `replicaof`, but another node has --import (restart without one of them)"
+            ),
             Self::Rejoins => format!("node {id} is waiting to rejoin a cluster (run RAFT REPLACE)"),
             Self::NeedsInit => format!(
                 "node {id} lists fewer than {LISTED_COUNT_MIN} nodes and cannot tell a first start \
@@ -214,6 +219,7 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
             Err(wait) => waits.push((listed.id, wait)),
         }
     }
+    waits.extend(conflicting_sources(local, members.keys().copied()));
     if !waits.is_empty() {
         return Err(waits);
     }
@@ -229,6 +235,20 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
         members.insert(local.id, itself);
     }
     Ok(members)
+}
+
+/// The nodes with a primary, if any node has an import. Whichever led first would decide what the
+/// cluster holds.
+fn conflicting_sources(local: &LocalNode, peers: impl Iterator<Item = u64>) -> Vec<(u64, Wait)> {
+    let import = local.initial_import();
+    let sources = peers.map(|id| (id, import.source_of_peer(id)));
+    let sources: Vec<_> = sources.chain([(local.id, import.source())]).collect();
+    let with = |kind| sources.iter().filter(move |(_, it)| *it == Some(kind));
+    let imports = with(SourceKind::Import).next().is_some();
+    let conflicting = with(SourceKind::Primary).filter(|_| imports);
+    conflicting
+        .map(|(id, _)| (*id, Wait::OtherSource))
+        .collect()
 }
 
 /// The listed node's member record, if it is ready to bootstrap.

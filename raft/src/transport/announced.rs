@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::SourceKind;
 use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
 
@@ -21,9 +22,9 @@ pub(crate) struct Announced {
     /// Where the node serves Sentinel clients, once the server has said so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sentinel_ports: Option<SentinelPorts>,
-    /// Whether the node has a source for an initial import.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_source: bool,
+    /// The node's source for an initial import.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<SourceKind>,
     /// Whether its cluster was bootstrapped for an import.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) initial_import: bool,
@@ -60,7 +61,7 @@ impl Default for Announced {
             election_timeout_ms: None,
             sentinel_ports: None,
             required_level: 1,
-            has_source: false,
+            source: None,
             initial_import: false,
         }
     }

@@ -70,7 +70,7 @@ impl LocalNode {
     /// Records what a peer has announced in a handshake.
     pub(super) fn note_announced(&self, id: u64, announced: &Announced) {
         self.format_levels().note_peer(id, announced.level);
-        self.initial_import().note_peer(id, announced.has_source);
+        self.initial_import().note_peer(id, announced.source);
     }
 
     /// What this node announces in every handshake.
@@ -80,7 +80,7 @@ impl LocalNode {
         let is_founder = import.has_source() && self.options.belonging.cluster().is_none();
         let level_min = if is_founder { INITIAL_IMPORT_LEVEL } else { 1 };
         Announced {
-            has_source: import.has_source(),
+            source: import.source(),
             initial_import: import.is_required(),
             level: FORMAT_LEVEL_MAX,
             required_level: self.format_levels().directory().max(level_min),

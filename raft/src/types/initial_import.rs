@@ -4,9 +4,21 @@
 //! joins, so that no leader takes the empty log for an empty data set. See "Initial import" in
 //! `docs/internals/invariants.md`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+/// Where a node can get a new cluster's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SourceKind {
+    /// From files or a backup.
+    Import,
+    /// From a running server.
+    Primary,
+}
 
 /// Stores durably whether the cluster was bootstrapped for an import.
 type Persist = Box<dyn Fn(bool) -> io::Result<()> + Send + Sync>;
@@ -15,7 +27,7 @@ type Persist = Box<dyn Fn(bool) -> io::Result<()> + Send + Sync>;
 #[derive(Clone)]
 pub struct InitialImport {
     state: Arc<Mutex<State>>,
-    has_source: bool,
+    source: Option<SourceKind>,
     persist: Arc<Persist>,
 }
 
@@ -23,7 +35,7 @@ pub struct InitialImport {
 struct State {
     is_required: bool,
     /// The nodes that announced a source in their latest handshake.
-    peers: BTreeSet<u64>,
+    peers: BTreeMap<u64, SourceKind>,
 }
 
 impl std::fmt::Debug for InitialImport {
@@ -43,10 +55,10 @@ impl InitialImport {
     /// `is_required` is what `persist` last stored. It runs on the raft thread.
     #[must_use]
     pub fn new(is_required: bool, persist: Persist) -> Self {
-        let peers = BTreeSet::new();
+        let peers = BTreeMap::new();
         Self {
             state: Arc::new(Mutex::new(State { is_required, peers })),
-            has_source: false,
+            source: None,
             persist: Arc::new(persist),
         }
     }
@@ -54,9 +66,9 @@ impl InitialImport {
     /// Announces that this node has a source. A cluster that it helps to bootstrap then requires an
     /// import.
     #[must_use]
-    pub fn with_source(self) -> Self {
+    pub fn with_source(self, kind: SourceKind) -> Self {
         Self {
-            has_source: true,
+            source: Some(kind),
             ..self
         }
     }
@@ -70,13 +82,21 @@ impl InitialImport {
     /// Whether this node has a source.
     #[must_use]
     pub const fn has_source(&self) -> bool {
-        self.has_source
+        self.source.is_some()
+    }
+
+    pub(crate) const fn source(&self) -> Option<SourceKind> {
+        self.source
+    }
+
+    pub(crate) fn source_of_peer(&self, id: u64) -> Option<SourceKind> {
+        self.lock().peers.get(&id).copied()
     }
 
     /// Whether node `id` announced a source in its latest handshake with this node.
     #[must_use]
     pub fn peer_has_source(&self, id: u64) -> bool {
-        self.lock().peers.contains(&id)
+        self.source_of_peer(id).is_some()
     }
 
     /// Records what holds for the cluster that this node is about to join.
@@ -88,11 +108,11 @@ impl InitialImport {
         Ok(())
     }
 
-    pub(crate) fn note_peer(&self, id: u64, has_source: bool) {
+    pub(crate) fn note_peer(&self, id: u64, source: Option<SourceKind>) {
         let peers = &mut self.lock().peers;
-        match has_source {
-            true => peers.insert(id),
-            false => peers.remove(&id),
+        match source {
+            Some(kind) => peers.insert(id, kind),
+            None => peers.remove(&id),
         };
     }
 

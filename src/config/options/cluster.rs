@@ -157,7 +157,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         .alias("slaveof")
         .at_start()
         .sets(
-            "Host and port of a Redis or Valkey server to replicate from until REPLICAOF NO ONE. Requires an empty node or cluster.",
+            "Host and port of a Redis or Valkey server to replicate from until REPLICAOF NO ONE. Requires an empty node or a new cluster.",
             |config, value| {
                 if let Some((host, port)) = value.string().split_once(' ') {
                     let address = parse_primary(host.as_bytes(), port.as_bytes());

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_engine::command::Flags;
+use holdfast_engine::level::FormatLevel;
 use tokio::time::Instant;
 
 use super::accept::ClientIdentity;
@@ -21,6 +22,7 @@ use crate::client::session::{ReplyMode, Session};
 use crate::client::{Clients, blocked_timeout};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::settings;
 use crate::shard::replication::receipts;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
@@ -63,6 +65,12 @@ pub(super) fn forward(
     } else {
         upstream.push(session, Request::Command(forwarded), &[arguments]);
     }
+    // A leader at format level 1 would take the login for its own.
+    if matches!(command.full_name, "replicaof" | "slaveof")
+        && core.shard.format_levels().directory() >= FormatLevel::TWO.0
+    {
+        push_primary_login(core, session, &mut upstream);
+    }
     record_leader_state(
         &mut core.clients,
         session,
@@ -72,6 +80,25 @@ pub(super) fn forward(
     );
     session.upstream = Some(upstream);
     Flow::Go
+}
+
+/// Sends this node's login for a primary after its REPLICAOF. The leader logs it only if the cluster
+/// then has a primary.
+fn push_primary_login(core: &Core, session: &Session, upstream: &mut Upstream) {
+    let login = settings::unshared_primary_login(core);
+    if login.is_empty() {
+        return;
+    }
+    let mut command: Vec<&[u8]> = vec![b"CONFIG", b"SET"];
+    command.extend(login.iter().flat_map(|(name, value)| [&**name, &**value]));
+    let forwarded = Forwarded {
+        effect: Effect::Logged,
+        may_block: false,
+        is_silent: true,
+        session_changes: None,
+        exec: None,
+    };
+    upstream.push(session, Request::Command(forwarded), &[&command]);
 }
 
 /// Queues MULTI, the session's queued commands and `exec` as one request.

@@ -40,19 +40,24 @@ pub(crate) const fn pairs<'a>(words: &'a [&'a [u8]]) -> Result<&'a [Pair<'a>], C
 }
 
 /// Whether this is the name of a replicated option.
-fn is_replicated(name: &[u8]) -> bool {
-    options::find(name).is_some_and(|(_, option)| option.is_replicated())
+fn is_replicated(core: &Core, name: &[u8]) -> bool {
+    options::find(name).is_some_and(|(_, option)| {
+        // A password enters the log only while the next leader would need it.
+        let is_unused = options::PRIMARY_LOGIN.contains(&option.name) && !core.has_primary();
+        option.is_replicated() && !is_unused
+    })
 }
 
 /// Whether [`is_logged`] can hold for this option.
 pub(crate) fn may_be_logged(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(PASSWORD) || is_replicated(name)
+    name.eq_ignore_ascii_case(PASSWORD)
+        || options::find(name).is_some_and(|(_, option)| option.is_replicated())
 }
 
 /// Whether setting this option is a write, which only the leader can make.
 pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
     is_logged_password(core, name)
-        || (are_replicated(core) || awaits_first_batch(core)) && is_replicated(name)
+        || (are_replicated(core) || awaits_first_batch(core)) && is_replicated(core, name)
 }
 
 /// Whether this follower of a new cluster has yet to apply the batch that enables replicated
@@ -79,7 +84,7 @@ pub(crate) fn set(
     pairs: &[Pair<'_>],
 ) -> Result<(), CommandError> {
     let changed = validate(core, session, pairs)?;
-    let values = replicated_values(pairs, &changed);
+    let values = replicated_values(core, pairs, &changed);
     let password = new_password(core, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
@@ -171,7 +176,7 @@ fn applies_to_all_nodes<'a>(
     session: &Session,
     mut names: impl Iterator<Item = &'a [u8]>,
 ) -> Result<bool, CommandError> {
-    let name = names.find(|name| is_replicated(name));
+    let name = names.find(|name| is_replicated(core, name));
     match (name.filter(|_| are_replicated(core)), log_obstacle(core)) {
         (None, _) => Ok(false),
         (Some(name), Some(obstacle)) if session.is_forwarded() => Err(refused(
@@ -184,14 +189,16 @@ fn applies_to_all_nodes<'a>(
 
 fn log_for_all_nodes<'a>(core: &mut Core, names: impl Iterator<Item = &'a [u8]>, change: Change) {
     for name in names {
-        core.process.settings_mut().layers.remove_local(name);
+        if is_replicated(core, name) || matches!(change, Change::Unset(_)) {
+            core.process.settings_mut().layers.remove_local(name);
+        }
     }
     log(core, change);
     announce(core);
 }
 
 fn warn_of_missing_quorum<'a>(core: &Core, names: impl Iterator<Item = &'a [u8]>) {
-    let names = names.filter(|name| is_replicated(name));
+    let names = names.filter(|name| is_replicated(core, name));
     let names: Vec<_> = names.map(String::from_utf8_lossy).collect();
     // At format level 1, a follower always changes only itself.
     let is_usual = core.config.cluster.is_empty()
@@ -211,10 +218,10 @@ fn warn_of_missing_quorum<'a>(core: &Core, names: impl Iterator<Item = &'a [u8]>
 }
 
 /// The replicated options among `pairs`, in canonical form.
-fn replicated_values(pairs: &[Pair<'_>], changed: &Config) -> Values {
-    let found = pairs.iter().filter_map(|[name, _]| options::find(name));
-    found
-        .filter(|(_, option)| option.is_replicated())
+fn replicated_values(core: &Core, pairs: &[Pair<'_>], changed: &Config) -> Values {
+    let pairs = pairs.iter().filter(|[name, _]| is_replicated(core, name));
+    pairs
+        .filter_map(|[name, _]| options::find(name))
         .map(|(index, option)| {
             (
                 option.name.as_bytes().into(),

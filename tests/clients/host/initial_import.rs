@@ -28,7 +28,7 @@ fn put_source(host: &Host, bytes: &[u8]) {
     fs::write(host.path("source.rdb"), bytes).expect("written");
 }
 
-fn import(host: &mut Host, bytes: &[u8]) {
+pub(super) fn import(host: &mut Host, bytes: &[u8]) {
     put_source(host, bytes);
     host.spawn(&["--import", "source.rdb"]);
 }

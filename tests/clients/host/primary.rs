@@ -1,9 +1,10 @@
 //! REPLICAOF on a cluster, with a single node as the primary.
 
+use std::fs;
 use std::net::TcpListener;
 
 use super::Host;
-use super::initial_import::{LIBRARY, first_answer, is_not_ready};
+use super::initial_import::{LIBRARY, first_answer, import, is_not_ready};
 use crate::node::{Client, Node, eventually};
 
 /// A primary with `count` keys and the password `secret`, a client of it, and its port.
@@ -153,4 +154,66 @@ fn a_member_that_continues_alone_ends_the_copy() {
     host.options.extend(cluster);
     let mut client = host.start(&[]);
     assert_eq!(first_answer(&mut client, "INCR a"), "2");
+}
+
+#[test]
+fn a_leftover_option_does_not_defeat_an_import() {
+    let (node, mut writer, port) = primary(3);
+    assert_eq!(writer.ask("SAVE"), "OK");
+    let source = fs::read(node.directory().join("dump.rdb")).expect("a snapshot");
+    let mut hosts = Host::members("true", &["--logfile", "server.log"]);
+    hosts[0].spawn(&["--replicaof", "127.0.0.1", &port]);
+    import(&mut hosts[1], &source);
+    hosts[2].spawn(&[]);
+    eventually("the conflict is reported", || {
+        let log = fs::read_to_string(hosts[1].path("server.log")).unwrap_or_default();
+        log.contains("node 1 has `replicaof`, but another node has --import")
+    });
+    hosts[0].spawn(&[]);
+    assert_eq!(first_answer(&mut hosts[0].client(), "DBSIZE"), "3");
+}
+
+#[test]
+fn a_new_cluster_serves_nothing_before_its_primary_has_synced() {
+    let (_node, _writer, port) = primary(3);
+    let option = ["--replicaof", "127.0.0.1", &port, "--masterauth", "wrong"];
+    let mut hosts = Host::members("true", &option);
+    for host in &mut hosts {
+        host.spawn(&[]);
+    }
+    wait_for_info(&hosts[0], "correct them with CONFIG SET");
+    let mut client = hosts[0].client();
+    for line in ["DBSIZE", "REPLICAOF NO ONE"] {
+        assert!(is_not_ready(&client.ask(line)), "{line}");
+    }
+    assert_eq!(
+        first_answer(&mut client, "CONFIG SET masterauth secret"),
+        "OK"
+    );
+    assert_eq!(first_answer(&mut client, "DBSIZE"), "3");
+}
+
+#[test]
+fn an_existing_cluster_ignores_the_option_and_logs_no_password() {
+    let (_node, _writer, port) = primary(3);
+    let mut hosts = Host::cluster("true", &[]);
+    for host in &mut hosts {
+        assert_eq!(first_answer(&mut host.client(), "DBSIZE"), "0");
+    }
+    hosts.iter_mut().for_each(Host::kill);
+    for host in &mut hosts {
+        host.spawn(&["--replicaof", "127.0.0.1", &port]);
+    }
+    for host in &hosts {
+        let mut client = host.client();
+        for line in ["SET a 1", "CONFIG SET masterauth secret"] {
+            assert_eq!(first_answer(&mut client, line), "OK");
+        }
+        let refusal = first_answer(&mut client, &format!("REPLICAOF 127.0.0.1 {port}"));
+        assert!(refusal.contains("data of its own"), "{refusal}");
+        assert_eq!(first_answer(&mut client, "SET a 2"), "OK");
+        let info = client.ask("INFO raft");
+        assert!(info.contains("config_replicated:\r\n"), "{info}");
+        assert!(info.contains("config_local:masterauth"), "{info}");
+    }
 }

@@ -132,7 +132,7 @@ impl<'a> Link<'a> {
             // The error is not passed on, because it may contain the password.
             if !self.read_line()?.starts_with('+') {
                 return Err(io::Error::other(
-                    "the primary rejected masteruser and masterauth",
+                    "the primary rejected masteruser and masterauth; correct them with CONFIG SET",
                 ));
             }
         }
