@@ -88,6 +88,36 @@ def following_across_outages_and_restarts(scene):
     scene.expect_backup_equals(node)
 
 
+def following_a_replaced_directory(scene):
+    node = scene.node()
+    write(node, 3)
+    node.kill()
+    shutil.copytree(node.directory, scene.directory / "older")
+    node.start()
+    write(node.wait_until_serving(), 5)
+    follower = scene.follow(node, "--interval", "50ms")
+    node.kill()
+    wait_for("a warning", lambda: "not running" in scene.log("follow-node.log"))
+    node.directory.rename(scene.directory / "newer")
+    (scene.directory / "older").rename(node.directory)
+    node.start()
+    write(node.wait_until_serving(), 10)
+    wait_for("the refusal", lambda: follower.poll() is not None)
+    expect(follower.returncode == 4 and "diverged" in scene.log("follow-node.log"), "the older copy was accepted")
+
+
+def following_to_an_unmounted_volume(scene):
+    node, scene.url, volume = scene.node(), "volume", scene.directory / "volume"
+    write(node, 1)
+    follower = scene.follow(node, "--interval", "50ms")
+    volume.rename(scene.directory / "unmounted")
+    wait_for("an error", lambda: write(node, 1) or "disappeared" in scene.log("follow-node.log"))
+    expect(not volume.exists(), "a new backup was begun")
+    (scene.directory / "unmounted").rename(volume)
+    scene.stop(follower)
+    scene.expect_backup_equals(node)
+
+
 def damaged_objects(scene):
     node = scene.node()
     write(node, 3)
@@ -225,5 +255,7 @@ CHECKS = [
     damaged_objects,
     killed_and_cut_multipart_uploads,
     following_across_outages_and_restarts,
+    following_a_replaced_directory,
+    following_to_an_unmounted_volume,
     all_disks_lost,
 ]

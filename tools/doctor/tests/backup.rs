@@ -298,6 +298,30 @@ fn another_log_is_refused() {
 }
 
 #[test]
+fn a_refused_log_stays_refused_after_a_gap() {
+    let scene = Scene::new();
+    scene.node("node", 10);
+    scene.backup("node", &[]);
+    World::live_with_pause(&scene.path("copy"), SEED + 2, 240, 15, &mut |_| {
+        assert!(scene.refusal("copy").contains("diverged"));
+    });
+    assert!(scene.refusal("copy").contains("an earlier run"));
+    scene.backup("node", &[]);
+}
+
+#[test]
+fn a_backup_remembers_its_retention() {
+    let scene = Scene::new();
+    scene.node("node", BATCHES);
+    let first = scene.backup("node", &["--chunk-bytes", "2000", "--keep", "100y"]);
+    assert_eq!(first["source_is_stopped"], true);
+    let plain = ["backup", "node/data", "--to", "backup"];
+    assert_eq!(scene.json(&plain, 0)["objects_expired"], 0);
+    let manifest = fs::read_to_string(scene.path("backup/holdfast-manifest")).expect("there");
+    assert!(manifest.contains("\"keep_ms\":3155760000000"), "{manifest}");
+}
+
+#[test]
 fn concurrent_runs_leave_one_valid_backup() {
     let scene = Scene::new();
     let world = scene.node("node", BATCHES);
@@ -342,6 +366,7 @@ fn bad_arguments_get_a_clear_error() {
     scene.node("node", 5);
     for (arguments, status, text) in [
         (&["--to", "b", "--keep", "0s"][..], 2, "positive duration"),
+        (&["--to", "b", "--keep", "30"], 2, "with a unit"),
         (&["--to", "b", "--interval", "1s"], 2, "--follow"),
         (&["--to", "node/data"], 4, "data directory"),
         (&["--to", "node/data/identity"], 4, "identity"),

@@ -41,10 +41,11 @@ pub struct BackupArguments {
     /// The time between uploads with --follow
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration, requires = "follow")]
     interval: Duration,
-    /// How far back the backup can restore; older objects are deleted
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration)]
-    keep: Duration,
-    /// The least time between two uploaded bases; --keep, if that is shorter
+    /// How far back the backup can restore; older objects are deleted. The backup remembers it
+    /// [default for a new backup: 7d]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    keep: Option<Duration>,
+    /// The least time between two uploaded bases; a quarter of --keep, if that is shorter
     #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration)]
     base_interval: Duration,
     /// The size at which a chunk of the log is complete; smaller ones are merged
@@ -58,15 +59,13 @@ pub struct BackupArguments {
     json: bool,
 }
 
-/// A positive duration such as `500ms` or `7d`. A plain number is in seconds.
+/// A positive duration such as `500ms` or `7d`.
 fn duration(text: &str) -> Result<Duration, String> {
-    let seconds = text
-        .parse()
-        .ok()
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    let parsed = seconds.or_else(|| humantime::parse_duration(text).ok());
+    let parsed = humantime::parse_duration(text).ok();
     let positive = parsed.filter(|duration| !duration.is_zero());
-    positive.ok_or_else(|| "expected a positive duration such as 500ms, 90s, 12h or 7d".to_owned())
+    positive.ok_or_else(|| {
+        "expected a positive duration with a unit, such as 500ms, 90s, 12h or 7d".to_owned()
+    })
 }
 
 pub(crate) fn run(

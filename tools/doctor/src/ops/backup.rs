@@ -18,6 +18,7 @@ mod plan;
 mod report;
 mod upkeep;
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -41,6 +42,10 @@ const RACES_BEFORE_STANDBY: u32 = 3;
 const RACE_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after a failure doubles from the interval up to this.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// After this many rounds or this long without an upload, the source is opened and compared again,
+/// because a cursor does not notice that its directory was replaced.
+const IDLE_ROUNDS_MAX: u32 = 10;
+const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 const SIGNAL_POLL: Duration = Duration::from_millis(50);
 
 /// What to copy, and how.
@@ -51,7 +56,8 @@ pub(crate) struct BackupOptions {
     pub(crate) to: PathBuf,
     /// The time between uploads; `None` for a single run.
     pub(crate) follow: Option<Duration>,
-    pub(crate) keep: Duration,
+    /// `None` for the retention that the backup has.
+    pub(crate) keep: Option<Duration>,
     pub(crate) base_interval: Duration,
     pub(crate) chunk_bytes: u64,
 }
@@ -67,11 +73,6 @@ impl BackupOptions {
             DoctorError::Unsupported { path, what } => DoctorError::NothingDone { path, what },
             error => error,
         })
-    }
-
-    /// The start of the retention period that ends at `end_ms`.
-    fn cutoff_ms(&self, end_ms: i64) -> i64 {
-        end_ms.saturating_sub(i64::try_from(self.keep.as_millis()).unwrap_or(i64::MAX))
     }
 }
 
@@ -89,6 +90,7 @@ pub(crate) fn backup(
             what: "this is a data directory; give the backup a directory of its own".to_owned(),
         });
     }
+    let has_root = Cell::new(false);
     let mut run = Run {
         options,
         upkeep: Upkeep::new(Arc::clone(&store), interrupt),
@@ -97,6 +99,7 @@ pub(crate) fn backup(
         failures: 0,
         races: 0,
         goal: None,
+        has_root: &has_root,
     };
     let result = match options.follow {
         Some(interval) => run.follow(interval, interrupt),
@@ -123,6 +126,8 @@ struct Run<'o> {
     races: u32,
     /// Of a single run. It stays over all attempts, so a faster concurrent run only helps.
     goal: Option<Goal>,
+    /// Whether any session has seen the backup's root object.
+    has_root: &'o Cell<bool>,
 }
 
 impl Run<'_> {
@@ -174,13 +179,19 @@ impl Run<'_> {
     /// Copies everything that the source has now, and finishes the upkeep.
     fn complete_session(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
         let source = self.options.reopen_source()?;
-        let mut destination = Destination::open(&self.store, self.options, &*source, interrupt)?;
+        let mut destination = Destination::open(
+            &self.store,
+            self.has_root,
+            self.options,
+            &*source,
+            interrupt,
+        )?;
         let goal = self
             .goal
             .map_or_else(|| Goal::all(&*source, interrupt), Ok)?;
         self.goal = Some(goal);
         let uploaded = self.report.bytes_uploaded;
-        match agreement::compare(&*source, &destination, interrupt)? {
+        match agreement::compare(&*source, &mut destination, interrupt)? {
             Agreement::Behind => self.report.note_behind(),
             Agreement::Continues => {
                 let mut copier = Copier::new(&*source, self.options, &destination)?;
@@ -201,6 +212,7 @@ impl Run<'_> {
                 self.report.leftovers_removed += destination.clear_leftovers()?;
             }
         }
+        self.report.note_source(&*source);
         self.report.describe(destination.catalog());
         match destination.catalog().is_empty() {
             true => Err(agreement::nothing_yet(&*source)),
@@ -215,32 +227,66 @@ impl Run<'_> {
         interrupt: &Interrupt,
     ) -> Result<std::convert::Infallible, BackupError> {
         let source = self.options.reopen_source()?;
-        let mut destination = Destination::open(&self.store, self.options, &*source, interrupt)?;
-        while agreement::compare(&*source, &destination, interrupt)? == Agreement::Behind {
-            self.report.note_behind();
-            pause(interval, interrupt)?;
-            destination.check_source()?;
-        }
-        let mut copier = Copier::new(&*source, self.options, &destination)?;
-        let mut bases_cleared = None;
+        let mut destination = Destination::open(
+            &self.store,
+            self.has_root,
+            self.options,
+            &*source,
+            interrupt,
+        )?;
+        drop(source);
+        let (mut rounds_behind, mut bases_cleared) = (0, None);
         loop {
+            let source = self.options.reopen_source()?;
+            destination.check_source()?;
+            self.report.note_source(&*source);
+            if agreement::compare(&*source, &mut destination, interrupt)? == Agreement::Continues {
+                rounds_behind = 0;
+                let round = (&*source, interval);
+                self.copy_until_idle(round, &mut destination, &mut bases_cleared, interrupt)?;
+                continue;
+            }
+            // Between two runs that follow, each is often behind for a moment.
+            rounds_behind += 1;
+            if rounds_behind == u64::from(IDLE_ROUNDS_MAX) {
+                self.report.note_behind();
+            }
+            pause(interval, interrupt)?;
+        }
+    }
+
+    /// `bases_cleared` is the count of uploaded bases when leftovers were last cleared.
+    fn copy_until_idle(
+        &mut self,
+        (source, interval): (&dyn Timeline, Duration),
+        destination: &mut Destination<'_>,
+        bases_cleared: &mut Option<u64>,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        let mut copier = Copier::new(source, self.options, destination)?;
+        let mut idle_rounds = 0;
+        while idle_rounds < IDLE_ROUNDS_MAX && interval.saturating_mul(idle_rounds) < IDLE_TIME_MAX
+        {
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
-            copier.copy(&mut destination, Goal::READY, &mut self.report, interrupt)?;
-            let context = (&*source, self.options);
-            self.upkeep
-                .step(context, &mut destination, &mut self.report)?;
-            // Under steady writes the next upload does this.
+            copier.copy(destination, Goal::READY, &mut self.report, interrupt)?;
+            let context = (source, self.options);
+            self.upkeep.step(context, destination, &mut self.report)?;
             if self.report.chunks_uploaded == chunks {
+                idle_rounds += 1;
+                // Under steady writes the next upload does this.
                 destination.write_manifest()?;
+            } else {
+                idle_rounds = 0;
             }
             let bases = Some(self.report.bases_uploaded);
-            if std::mem::replace(&mut bases_cleared, bases) != bases {
+            if std::mem::replace(bases_cleared, bases) != bases {
                 self.report.leftovers_removed += destination.clear_leftovers()?;
             }
             (self.failures, self.races) = (0, 0);
             self.report.note_current(destination.catalog());
             pause(interval.saturating_sub(began.elapsed()), interrupt)?;
         }
+        Ok(())
     }
 }
 

@@ -85,13 +85,6 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// The newest log time in the backup; 0 if there is none.
-    pub(crate) fn newest_time_ms(&self) -> i64 {
-        let of_bases = self.bases.keys().map(|base| base.log_time_ms);
-        let of_chunks = self.chunks.keys().map(|chunk| chunk.last_time_ms);
-        of_bases.chain(of_chunks).max().unwrap_or(0)
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.bases.is_empty() && self.chunks.is_empty()
     }

@@ -55,6 +55,12 @@ pub(crate) struct Manifest {
     pub(crate) tip: Option<Tip>,
     /// Retention has given up the states before this index. It only rises.
     pub(crate) floor: u64,
+    /// The retention that a run without `--keep` applies. If it is unknown, nothing expires.
+    #[serde(default)]
+    pub(crate) keep_ms: Option<u64>,
+    /// The log ids of data directories that were refused as diverged.
+    #[serde(default)]
+    pub(crate) diverged: Vec<String>,
     /// The index and log time of each base, in order.
     bases: Vec<(u64, i64)>,
     /// The first and last index of each unbroken run of entries, in order.

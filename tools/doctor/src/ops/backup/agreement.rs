@@ -24,6 +24,19 @@ pub(super) enum Agreement {
 /// Compares the source with the backup's tip. After a gap, `Destination::claim` compares terms.
 pub(super) fn compare(
     source: &dyn Timeline,
+    destination: &mut Destination<'_>,
+    interrupt: &Interrupt,
+) -> Result<Agreement, BackupError> {
+    let compared = compare_with_tip(source, destination, interrupt);
+    if matches!(compared, Err(BackupError::Refused { .. })) {
+        // The refusal matters more than a failure to record it.
+        drop(destination.remember_diverged(source.log_id()));
+    }
+    compared
+}
+
+fn compare_with_tip(
+    source: &dyn Timeline,
     destination: &Destination<'_>,
     interrupt: &Interrupt,
 ) -> Result<Agreement, BackupError> {
@@ -34,13 +47,21 @@ pub(super) fn compare(
         true => Ok(()),
         false => Err(diverged(&*destination.store, stored, own)),
     };
+    // Copies of a single node can diverge within one term, so terms prove nothing after a gap.
+    let without_overlap = || match destination.manifest().diverged.contains(&source.log_id()) {
+        true => Err(refusal(
+            &*destination.store,
+            "an earlier run found that this log has diverged from the backup",
+        )),
+        false => Ok(Agreement::Continues),
+    };
     match source.entries(tip.index)?.next(interrupt)? {
         Next::Entry(entry) => return check(tip, Tip::of(&entry)).map(|()| Agreement::Continues),
-        Next::Gap { .. } => return Ok(Agreement::Continues),
+        Next::Gap { .. } => return without_overlap(),
         Next::End | Next::Damaged(_) => {}
     }
     if source.bases()?.iter().any(|base| base.index >= tip.index) {
-        return Ok(Agreement::Continues);
+        return without_overlap();
     }
     let last = source.horizon(interrupt)?.clamp(1, tip.index.max(1));
     if let Next::Entry(entry) = source.entries(last)?.next(interrupt)? {

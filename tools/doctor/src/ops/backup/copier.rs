@@ -69,7 +69,7 @@ impl<'s> Copier<'s> {
         let start = match destination.manifest().start() {
             Some(start) => start,
             None => {
-                let cutoff_ms = options.cutoff_ms(now_ms());
+                let cutoff_ms = now_ms().saturating_sub(destination.keep_ms());
                 let bases = source.bases()?;
                 let old = bases.iter().rfind(|base| base.time_ms <= cutoff_ms);
                 old.map_or(0, |base| base.index)

@@ -7,8 +7,10 @@
 //! 2. The object is uploaded and read back.
 //! 3. A later manifest names it. Retention drops an object from the manifest before deleting it.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_wal::archive::Base;
 
@@ -23,11 +25,13 @@ use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, 
 use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{BaseFile, Timeline};
 
+const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+
 pub(super) struct Destination<'o> {
     pub(super) store: Arc<dyn Store>,
     pub(super) log_id: String,
     options: &'o BackupOptions,
-    has_root: bool,
+    has_root: &'o Cell<bool>,
     /// Its manifest is the stored one.
     catalog: Catalog,
     /// The manifest to write next.
@@ -38,6 +42,7 @@ impl<'o> Destination<'o> {
     /// Lists the backup, and refuses it if it is of another log.
     pub(super) fn open(
         store: &Arc<dyn Store>,
+        has_root: &'o Cell<bool>,
         options: &'o BackupOptions,
         source: &dyn Timeline,
         interrupt: &Interrupt,
@@ -46,12 +51,19 @@ impl<'o> Destination<'o> {
             Err(BackupError::Damaged { .. }) => return Err(agreement::without_root(&**store)),
             root => root?,
         };
+        if root.is_none() && has_root.get() {
+            return Err(BackupError::Doctor(DoctorError::NothingDone {
+                path: store.location().to_path_buf(),
+                what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),
+            }));
+        }
+        has_root.set(root.is_some());
         let catalog = Catalog::load(&**store)?;
         let mut destination = Self {
             store: Arc::clone(store),
             log_id: source.data_set_id(),
             options,
-            has_root: root.is_some(),
+            has_root,
             manifest: catalog.manifest.clone().unwrap_or_default(),
             catalog,
         };
@@ -71,6 +83,11 @@ impl<'o> Destination<'o> {
                 });
             }
             _ => {}
+        }
+        let is_new = destination.catalog.is_empty() && destination.manifest.keep_ms.is_none();
+        if let Some(keep) = options.keep.or(is_new.then_some(KEEP_DEFAULT)) {
+            let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
+            destination.manifest.keep_ms = Some(keep_ms);
         }
         destination.expect_listed();
         destination.recover_tip()?;
@@ -95,6 +112,25 @@ impl<'o> Destination<'o> {
 
     pub(super) fn manifest(&self) -> &Manifest {
         &self.manifest
+    }
+
+    /// The retention period.
+    pub(super) fn keep_ms(&self) -> i64 {
+        let keep_ms = self.manifest.keep_ms.and_then(|ms| i64::try_from(ms).ok());
+        keep_ms.unwrap_or(i64::MAX)
+    }
+
+    /// Records that a data directory has diverged, because a gap could hide that later.
+    pub(super) fn remember_diverged(&mut self, log_id: String) -> Result<(), BackupError> {
+        let Some(stored) = self.catalog.manifest.clone() else {
+            return Ok(());
+        };
+        // Nothing else that this run was given may change the backup.
+        self.manifest = stored;
+        if !self.manifest.diverged.contains(&log_id) {
+            self.manifest.diverged.push(log_id);
+        }
+        self.write_manifest()
     }
 
     pub(super) fn tip(&self) -> Option<Tip> {
@@ -147,14 +183,14 @@ impl<'o> Destination<'o> {
 
     /// Stores the manifest if it has changed. The first one creates the backup.
     pub(super) fn write_manifest(&mut self) -> Result<(), BackupError> {
-        let is_blank = self.manifest == Manifest::default();
+        let is_blank = self.tip().is_none() && self.catalog.is_empty();
         if is_blank || self.catalog.manifest.as_ref() == Some(&self.manifest) {
             return Ok(());
         }
-        if !self.has_root {
+        if !self.has_root.get() {
             let root = manifest::root_text(&self.log_id);
             self.store.swap(ROOT_NAME, None, root.as_bytes())?;
-            self.has_root = true;
+            self.has_root.set(true);
         }
         let (old, text) = (self.catalog.version.as_ref(), self.manifest.to_text());
         self.catalog.version = Some(self.store.swap(MANIFEST_NAME, old, text.as_bytes())?);
@@ -172,7 +208,7 @@ impl<'o> Destination<'o> {
             }
             _ => false,
         };
-        match self.has_root {
+        match self.has_root.get() {
             true => self.store.clear_leftovers(&is_needless),
             false => Ok(0),
         }

@@ -18,6 +18,9 @@ const MERGE_GROWTH_MIN: u64 = 4;
 /// A base is due early once the log after the last one has this size, and the size of that base.
 const REPLAY_BYTES_MAX: u64 = 256 << 20;
 
+const STEPS_PER_PERIOD_MIN: i64 = 3;
+const STEP_MS_ALWAYS_COUNTED: i64 = 60_000;
+
 /// Whether the backup should get this base of the source.
 pub(super) fn is_due(catalog: &Catalog, base: Base, interval: Duration) -> bool {
     if catalog.lacks().contains(&Lack::Base(base)) {
@@ -80,6 +83,27 @@ pub(super) fn merge(chunks: &[(Chunk, u64)], bases: &[u64], bytes_max: u64) -> O
     })
 }
 
+/// The start of the retention period, which ends with the newest write. A step between two times in
+/// the backup counts for only a part of the period, so a clock that jumps cannot expire all of it.
+pub(super) fn cutoff_ms(catalog: &Catalog, now_ms: i64, keep_ms: i64) -> i64 {
+    let of_bases = catalog.bases.keys().map(|base| base.log_time_ms);
+    let chunks = catalog.chunks.keys();
+    let of_chunks = chunks.flat_map(|chunk| [chunk.first_time_ms, chunk.last_time_ms]);
+    let known = of_bases.chain(of_chunks).filter(|time_ms| *time_ms > 0);
+    let mut times: Vec<i64> = known.map(|time_ms| time_ms.min(now_ms)).collect();
+    times.sort_unstable();
+    let step_ms_max = (keep_ms / STEPS_PER_PERIOD_MIN).max(STEP_MS_ALWAYS_COUNTED);
+    let mut left_ms = keep_ms;
+    for pair in times.windows(2).rev() {
+        let step_ms = (pair[1] - pair[0]).min(step_ms_max);
+        if step_ms >= left_ms {
+            return pair[1] - left_ms;
+        }
+        left_ms -= step_ms;
+    }
+    i64::MIN
+}
+
 /// The bases and chunks that only states before `index` need.
 pub(super) fn expired(catalog: &Catalog, index: u64) -> (Vec<Base>, Vec<Chunk>) {
     let bases = catalog.bases.keys().filter(|base| base.index < index);
@@ -135,6 +159,22 @@ mod tests {
         );
         assert!(count_max < 100, "{count_max} chunks");
         assert!(rewritten < 6 * UPLOADS * BYTES, "{rewritten} bytes");
+    }
+
+    #[test]
+    fn a_clock_that_jumps_expires_only_a_part_of_the_period() {
+        const HOUR_MS: i64 = 3_600_000;
+        let cutoff = |hours: Vec<i64>| {
+            let mut catalog = Catalog::default();
+            for (index, hour) in (1..).zip(hours) {
+                let log_time_ms = hour * HOUR_MS;
+                catalog.bases.insert(Base { index, log_time_ms }, 1);
+            }
+            cutoff_ms(&catalog, i64::MAX, 30 * HOUR_MS)
+        };
+        assert_eq!(cutoff((1..=100).collect()), 70 * HOUR_MS);
+        assert_eq!(cutoff((1..=100).chain([5000]).collect()), 80 * HOUR_MS);
+        assert_eq!(cutoff(vec![1, 2, 5000]), i64::MIN);
     }
 
     #[test]

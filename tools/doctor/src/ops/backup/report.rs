@@ -1,6 +1,7 @@
 //! What a run of `backup` has done, and its log lines while it follows.
 
 use std::fmt::Write as _;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -11,6 +12,7 @@ use crate::base::report::{FINDINGS_MAX, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::Chunk;
+use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::ranges::Restorable;
 
 /// The result of a run.
@@ -30,12 +32,14 @@ pub(crate) struct BackupReport {
     damage: Vec<String>,
     /// Whether the backup is newer than the source.
     source_is_behind: bool,
+    /// Whether the source is a data directory without a running node.
+    source_is_stopped: bool,
     restorable: Option<Restorable>,
     #[serde(skip)]
     is_following: bool,
-    /// Whether the last log line said that the backup is up to date.
+    /// When a log line said that the backup is up to date, unless it has failed since.
     #[serde(skip)]
-    is_current: bool,
+    status_at: Option<Instant>,
 }
 
 /// The states between two indexes, which cannot be restored.
@@ -54,6 +58,9 @@ impl Gap {
     }
 }
 
+const STATUS_PERIOD: Duration = Duration::from_secs(600);
+const STOPPED: &str =
+    "warning: the node is not running; if its cluster is, the backup lacks the newer writes";
 const BEHIND: &str = "the backup is ahead of this node, so there is nothing to upload";
 
 impl BackupReport {
@@ -109,26 +116,44 @@ impl BackupReport {
     }
 
     pub(super) fn note_behind(&mut self) {
-        // Between two runs that follow, each is often behind for a moment.
-        if !self.source_is_behind && !self.is_current {
-            self.log(BEHIND);
-        }
         self.source_is_behind = true;
+        self.note_failure(BEHIND);
+    }
+
+    /// Warns when the node stops, because its cluster may go on without it.
+    pub(super) fn note_source(&mut self, source: &dyn Timeline) {
+        let is_stopped = source.is_current() && !source.is_live();
+        if std::mem::replace(&mut self.source_is_stopped, is_stopped) != is_stopped {
+            self.log(if is_stopped {
+                STOPPED
+            } else {
+                "the node is running again"
+            });
+        }
     }
 
     pub(super) fn note_failure(&mut self, what: &str) {
-        self.is_current = false;
+        self.status_at = None;
         self.log(what);
     }
 
-    /// Logs the first success, and the first one after each failure.
+    /// Logs how far the backup reaches: at first, after each failure, and now and then.
     pub(super) fn note_current(&mut self, catalog: &Catalog) {
-        if !self.is_current {
+        if self
+            .status_at
+            .is_none_or(|at| at.elapsed() >= STATUS_PERIOD)
+        {
             self.describe(catalog);
             if let Some(range) = catalog.ranges().last() {
-                self.is_current = true;
-                let (to, index) = (&self.destination, range.latest.index);
-                self.log(&format!("{to} is up to date at index {index}; following"));
+                self.status_at = Some(Instant::now());
+                let (to, latest) = (&self.destination, range.latest);
+                let age = latest
+                    .time_ms
+                    .map(|time_ms| format!(", {} s ago", (now_ms() - time_ms).max(0) / 1000));
+                let age = age.unwrap_or_default();
+                self.log(&format!(
+                    "{to} is up to date with this node; its newest write is of {latest}{age}"
+                ));
             }
         }
     }
@@ -156,9 +181,10 @@ impl BackupReport {
             }
         }
         let behind = self.source_is_behind.then(|| BEHIND.to_owned());
+        let stopped = self.source_is_stopped.then(|| STOPPED.to_owned());
         let gaps = self.gaps.iter().map(|gap| gap.text());
         let damage = self.damage.iter().map(|what| format!("damage: {what}"));
-        for line in behind.into_iter().chain(gaps).chain(damage) {
+        for line in behind.into_iter().chain(stopped).chain(gaps).chain(damage) {
             let _ = writeln!(text, "{line}");
         }
         text.extend(self.restorable.as_ref().map(Restorable::to_string));

@@ -27,6 +27,9 @@ use crate::inputs::timeline::{BaseFile, Timeline};
 /// With `--follow`, upkeep rests this long after a failure.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
 
+/// A short retention period shortens the time between bases.
+const BASES_PER_PERIOD_MIN: u32 = 4;
+
 type Context<'c> = (&'c dyn Timeline, &'c BackupOptions);
 
 enum Job {
@@ -148,7 +151,9 @@ impl Upkeep {
         destination: &Destination<'_>,
     ) -> Result<Option<Job>, BackupError> {
         let (catalog, manifest) = (destination.catalog(), destination.manifest());
-        let interval = options.base_interval.min(options.keep);
+        let keep_ms = destination.keep_ms();
+        let keep = Duration::from_millis(keep_ms.unsigned_abs());
+        let interval = options.base_interval.min(keep / BASES_PER_PERIOD_MIN);
         for base in source.bases()? {
             if !self.damaged.contains(&base.location)
                 && plan::is_due(catalog, stored(&base), interval)
@@ -158,8 +163,7 @@ impl Upkeep {
             }
         }
         let is_intact = |name: String| !self.damaged.contains(&self.store.path_of(&name));
-        // The log's own time counts too, so that a wrong clock here expires nothing.
-        let cutoff_ms = options.cutoff_ms(now_ms().min(catalog.newest_time_ms()));
+        let cutoff_ms = plan::cutoff_ms(catalog, now_ms(), keep_ms);
         let oldest = catalog.bases.keys().rfind(|base| {
             (base.log_time_ms <= cutoff_ms || base.index == manifest.floor)
                 && base.index >= manifest.floor
