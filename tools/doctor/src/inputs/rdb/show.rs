@@ -9,7 +9,7 @@ use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
 
 use super::fields::{self, Field};
 use super::inspect::outcome;
-use super::secrets::shown_value;
+use super::secrets::{self, shown_value};
 use super::stream::open_at;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
@@ -92,6 +92,7 @@ pub(crate) fn print_fields(
         .take(2 * AROUND_BYTES)
         .read_to_end(&mut bytes)
         .map_err(DoctorError::io("read", path))?;
+    secrets::mask(path, from, &mut bytes);
     let mut print = || -> std::io::Result<()> {
         for (start, end, text) in fields {
             let mark = if (*start..*end).contains(&offset) {
