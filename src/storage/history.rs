@@ -26,7 +26,7 @@ use std::thread::Thread;
 use std::time::Duration;
 
 use holdfast_config::{Config, HistoryLimits};
-use holdfast_wal::archive::{Control, HISTORY_DIRECTORY};
+use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{GroupId, Recovery, Wal, WalError, WalOptions};
 
 use crate::storage::snapshot::lower_priority;
@@ -115,12 +115,23 @@ pub(crate) fn archive_of(config: &Config) -> PathBuf {
 pub(crate) fn open_log(config: &Config, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
     match options.archive {
         Some(_) => Wal::open(options),
-        None => Wal::open_with_optional_archive(options, &archive_of(config)),
+        None => {
+            let archive = archive_of(config);
+            let is_kept = !config.history.window.is_zero()
+                && directory_of(&archive, &options.log_id).is_dir();
+            let (wal, recovery) = Wal::open_with_optional_archive(options, &archive)?;
+            // Starting Raft may purge the log.
+            wal.archive()
+                .iter()
+                .filter(|_| is_kept)
+                .for_each(Control::resume);
+            Ok((wal, recovery))
+        }
     }
 }
 
 impl History {
-    /// The history of the log `log_id`. The node starts from the snapshot at `start_index`. Nothing is added or
+    /// The history of the log `log_id`. The node starts from the snapshot at `start_index`. No base is added or
     /// pruned before the first [`update`](Self::update).
     pub(crate) fn open(
         config: &Config,
@@ -183,10 +194,9 @@ impl History {
         }
     }
 
-    /// Gives up all space, because a snapshot has run out of it. Blocks.
-    pub(crate) fn give_way(&self) {
-        let mut keeper = lock(&self.0.keeper);
-        while keeper.give_way() {}
+    /// Removes the oldest part, because a snapshot has run out of space. Returns whether there was one. Blocks.
+    pub(crate) fn give_way(&self) -> bool {
+        lock(&self.0.keeper).give_way()
     }
 
     /// Removes the whole history, and the snapshots before `index`. Blocks.

@@ -104,7 +104,10 @@ pub(crate) fn start(
     );
     shard.snapshots.is_requested = false;
     let sizes = shard.keyspace.begin_capture();
-    let progress = Arc::new(Progress::default());
+    let progress = Arc::new(Progress {
+        history: shard.snapshots.history.clone(),
+        ..Progress::default()
+    });
     // One spare buffer is enough, and more would only hold memory.
     let (written, empty_buffers) = mpsc::sync_channel(1);
     let job = Job {
@@ -157,7 +160,10 @@ fn start_writer(shard: &Shard, job: Job, messages: Receiver<Message>) -> io::Res
         history.iter().for_each(History::make_room);
         let result = writer::run(&job, &messages);
         if result.as_ref().is_err_and(SaveError::is_disk_full) {
-            history.iter().for_each(History::give_way);
+            // Some file systems report a full disk only at a sync.
+            if let Some(history) = &history {
+                history.give_way();
+            }
         }
         drop(results.send(result));
     })

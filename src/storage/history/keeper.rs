@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use holdfast_config::{Config, HistoryLimits};
 use holdfast_wal::archive::{Base, Control, Extent, HISTORY_DIRECTORY, directory_of};
@@ -18,7 +18,7 @@ use tracing::{error, info, warn};
 use super::catalog::Catalog;
 use super::folder::{Folder, Pace};
 use super::origin::{self, Origin};
-use super::retention::{Candidate, Cut, Reason, Retention, Window, oldest_part};
+use super::retention::{Candidate, Cut, Reason, Retention, Window, oldest_part, trusted_time};
 use super::{Board, GROUP, Moment, State, Status, archive_of, lock};
 use crate::platform::clock::wall_ms;
 use crate::storage::data_files::LOG_DIRECTORY;
@@ -46,6 +46,8 @@ pub(super) struct Keeper {
     /// Snapshots that the node could not start from.
     damaged: Vec<u64>,
     origin: Origin,
+    /// When the node started, by the monotonic and by the wall clock.
+    started: (Instant, i64),
     state: State,
     /// When the history last gave up all its space.
     gave_way_at: Option<Instant>,
@@ -102,6 +104,7 @@ impl Keeper {
             snapshots: Vec::new(),
             damaged: Vec::new(),
             origin: Origin::Unknown(None),
+            started: (Instant::now(), wall_ms()),
             state: State::Off,
             gave_way_at: None,
             error: None,
@@ -121,6 +124,11 @@ impl Keeper {
         let disk = Disk::of(&self.dir)?;
         let retention = self.retention(limits, &disk);
         lock(&self.board).status.bytes_max = retention.bytes_max;
+        if self.is_protected() && !limits.window.is_zero() {
+            return Err(io::Error::other(
+                "the folder holds an archive of release 0.1.0; move it away, or name it with log-archive-dir",
+            ));
+        }
         let state = match self.kind {
             Kind::Default => self.state_within(limits, retention)?,
             Kind::Archive { .. } => State::On,
@@ -140,6 +148,9 @@ impl Keeper {
         // Prune even if no base can be added: the archive's disk may be full.
         let added = self.add_bases(retention);
         self.prune(retention)?;
+        if added.is_err() || self.control.error().is_some() {
+            self.unblock_archive(retention)?;
+        }
         added?;
         self.add_bases(retention)?;
         self.expire_leftover(limits, &disk)
@@ -170,9 +181,16 @@ impl Keeper {
         self.live.first_sequence == 1 || self.folder.catalog.has_first_segment()
     }
 
+    fn now_ms(&self) -> i64 {
+        let (started, started_ms) = self.started;
+        let elapsed_ms = i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
+        let logged_ms = self.snapshots.last().map(|it| it.base.log_time_ms);
+        trusted_time(wall_ms(), started_ms.saturating_add(elapsed_ms), logged_ms)
+    }
+
     fn retention(&self, limits: HistoryLimits, disk: &Disk) -> Retention {
         let length_ms = i64::try_from(limits.window.as_millis()).unwrap_or(i64::MAX);
-        let start_ms = wall_ms().saturating_sub(length_ms);
+        let start_ms = self.now_ms().saturating_sub(length_ms);
         match self.kind {
             Kind::Default => Retention {
                 window: Some(Window {
@@ -267,15 +285,30 @@ impl Keeper {
 
     fn prune(&mut self, retention: Retention) -> io::Result<()> {
         while let Some((cut, reason)) = retention.next_cut(&self.folder.catalog) {
-            if self.is_protected() {
-                break;
-            }
             self.remove(cut, Pace::Gradual)?;
             if reason == Reason::Size && retention.window.is_some() {
                 self.warn_of_shrinking("it has reached holdfast-history-bytes-max");
             }
         }
         Ok(())
+    }
+
+    /// Makes room on the full disk of a `log-archive-dir` that is over its limit, even at the cost of its only base.
+    fn unblock_archive(&mut self, retention: Retention) -> io::Result<()> {
+        let snapshot_bytes = self.snapshots.last().map_or(0, |it| it.bytes);
+        let is_full =
+            Disk::of(&self.folder.path)?.free_bytes < snapshot_bytes.max(self.segment_bytes);
+        match retention
+            .cut_on_full_disk(&self.folder.catalog)
+            .filter(|_| is_full)
+        {
+            Some(cut) => {
+                self.remove(cut, Pace::Immediate)?;
+                self.warn_of_shrinking("the disk of log-archive-dir is full");
+                Ok(())
+            }
+            None => Ok(()),
+        }
     }
 
     /// Whether the default history's folder is an operator's archive from a release without bases.
@@ -342,12 +375,13 @@ impl Keeper {
 
     /// Removes the default history from before `log-archive-dir`, once it has left the window or its space is needed.
     fn expire_leftover(&mut self, limits: HistoryLimits, disk: &Disk) -> io::Result<()> {
+        let now = UNIX_EPOCH + Duration::from_millis(self.now_ms().unsigned_abs());
         let Kind::Archive { leftover, .. } = &mut self.kind else {
             return Ok(());
         };
         let is_short = disk.free_bytes < self.control.needed_bytes() + self.segment_bytes;
         let is_due = |folder: &mut Folder| {
-            let age = folder.modified().and_then(|it| it.elapsed().ok());
+            let age = folder.modified().and_then(|it| now.duration_since(it).ok());
             is_short || age >= Some(limits.window)
         };
         leftover.take_if(is_due).map_or(Ok(()), remove_leftover)

@@ -42,6 +42,11 @@ pub(super) struct Cut {
 }
 
 impl Cut {
+    const ONE_SEGMENT: Self = Self {
+        bases_count: 0,
+        segments_count: 1,
+    };
+
     pub(super) const fn everything(catalog: &Catalog) -> Self {
         Self {
             bases_count: catalog.bases.len(),
@@ -95,9 +100,12 @@ impl Retention {
         let Some(&(last, _)) = last.filter(|(last, _)| last.index >= gapless_from) else {
             return usable.next();
         };
+        if self.bytes_max.is_some() && catalog.baseless_count() > 0 {
+            // Bases do not count towards the limit yet, so one is all that the archive gets.
+            return None;
+        }
         // Only a second base lets the first one go.
         let is_stuck = catalog.bases.len() == 1
-            && catalog.baseless_count() == 0
             && catalog.count_through(last.index) == 0
             && self.is_exceeded_by(catalog.bytes());
         usable.find(|next| {
@@ -125,16 +133,25 @@ impl Retention {
         next.base.log_time_ms.saturating_sub(last.log_time_ms) >= spacing_ms
     }
 
+    /// What an archive over its limit gives up if its disk is full. Archiving could never resume otherwise.
+    pub(super) fn cut_on_full_disk(&self, catalog: &Catalog) -> Option<Cut> {
+        if self.window.is_some() || !self.is_exceeded_by(catalog.bytes()) {
+            None
+        } else if catalog.baseless_count() > 0 {
+            Some(Cut::ONE_SEGMENT)
+        } else {
+            oldest_part(catalog)
+                .map(|(cut, _)| cut)
+                .filter(|_| !catalog.segments.is_empty())
+        }
+    }
+
     /// What should be removed next.
     pub(super) fn next_cut(&self, catalog: &Catalog) -> Option<(Cut, Reason)> {
         if self.window.is_none() && catalog.baseless_count() > 0 {
             // The operator has the bases of these segments. They go one by one, and only the segments count.
             let is_due = catalog.segments.len() > 1 && self.is_exceeded_by(catalog.segment_bytes());
-            let oldest = Cut {
-                bases_count: 0,
-                segments_count: 1,
-            };
-            return is_due.then_some((oldest, Reason::Size));
+            return is_due.then_some((Cut::ONE_SEGMENT, Reason::Size));
         }
         let (cut, successor) = oldest_part(catalog)?;
         let is_limited = self.window.is_some() || self.bytes_max.is_some();
@@ -148,6 +165,12 @@ impl Retention {
                 .then_some((cut, Reason::Size))
         }
     }
+}
+
+/// The time by which the history ages. A step of the wall clock must not delete it, so that clock counts only as far
+/// as the monotonic clock or the log's time confirms it.
+pub(super) fn trusted_time(wall_ms: i64, monotonic_ms: i64, logged_ms: Option<i64>) -> i64 {
+    wall_ms.min(monotonic_ms.max(logged_ms.unwrap_or(i64::MIN)))
 }
 
 /// The least that can be removed, and the base with which the rest begins.

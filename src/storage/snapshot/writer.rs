@@ -25,6 +25,7 @@ use super::files::{self, Generation};
 use super::position::{LogPosition, Summary};
 use super::{InstallError, reader};
 use crate::storage::export::losses::Losses;
+use crate::storage::history::History;
 
 /// The file is synced at this interval, because a sync of the log waits behind pending writes to
 /// the same disk.
@@ -55,6 +56,8 @@ pub(crate) struct Progress {
     pub(crate) bytes_written: AtomicU64,
     /// The rate limit in bytes per second; 0 for none.
     pub(crate) rate_bytes_max: AtomicU64,
+    /// It gives way if the snapshot runs out of space.
+    pub(crate) history: Option<History>,
 }
 
 /// The parameters of one snapshot.
@@ -122,9 +125,12 @@ pub enum SaveError {
 impl SaveError {
     /// Whether the disk is full or the quota is exhausted.
     pub(crate) fn is_disk_full(&self) -> bool {
-        let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
-        matches!(self, Self::Io { source, .. } if full.contains(&source.kind()))
+        matches!(self, Self::Io { source, .. } if is_disk_full(source))
     }
+}
+
+fn is_disk_full(error: &io::Error) -> bool {
+    [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded].contains(&error.kind())
 }
 
 /// Writes and publishes a snapshot at low priority.
@@ -333,6 +339,17 @@ struct ThrottledFile {
 }
 
 impl ThrottledFile {
+    /// Writes, at the cost of the history's oldest parts if the disk is full.
+    fn write_making_room(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let history = self.progress.history.as_ref();
+        loop {
+            match self.file.write(bytes) {
+                Err(error) if is_disk_full(&error) && history.is_some_and(History::give_way) => {}
+                result => return result,
+            }
+        }
+    }
+
     fn new(file: File, progress: Arc<Progress>) -> Self {
         Self {
             file,
@@ -358,7 +375,7 @@ impl ThrottledFile {
 
 impl Write for ThrottledFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = self.file.write(bytes)?;
+        let count = self.write_making_room(bytes)?;
         self.written += count as u64;
         let progress = &self.progress;
         progress

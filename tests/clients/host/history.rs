@@ -330,6 +330,12 @@ fn a_snapshot_from_the_leader_becomes_a_base_and_idle_nodes_log_their_last_commi
     }
     assert_eq!(client.ask("SAVE"), "OK");
     await_field(&mut client, "bases", "1");
+    // The install will purge this segment while the node is still loading.
+    super::write_megabytes(&mut client, 2);
+    let end = leader.client().info("raft_applied_index");
+    eventually("it has caught up", || {
+        client.info("raft_applied_index") >= end
+    });
     lagging.kill();
     let mut client = leader.client();
     write_and_save(&mut client);
@@ -342,6 +348,9 @@ fn a_snapshot_from_the_leader_becomes_a_base_and_idle_nodes_log_their_last_commi
         let mut client = lagging.start(&[]);
         await_field(&mut client, "bases", "2");
         await_field(&mut client, "gapless_from_index", &installed);
+        eventually("its old log is archived", || {
+            !Kept::of(&lagging).segments().is_empty()
+        });
         assert_eq!(field(&mut client, "earliest_index"), "1");
     }
 }

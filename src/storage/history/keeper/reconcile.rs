@@ -4,15 +4,28 @@ use std::{fs, io};
 
 use tracing::warn;
 
-use super::{GROUP, Keeper, Kind};
+use super::{GROUP, Keeper, Kind, lock};
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, ReadMode};
 
 impl Keeper {
     /// Takes out what does not belong to a node that starts from the snapshot at `start_index`.
     pub(in super::super) fn reconcile(&mut self, start_index: Option<u64>) {
-        let result = self.try_reconcile(start_index);
+        let result = self
+            .try_reconcile(start_index)
+            .and_then(|()| self.start_archiving());
         self.note(result);
+    }
+
+    /// Segments can be purged before the first round: a follower may get a snapshot while it loads.
+    fn start_archiving(&mut self) -> io::Result<()> {
+        if self.is_protected() {
+            self.control.pause();
+        } else if matches!(self.kind, Kind::Default) && !lock(&self.board).limits.window.is_zero() {
+            self.folder.prepare()?;
+            self.control.resume();
+        }
+        Ok(())
     }
 
     fn try_reconcile(&mut self, start_index: Option<u64>) -> io::Result<()> {

@@ -145,3 +145,29 @@ fn large_bases_are_a_whole_window_apart() {
         assert_eq!(is_spaced, want, "{bytes_max} {index}");
     }
 }
+
+#[test]
+fn a_step_of_the_wall_clock_does_not_age_the_history() {
+    assert_eq!(trusted_time(9000, 100, Some(50)), 100);
+    assert_eq!(trusted_time(20, 100, None), 20);
+    assert_eq!(trusted_time(9000, 100, Some(8000)), 8000);
+}
+
+#[test]
+fn a_bounded_archive_gets_one_base_while_it_has_baseless_segments_and_never_stays_stuck() {
+    let own = history(3..=9, &[250]);
+    let upgraded = Catalog {
+        bases_since: 5,
+        ..own.clone()
+    };
+    let next = [Candidate {
+        base: base(900),
+        bytes: 25,
+        owner: OWNER,
+    }];
+    let (within, over) = (archive(Some(95)), archive(Some(94)));
+    assert_eq!(over.next_base(&upgraded, 0, Some(OWNER), &next), None);
+    assert_eq!(over.cut_on_full_disk(&upgraded), Some(Cut::ONE_SEGMENT));
+    assert_eq!(over.cut_on_full_disk(&own), Some(Cut::everything(&own)));
+    assert_eq!(within.cut_on_full_disk(&own), None);
+}

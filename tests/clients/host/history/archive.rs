@@ -77,3 +77,20 @@ fn an_archive_without_bases_loses_only_the_segments_over_its_limit() {
         });
     }
 }
+
+#[test]
+fn the_default_history_leaves_an_old_archive_in_its_folder_alone() {
+    let mut host = Host::new("true");
+    write_and_save_times(&mut host.start(&["--log-archive-dir", "history"]), 3);
+    let kept = Kept::of(&host);
+    eventually("it grows", || !kept.segments().is_empty());
+    host.kill();
+    fs::remove_file(kept.folder().join("bases-since-0")).expect("removed");
+    let segments = kept.segments();
+    let mut client = host.start(&[]);
+    write_and_save_times(&mut client, 3);
+    eventually("it is reported", || {
+        super::field(&mut client, "last_error").contains("0.1.0")
+    });
+    assert_eq!(kept.segments(), segments);
+}
