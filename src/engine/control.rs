@@ -9,6 +9,7 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
 use crate::settings::Change;
+use crate::slots::SlotMap;
 use crate::source::Source;
 
 /// Raises the format level. Its argument is the new level.
@@ -23,6 +24,8 @@ pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
 /// Makes every node purge its history. Its argument is the time of the request. Since format level 2.
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
+/// Replaces the [`SlotMap`]. Since format level 2.
+pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
 
 const NAMES: &[&[u8]] = &[
     comparison::EFFECT,
@@ -32,6 +35,7 @@ const NAMES: &[&[u8]] = &[
     CONFIG,
     SOURCE,
     PURGE,
+    SLOTS,
 ];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
@@ -65,6 +69,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
         [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
         [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
         [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
+        [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -81,6 +86,7 @@ pub(crate) fn apply(
         [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
         [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
         [SOURCE, arguments @ ..] => keyspace.source = Some(source_of(arguments)?),
+        [SLOTS, arguments @ ..] => keyspace.slots = Some(slots_of(arguments)?),
         _ => {}
     }
     Ok(())
@@ -105,12 +111,25 @@ fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {
 }
 
 fn source_of(arguments: &[&[u8]]) -> Result<Source, ReplayError> {
-    let source = match arguments {
-        [text] => Source::parse(text),
+    state_of(SOURCE, arguments, Source::parse)
+}
+
+fn slots_of(arguments: &[&[u8]]) -> Result<SlotMap, ReplayError> {
+    state_of(SLOTS, arguments, SlotMap::parse)
+}
+
+/// Parses the one argument of an effect that replaces a state.
+fn state_of<State>(
+    name: &[u8],
+    arguments: &[&[u8]],
+    parse: fn(&[u8]) -> Option<State>,
+) -> Result<State, ReplayError> {
+    let state = match arguments {
+        [text] => parse(text),
         _ => None,
     };
-    source.ok_or_else(|| ReplayError::Unknown {
-        name: String::from_utf8_lossy(SOURCE).into_owned(),
+    state.ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(name).into_owned(),
     })
 }
 

@@ -1,10 +1,12 @@
 //! Every error that a command can return. `Display` produces the exact text on the wire, including
 //! the error code, and the text is defined nowhere else.
 
+mod cluster;
 mod time_series;
 
 use thiserror::Error;
 
+pub use cluster::ClusterError;
 pub use time_series::TimeSeriesError;
 
 use crate::scripts::HeaderError;
@@ -753,4 +755,13 @@ pub enum CommandError {
          local connection, otherwise you need to set this option in the configuration file, and then restart the server."
     )]
     NoModules,
+    /// Boxed, so that it does not enlarge the result of every command.
+    #[error(transparent)]
+    Cluster(Box<ClusterError>),
+}
+
+impl From<ClusterError> for CommandError {
+    fn from(error: ClusterError) -> Self {
+        Self::Cluster(Box::new(error))
+    }
 }

@@ -54,6 +54,7 @@ use crate::notify::{Notice, NotifyClasses};
 use crate::number;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
+use crate::slots::SlotMap;
 use crate::source::Source;
 use crate::users::UserStore;
 use crate::value::{Value, ValueRef};
@@ -166,6 +167,8 @@ pub struct Keyspace {
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
     pub source: Option<Source>,
+    /// The state of cluster mode, once that is on.
+    pub slots: Option<SlotMap>,
     /// How often a key, or a database as a whole, was changed by commands.
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
@@ -212,6 +215,7 @@ impl Keyspace {
             users: UserStore::default(),
             settings: SettingStore::default(),
             source: None,
+            slots: None,
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
@@ -717,6 +721,7 @@ impl Keyspace {
         self.users.replace_by(UserStore::default());
         self.settings = SettingStore::default();
         self.source = None;
+        self.slots = None;
         self.format_level = FormatLevel::ONE;
         self.last_purge_ms = 0;
         self.dirty.clear();

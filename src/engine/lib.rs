@@ -10,6 +10,7 @@
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
 //! | `settings` | the option values that are replicated |
+//! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
@@ -46,6 +47,7 @@ pub mod replay;
 pub mod saved;
 pub mod scripts;
 pub mod settings;
+pub mod slots;
 pub mod source;
 pub mod table;
 pub mod users;

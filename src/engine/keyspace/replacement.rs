@@ -10,6 +10,7 @@ use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
+use crate::slots::SlotMap;
 use crate::source::Source;
 use crate::users::UserStore;
 use crate::value::Value;
@@ -106,6 +107,11 @@ impl Replacement {
         self.0.source = source;
     }
 
+    /// Sets the state of cluster mode.
+    pub fn put_slots(&mut self, slots: Option<SlotMap>) {
+        self.0.slots = slots;
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)
@@ -134,6 +140,7 @@ impl Keyspace {
         self.users.replace_by(fresh.users);
         self.settings = fresh.settings;
         self.source = fresh.source;
+        self.slots = fresh.slots;
         for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {
             self.let_go(index, database);
         }

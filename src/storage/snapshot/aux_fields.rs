@@ -1,5 +1,5 @@
 //! The contents of a snapshot other than keys: scripts, function libraries, ACL users, replicated
-//! settings and the source. Redis reads the first two, and skips the fields that hold the others.
+//! settings, the source and the slots. Redis reads the first two, and skips the other fields.
 
 use std::io::{self, Write};
 
@@ -8,6 +8,7 @@ use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
 use holdfast_engine::settings::SettingStore;
+use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::users::UserStore;
 use holdfast_formats::rdb::{RdbWriter, Record};
@@ -30,6 +31,7 @@ pub(crate) struct AuxFields {
     pub(crate) users: UserStore,
     pub(crate) settings: SettingStore,
     pub(crate) source: Option<Source>,
+    pub(crate) slots: Option<SlotMap>,
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
     pub(crate) last_purge_ms: i64,
@@ -43,6 +45,7 @@ impl AuxFields {
             users: keyspace.users.clone(),
             settings: keyspace.settings.clone(),
             source: keyspace.source.clone(),
+            slots: keyspace.slots.clone(),
             format_level: keyspace.format_level(),
             last_purge_ms: keyspace.last_purge_ms,
         }
@@ -73,6 +76,9 @@ impl AuxFields {
         }
         if let Some(source) = &self.source {
             writer.aux(source::FIELD, source.to_string().as_bytes())?;
+        }
+        if let Some(map) = &self.slots {
+            writer.aux(slots::FIELD, map.to_string().as_bytes())?;
         }
         Ok(())
     }
@@ -109,6 +115,9 @@ impl AuxFields {
             Record::Aux { name, value } if name == source::FIELD => {
                 self.source = Some(Source::parse(&value).ok_or(InstallError::Field("hf-source"))?);
             }
+            Record::Aux { name, value } if name == slots::FIELD => {
+                self.slots = Some(SlotMap::parse(&value).ok_or(InstallError::Field("hf-slots"))?);
+            }
             other => return Ok(Some(other)),
         }
         Ok(None)
@@ -134,6 +143,9 @@ impl AuxFields {
         if self.source != other.source {
             return Err(InstallError::Field("hf-source"));
         }
+        if self.slots != other.slots {
+            return Err(InstallError::Field("hf-slots"));
+        }
         Ok(())
     }
 
@@ -144,6 +156,7 @@ impl AuxFields {
         into.put_users(self.users);
         into.put_settings(self.settings);
         into.put_source(self.source);
+        into.put_slots(self.slots);
     }
 }
 

@@ -1,0 +1,77 @@
+//! The errors of cluster mode: those of CLUSTER and SHARD, and the refusals of strict mode.
+
+use thiserror::Error;
+
+/// Why a command failed in cluster mode.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the text of each variant says what it is")]
+pub enum ClusterError {
+    // Strict mode.
+    #[error("MOVED {slot} {address}")]
+    Moved { slot: u16, address: Box<str> },
+    #[error("CROSSSLOT Keys in request don't hash to the same slot")]
+    CrossSlot,
+    #[error(
+        "ERR {0} option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+    )]
+    SortPattern(&'static str),
+    #[error("ERR {0} is not allowed in cluster mode")]
+    NotAllowed(&'static str),
+    #[error("ERR only database 0 can be used in strict mode; send SELECT 0")]
+    OtherDatabase,
+    #[error("ERR Can not run script on cluster, 'no-cluster' flag is set.")]
+    ScriptNoCluster,
+    #[error("ERR Script attempted to access keys that do not hash to the same slot")]
+    ScriptCrossSlot,
+    #[error(
+        "ERR Command '{0}' in script attempted to access keys that don't hash to the same slot"
+    )]
+    ScriptCommandCrossSlot(&'static str),
+
+    // CLUSTER.
+    #[error("ERR Invalid slot")]
+    Slot,
+    #[error("ERR Invalid slot or number of keys")]
+    SlotOrCount,
+    #[error("ERR Invalid or out of range slot")]
+    SlotOutOfRange,
+    #[error("ERR Start slot number {0} is greater than end slot number {1}")]
+    SlotOrder(u16, u16),
+    #[error("ERR Unrecognized sort metric for ORDERBY.")]
+    Metric,
+    #[error("ERR Limit has to lie in between 1 and 16384 (maximum number of slots).")]
+    Limit,
+    #[error("ERR Multiple filters of the same type are disallowed.")]
+    RepeatedFilter,
+    #[error("ERR Unknown node {0}")]
+    UnknownNode(Box<str>),
+    #[error("ERR The specified node is not a master")]
+    NotMaster,
+    #[error("ERR You should send CLUSTER FAILOVER to a replica")]
+    FailoverOnLeader,
+    #[error("ERR this node is a learner; use RAFT PROMOTE to make it a voter")]
+    FailoverLearner,
+    #[error("ERR CLUSTER {name} is not supported: {advice}")]
+    Unsupported {
+        name: Box<str>,
+        advice: &'static str,
+    },
+
+    // SHARD.
+    #[error("ERR cluster mode is off; turn it on with SHARD INIT")]
+    NoShard,
+    #[error("ERR this needs format level 2; upgrade all nodes, then run RAFT UPGRADE")]
+    FormatLevel,
+    #[error("{0}")]
+    NotWritable(&'static str),
+    #[error("ERR an import is running; try again when it has finished")]
+    ImportRunning,
+    #[error(
+        "ERR strict mode has only database 0, but database {0} holds keys; move or delete them first"
+    )]
+    DatabaseInUse(u32),
+    #[error(
+        "ERR the compaction rule from '{0}' to '{1}' crosses slots; give both keys the same hash tag, or use TS.DELETERULE"
+    )]
+    RuleCrossesSlots(Box<str>, Box<str>),
+}

@@ -1,0 +1,185 @@
+//! The replicated state of cluster mode: which shard this group is, and who owns each hash slot.
+//!
+//! The server interprets it, and replay never reads it. Every change logs the whole state.
+
+use std::fmt;
+
+use crate::control;
+use crate::effects::Effects;
+use crate::keyspace::{DatabaseIndex, Keyspace};
+
+/// The snapshot field that holds the state.
+pub const FIELD: &[u8] = b"hf-slots";
+
+/// The highest hash slot.
+pub const LAST_SLOT: u16 = 16_383;
+
+/// The state. `Display` is its text in the log and in snapshots.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SlotMap {
+    /// Names the set of shards. Unlike a cluster id, it survives `--force-new-cluster`.
+    pub deployment: u128,
+    /// This group's number in the deployment.
+    pub shard: u32,
+    /// Which rules clients must follow.
+    pub mode: SlotMode,
+    /// In ascending order, without a gap or an overlap.
+    ranges: Vec<SlotRange>,
+}
+
+/// Which rules clients must follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlotMode {
+    /// Those of a single server. Cluster clients work as well.
+    Open,
+    /// Those of Redis Cluster.
+    Strict,
+}
+
+/// Consecutive slots with one owner and one epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlotRange {
+    /// The first slot.
+    pub first: u16,
+    /// The last slot, inclusive.
+    pub last: u16,
+    /// The shard that owns them.
+    pub owner: u32,
+    /// The version of that ownership. Of two claims, the one with the higher epoch holds.
+    pub epoch: u64,
+}
+
+/// On the leader, replaces the state and logs that. The format level must be at least 2.
+pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, map: SlotMap) {
+    let text = map.to_string();
+    effects.push(DatabaseIndex(0), &[control::SLOTS, text.as_bytes()]);
+    keyspace.dirty.mark_batch();
+    keyspace.slots = Some(map);
+}
+
+impl SlotMap {
+    /// The state of a new deployment: shard 1 owns every slot, in open mode.
+    pub fn first(deployment: u128) -> Self {
+        Self {
+            deployment,
+            shard: 1,
+            mode: SlotMode::Open,
+            ranges: vec![SlotRange {
+                first: 0,
+                last: LAST_SLOT,
+                owner: 1,
+                epoch: 1,
+            }],
+        }
+    }
+
+    /// All slots, in ascending order.
+    pub fn ranges(&self) -> &[SlotRange] {
+        &self.ranges
+    }
+
+    /// The slots of this shard, in ascending order.
+    pub fn own_ranges(&self) -> impl Iterator<Item = &SlotRange> {
+        self.ranges.iter().filter(|range| range.owner == self.shard)
+    }
+
+    /// Parses `deployment shard mode first-last:owner:epoch ...`.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let mut words = std::str::from_utf8(text).ok()?.split(' ');
+        let map = Self {
+            deployment: u128::from_str_radix(words.next()?, 16).ok()?,
+            shard: words.next()?.parse().ok()?,
+            mode: SlotMode::parse(words.next()?.as_bytes())?,
+            ranges: words.map(SlotRange::parse).collect::<Option<_>>()?,
+        };
+        let end = map.ranges.iter().try_fold(0, |next, range| {
+            (range.first == next).then_some(range.last + 1)
+        })?;
+        (end == LAST_SLOT + 1).then_some(map)
+    }
+}
+
+impl SlotMode {
+    /// Its name in commands, replies and the log.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Strict => "strict",
+        }
+    }
+
+    /// Parses a name, ignoring case.
+    pub fn parse(name: &[u8]) -> Option<Self> {
+        let mut modes = [Self::Open, Self::Strict].into_iter();
+        modes.find(|mode| name.eq_ignore_ascii_case(mode.name().as_bytes()))
+    }
+}
+
+impl SlotRange {
+    fn parse(word: &str) -> Option<Self> {
+        let (first, rest) = word.split_once('-')?;
+        let mut fields = rest.splitn(3, ':');
+        let range = Self {
+            first: first.parse().ok()?,
+            last: fields.next()?.parse().ok()?,
+            owner: fields.next()?.parse().ok()?,
+            epoch: fields.next()?.parse().ok()?,
+        };
+        (range.first <= range.last && range.last <= LAST_SLOT).then_some(range)
+    }
+}
+
+impl fmt::Display for SlotMap {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (deployment, shard, mode) = (self.deployment, self.shard, self.mode.name());
+        write!(formatter, "{deployment:032x} {shard} {mode}")?;
+        self.ranges.iter().try_for_each(|range| {
+            let (first, last) = (range.first, range.last);
+            write!(formatter, " {first}-{last}:{}:{}", range.owner, range.epoch)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::CommandTable;
+    use crate::replay::replay;
+    use crate::values::encodings::Encodings;
+
+    #[test]
+    fn replay_reproduces_each_stored_form() {
+        let [mut leader, mut follower] =
+            [1, 2].map(|it| Keyspace::new(1, Encodings::default(), it));
+        for text in [
+            "000000000000000000000000000000ab 1 open 0-16383:1:1",
+            "c753dae91271ba777e085c9d8509eb9c 2 strict 0-0:1:1 1-99:2:7 100-16383:1:3",
+        ] {
+            let map = SlotMap::parse(text.as_bytes()).expect(text);
+            assert_eq!(map.to_string(), text);
+            let mut effects = Effects::default();
+            log(&mut leader, &mut effects, map.clone());
+            replay(&mut follower, &CommandTable::default(), &effects.take(), 1).expect(text);
+            assert_eq!(follower.slots, Some(map));
+        }
+        follower.reset();
+        assert_eq!(follower.slots, None);
+    }
+
+    #[test]
+    fn every_slot_must_have_exactly_one_owner() {
+        for text in [
+            "",
+            "ab 1 open",
+            "ab 1 shut 0-16383:1:1",
+            "ab 1 open 0-16383:1",
+            "ab 1 open 0-16382:1:1",
+            "ab 1 open 0-65535:1:1",
+            "ab 1 open 0-5:1:1 7-16383:2:1",
+            "ab 1 open 0-5:1:1 5-16383:2:1",
+            "ab 1 open 0-5:1:1 6-5:1:1 6-16383:2:1",
+        ] {
+            assert_eq!(SlotMap::parse(text.as_bytes()), None, "{text}");
+        }
+    }
+}
