@@ -34,7 +34,7 @@ pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Incoming, Listed, PeerClocks, PeerOptions, PeerStream,
-    SentinelPorts, SnapshotFiles, TcpAccept, TcpDial, is_incoming_snapshot,
+    ProbeAnswer, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial, is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};
 pub use types::error::{ProposeError, RaftError};

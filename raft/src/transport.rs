@@ -50,7 +50,7 @@ pub use frame::PeerStream;
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
 pub use options::{Listed, PeerOptions, SnapshotFiles};
-pub use probe::SentinelPorts;
+pub use probe::{ProbeAnswer, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;
 pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 

@@ -45,6 +45,8 @@ pub enum Refusal {
     Busy(CommandError),
     #[error("{0}")]
     Once(CommandError),
+    #[error("{0}")]
+    Cluster(CommandError),
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,
     #[error("{0}")]

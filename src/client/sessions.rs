@@ -9,6 +9,13 @@ use crate::client::session::{Session, SessionId};
 /// ids unique across nodes.
 const NODE_SHIFT: u32 = 32;
 
+impl SessionId {
+    /// Whether member `node` has allocated this id.
+    pub(crate) const fn belongs_to(self, node: u64) -> bool {
+        self.0 >> NODE_SHIFT << NODE_SHIFT == node << NODE_SHIFT
+    }
+}
+
 /// Redis's reply to a client beyond `maxclients`.
 pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
 

@@ -50,6 +50,18 @@ pub struct Stats {
     pub used_at_start_bytes: usize,
     /// The slow log.
     pub slowlog: Slowlog,
+    pub(crate) strict_violations: StrictViolations,
+}
+
+/// The commands that ran in open mode, and that strict mode would have refused.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StrictViolations {
+    /// Those with keys in several slots.
+    pub(crate) cross_slot: u64,
+    /// Those with keys, sent to a follower.
+    pub(crate) redirects: u64,
+    /// Those that use another database, or are not allowed at all.
+    pub(crate) other: u64,
 }
 
 /// The commands that took longer than `slowlog-log-slower-than`.
@@ -96,6 +108,7 @@ impl Stats {
             traffic: Traffic::default(),
             expiry_took: Duration::ZERO,
             longest_turn_micros: 0,
+            strict_violations: StrictViolations::default(),
             used_at_start_bytes: crate::platform::allocator::used_bytes(),
             slowlog: Slowlog {
                 slower_than_micros: config.slowlog_slower_than_micros,
@@ -175,6 +188,7 @@ impl Stats {
         self.errors_count = 0;
         self.traffic = Traffic::default();
         self.longest_turn_micros = 0;
+        self.strict_violations = StrictViolations::default();
     }
 }
 

@@ -14,6 +14,7 @@ use crate::client::forwarding::upstream;
 use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
+use crate::node::{sharding, topology};
 use crate::shard::watch;
 
 /// The commands of this module.
@@ -279,13 +280,15 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         upstream.sync_protocol(session);
         session.upstream = Some(upstream);
     }
-    // A Raft follower reports "master", because it accepts writes and forwards them.
-    let role = if core.has_primary() {
+    let mode = sharding::server_mode(core);
+    // A Raft follower reports "master" if it accepts writes and forwards them.
+    let redirects = sharding::is_strict(core) && topology::is_shown_as_replica(core);
+    let role = if core.has_primary() || redirects {
         "replica"
     } else {
         "master"
     };
-    write_greeting(&mut session.out.reply, session.id, "standalone", Some(role));
+    write_greeting(&mut session.out.reply, session.id, mode, Some(role));
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 
 pub mod acl;
 pub mod client;
+mod cluster;
 pub mod command;
 pub mod config;
 pub mod connection;
@@ -21,6 +22,7 @@ pub mod replica;
 pub mod scripting;
 pub mod sentinel;
 pub mod server;
+mod shard;
 pub mod slowlog;
 pub mod transactions;
 
@@ -62,6 +64,8 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     server::COMMANDS,
     transactions::COMMANDS,
     once::COMMANDS,
+    cluster::COMMANDS,
+    shard::COMMANDS,
 ];
 
 /// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.

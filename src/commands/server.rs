@@ -4,7 +4,7 @@
 //! - `wait_aof`: WAITAOF
 //! - `failover`: READONLY, READWRITE, FAILOVER
 //! - `art`: LOLWUT
-//! - `unsupported`: ASKING, CLUSTER, MODULE
+//! - `unsupported`: MODULE
 
 mod art;
 mod failover;
@@ -41,8 +41,6 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[
     failover::READWRITE,
     failover::FAILOVER,
     art::LOLWUT,
-    unsupported::ASKING,
-    unsupported::CLUSTER,
     unsupported::MODULE,
 ];
 

@@ -170,6 +170,46 @@ pub struct Announced {
     pub tls_port: u16,
 }
 
+/// The options of cluster mode. An empty text or a port of 0 is not set.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ShardingOptions {
+    /// `cluster-enabled`.
+    pub is_enabled: bool,
+    /// `cluster-announce-ip`.
+    pub ip: String,
+    /// `cluster-announce-hostname`.
+    pub hostname: String,
+    /// `cluster-announce-port`.
+    pub port: u16,
+    /// `cluster-announce-tls-port`.
+    pub tls_port: u16,
+    /// `cluster-announce-bus-port`.
+    pub bus_port: u16,
+    /// `cluster-announce-client-ipv4`.
+    pub client_ipv4: String,
+    /// `cluster-announce-client-ipv6`.
+    pub client_ipv6: String,
+    /// `cluster-announce-client-port`.
+    pub client_port: u16,
+    /// `cluster-announce-client-tls-port`.
+    pub client_tls_port: u16,
+    /// `cluster-preferred-endpoint-type`.
+    pub endpoint_type: EndpointType,
+}
+
+/// What cluster clients are told to connect to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EndpointType {
+    /// A node's address.
+    #[default]
+    Ip,
+    /// Its host name.
+    Hostname,
+    /// The host that the client already uses.
+    Unknown,
+}
+
 /// Limits on one transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionLimits {

@@ -47,9 +47,9 @@ use options::{Changes, Definition, Meaning, Settings};
 
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
-    AclOptions, Announced, ChannelDefault, ForwardingLimits, HistoryLimits, LagLimits,
-    LastSnapshot, LogArchive, LogFiles, MinReplicas, Permission, RedisReplication, SavePoint,
-    ScriptLimits, StartupFlags, TransactionLimits, TransferOptions,
+    AclOptions, Announced, ChannelDefault, EndpointType, ForwardingLimits, HistoryLimits,
+    LagLimits, LastSnapshot, LogArchive, LogFiles, MinReplicas, Permission, RedisReplication,
+    SavePoint, ScriptLimits, ShardingOptions, StartupFlags, TransactionLimits, TransferOptions,
 };
 pub use kind::quote;
 pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
@@ -140,6 +140,8 @@ pub struct Config {
     pub function_load_timeout_ms: u64,
     /// The Sentinel ports.
     pub sentinel: SentinelOptions,
+    /// Cluster mode.
+    pub sharding: ShardingOptions,
     /// `min-replicas-to-write` and `min-replicas-max-lag`.
     pub min_replicas: MinReplicas,
     /// `maxclients`.
@@ -295,6 +297,7 @@ impl Config {
             script_growth_bytes_max: 0,
             once_reply_bytes_max: 0,
             sentinel: SentinelOptions::default(),
+            sharding: ShardingOptions::default(),
             function_load_timeout_ms: 0,
             min_replicas: MinReplicas::default(),
             clients_max: 0,

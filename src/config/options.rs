@@ -14,6 +14,7 @@ mod network;
 mod newer;
 mod process;
 mod replicated;
+mod sharding;
 mod tls;
 
 use super::Config;
@@ -26,6 +27,7 @@ pub const SECTIONS: &[(&str, &[Definition])] = &[
     ("Keyspace and memory", data::OPTIONS),
     ("Log and snapshots", durability::OPTIONS),
     ("Cluster and replication", cluster::OPTIONS),
+    ("Cluster mode", sharding::OPTIONS),
     ("TLS", tls::OPTIONS),
     ("Process, scripts and ACL", process::OPTIONS),
     ("Newer options of Redis and Valkey", newer::OPTIONS),

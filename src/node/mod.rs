@@ -9,6 +9,7 @@
 //! | `forward` | routes a follower's commands to the leader |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
+//! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
 //! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
 //!
@@ -24,6 +25,7 @@ pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod reconfigure;
 pub(crate) mod settings;
+pub(crate) mod sharding;
 pub(crate) mod source;
 pub mod tasks;
 pub(crate) mod topology;

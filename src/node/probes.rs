@@ -1,15 +1,18 @@
 //! Finds out which members are down. Raft tells that only to the leader, so every node also probes
-//! the others. Sentinel replies and the readiness check use the results; replication does not.
+//! the others. Sentinel and CLUSTER replies and the readiness check use the results; replication
+//! does not.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
-use holdfast_raft::{SentinelPorts, Status};
+use holdfast_raft::{ProbeAnswer, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::node::clients::sentinel::events;
 use crate::node::core::{Core, Shared};
+use crate::node::sharding;
+use crate::node::sharding::members::{self, Description};
 use crate::shard::cluster::is_responsive;
 use crate::shard::loading;
 use crate::shard::replication::Phase;
@@ -31,8 +34,9 @@ struct Member {
     has_failed: bool,
     /// As of its last answer.
     sentinel_ports: SentinelPorts,
+    description: Option<Description>,
     probed_at: Option<Instant>,
-    pending: Option<oneshot::Receiver<Option<SentinelPorts>>>,
+    pending: Option<oneshot::Receiver<Option<ProbeAnswer>>>,
 }
 
 impl Probes {
@@ -52,6 +56,11 @@ impl Probes {
         let member = self.members.get(&id);
         member.map_or_else(SentinelPorts::default, |member| member.sentinel_ports)
     }
+
+    /// What a member last said about itself, if it has answered since this node started.
+    pub(crate) fn description(&self, id: u64) -> Option<&Description> {
+        self.members.get(&id)?.description.as_ref()
+    }
 }
 
 impl Member {
@@ -62,7 +71,13 @@ impl Member {
         };
         self.pending = None;
         self.has_failed = answer.is_none();
-        self.sentinel_ports = answer.unwrap_or(self.sentinel_ports);
+        let Some(answer) = answer else {
+            return;
+        };
+        self.sentinel_ports = answer.sentinel_ports;
+        if let Ok(description) = serde_json::from_slice(&answer.description) {
+            self.description = Some(description);
+        }
     }
 
     fn is_due(&self, period: Duration) -> bool {
@@ -76,12 +91,25 @@ pub(crate) async fn run(shared: Shared) {
     let ports = announced_ports(&shared.borrow().config);
     shared.borrow().shard.raft().announce_sentinel_ports(ports);
     loop {
+        describe(&shared.borrow());
         tokio::time::sleep(TICK).await;
         let mut core = shared.borrow_mut();
+        if let Some(leader) = members::leader_id(&core) {
+            core.process.topology_mut().last_leader = Some(leader);
+        }
         probe_members(&mut core);
         let status = core.shard.raft().status();
         check_quorum(&mut core, &status);
         events::announce_changes(&mut core, &status);
+    }
+}
+
+/// Updates what this node answers to probes.
+fn describe(core: &Core) {
+    if !core.config.cluster.is_empty() {
+        let json = serde_json::to_vec(&Description::own(core));
+        let json = json.expect("texts and integers always serialize");
+        core.shard.raft().describe(json.into());
     }
 }
 
@@ -101,7 +129,7 @@ fn probe_members(core: &mut Core) {
     let nodes = raft.membership().nodes;
     let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
-    let needs_ports = options.port != 0 || options.tls_port != 0;
+    let needs_ports = options.port != 0 || options.tls_port != 0 || sharding::is_on(core);
     let members = &mut core.process.topology_mut().probes.members;
     members.retain(|id, _| nodes.contains_key(id));
     for &id in nodes.keys().filter(|id| **id != raft.id()) {

@@ -51,6 +51,8 @@ pub(crate) struct TopologyCache {
     pub(crate) events: Events,
     /// Which members answer.
     pub(crate) probes: Probes,
+    /// The last leader that this node has known.
+    pub(crate) last_leader: Option<u64>,
 }
 
 /// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in

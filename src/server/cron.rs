@@ -8,7 +8,7 @@ use crate::node::exec::completion;
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
-use crate::node::{settings, source};
+use crate::node::{settings, sharding, source};
 use crate::platform::clock;
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
@@ -58,6 +58,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     eviction::check_limit(core);
     settings::compare_with_leader(core);
     source::lead(core);
+    sharding::log_if_due(core);
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()

@@ -11,6 +11,7 @@ mod initial_import;
 mod modes;
 mod primary;
 mod replicas;
+mod sharding;
 mod shutdown;
 
 use std::fs::{self, File};

@@ -14,6 +14,7 @@ mod removal;
 mod scripts;
 mod sentinel;
 mod settings;
+mod sharding;
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -377,9 +377,9 @@ impl Raft {
         drop((self.shared.control).send(Control::Connect(request, Box::new(done))));
     }
 
-    /// Checks whether member `to` is running. `done` is called on the raft thread, with the ports
-    /// that the member announces, or with `None` if it does not answer.
-    pub fn probe(&self, to: u64, done: impl FnOnce(Option<crate::SentinelPorts>) + Send + 'static) {
+    /// Checks whether member `to` is running. `done` is called on the raft thread, with what the
+    /// member says about itself, or with `None` if it does not answer.
+    pub fn probe(&self, to: u64, done: impl FnOnce(Option<crate::ProbeAnswer>) + Send + 'static) {
         // A stopped node drops `done`.
         drop(self.shared.control.send(Control::Probe(to, Box::new(done))));
     }
@@ -387,6 +387,11 @@ impl Raft {
     /// Sets the ports that other nodes learn from [`Self::probe`]. Only the first call counts.
     pub fn announce_sentinel_ports(&self, ports: crate::SentinelPorts) {
         drop(self.shared.control.send(Control::Announce(ports)));
+    }
+
+    /// Sets the description that other nodes learn from [`Self::probe`]. Raft does not read it.
+    pub fn describe(&self, description: bytes::Bytes) {
+        drop(self.shared.control.send(Control::Describe(description)));
     }
 
     /// The time since this node last heard from a leader. Meaningless on the leader.

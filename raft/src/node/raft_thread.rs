@@ -50,6 +50,8 @@ pub(crate) enum Control {
     Probe(u64, Probed),
     /// Name these ports in every later handshake.
     Announce(SentinelPorts),
+    /// Answer every later probe with this description.
+    Describe(bytes::Bytes),
     /// A snapshot ending at `index` was verified. Entries up to `purge_through` may be purged.
     Snapshot {
         index: u64,
@@ -142,6 +144,11 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
             Control::Announce(ports) => {
                 if let Some(local) = &parts.local {
                     local.sentinel_ports.get_or_init(|| ports);
+                }
+            }
+            Control::Describe(description) => {
+                if let Some(local) = &parts.local {
+                    local.description.set(description);
                 }
             }
             Control::Snapshot {

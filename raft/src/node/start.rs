@@ -333,6 +333,7 @@ fn local_node_of(
         membership_status: MembershipStatus::default(),
         refusal_log: RefusalLog::default(),
         sentinel_ports: std::sync::Arc::default(),
+        description: crate::transport::probe::Description::default(),
         election_timeout,
         vote_gate: VoteGate::new(delay),
         link_pool: LinkPool::default(),

@@ -10,7 +10,7 @@ use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::link_pool::LinkPool;
-use crate::transport::probe::SentinelPorts;
+use crate::transport::probe::{Description, SentinelPorts};
 use crate::transport::refusal_log::{RefusalLog, Side};
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
@@ -39,6 +39,7 @@ pub(crate) struct LocalNode {
     pub(crate) address_book: AddressBook,
     pub(crate) refusal_log: RefusalLog,
     pub(crate) sentinel_ports: Arc<OnceLock<SentinelPorts>>,
+    pub(crate) description: Description,
     pub(crate) election_timeout: ElectionTimeout,
     pub(crate) vote_gate: VoteGate,
     pub(crate) link_pool: LinkPool,

@@ -23,6 +23,7 @@ pub(crate) mod kind {
     pub(crate) const REFUSED: u8 = 5;
     /// A forwarded client's introduction; see `forwarding.rs`.
     pub(crate) const CLIENT: u8 = 6;
+    pub(crate) const DESCRIPTION: u8 = 7;
     /// Entries, or a heartbeat without any.
     pub(crate) const APPEND: u8 = 10;
     /// The entries are synced in the follower's log.

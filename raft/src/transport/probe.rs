@@ -1,10 +1,19 @@
 //! Checks whether a member is running, with a handshake on a connection of its own. Followers
 //! exchange nothing else with each other. Every release answers such a handshake.
 
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::Node;
-use crate::transport::{LocalNode, Purpose};
+use crate::transport::frame::Link;
+use crate::transport::message::kind;
+use crate::transport::{CONNECT_MAX, LocalNode, Purpose};
+
+/// The format level from which a node sends its description.
+const DESCRIPTION_LEVEL: u32 = 2;
 
 /// The ports on which a node serves Sentinel clients; 0 for none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,21 +24,67 @@ pub struct SentinelPorts {
     pub tls: u16,
 }
 
+/// What a running member says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProbeAnswer {
+    /// Where it serves Sentinel clients.
+    pub sentinel_ports: SentinelPorts,
+    /// What its server passed to [`crate::Raft::describe`]; empty if nothing arrived.
+    pub description: Bytes,
+}
+
+/// This node's description. It may hold host names, so it is sent only after the handshake.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Description(Arc<Mutex<Bytes>>);
+
+impl Description {
+    pub(crate) fn set(&self, description: Bytes) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = description;
+    }
+
+    fn get(&self) -> Bytes {
+        let description = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        description.clone()
+    }
+}
+
 /// Receives what a member has announced, or `None` if it did not answer.
-pub(crate) type Probed = Box<dyn FnOnce(Option<SentinelPorts>) + Send>;
+pub(crate) type Probed = Box<dyn FnOnce(Option<ProbeAnswer>) + Send>;
 
 /// Probes member `id` at each of its known addresses.
-pub(crate) async fn call(local: &LocalNode, id: u64, node: &Node) -> Option<SentinelPorts> {
+pub(crate) async fn call(local: &LocalNode, id: u64, node: &Node) -> Option<ProbeAnswer> {
     let listed = local.listed(id).map(|listed| listed.peer_address.as_str());
     for address in local.address_book.of(node, listed) {
         // The directory is compared here. A node that is told to have another one concludes that
         // it was wiped, but this node's membership may be out of date.
-        if let Ok((link, info)) = local.connect(id, &address, None, Purpose::Probe).await
+        if let Ok((mut link, info)) = local.connect(id, &address, None, Purpose::Probe).await
             && info.dir_id == node.dir_id
         {
             local.address_book.reached(&node.dir_id, &address);
-            return Some(link.announced().sentinel_ports.unwrap_or_default());
+            return Some(ProbeAnswer {
+                sentinel_ports: link.announced().sentinel_ports.unwrap_or_default(),
+                description: read_description(local, &mut link).await.unwrap_or_default(),
+            });
         }
     }
     None
+}
+
+async fn read_description(local: &LocalNode, link: &mut Link) -> Option<Bytes> {
+    if link.announced().level < DESCRIPTION_LEVEL {
+        return None;
+    }
+    let reading = tokio::time::timeout(local.election_timeout.scale(CONNECT_MAX), link.next());
+    let frame = reading.await.ok()?.ok()?;
+    (frame.kind == kind::DESCRIPTION).then_some(frame.body)
+}
+
+/// Answers a probe whose handshake has succeeded.
+pub(super) async fn answer(local: &LocalNode, mut link: Link) -> io::Result<()> {
+    let description = local.description.get();
+    link.push(kind::DESCRIPTION, 0, |body| {
+        body.extend_from_slice(&description)
+    })?;
+    link.flush().await
 }

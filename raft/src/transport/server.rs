@@ -114,7 +114,7 @@ impl Service {
             }
             Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
-            Purpose::Probe => Ok(()),
+            Purpose::Probe => super::probe::answer(&self.local, link).await,
         }
     }
 

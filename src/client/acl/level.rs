@@ -2,7 +2,8 @@
 //! names a command that it does not know.
 
 /// The commands that release 0.1.0 does not have.
-const NEWER_COMMANDS: [&str; 11] = [
+const NEWER_COMMANDS: [&str; 13] = [
+    "cluster|slot-stats",
     "config|set-local",
     "config|unset",
     "once",
@@ -14,6 +15,7 @@ const NEWER_COMMANDS: [&str; 11] = [
     "sentinel|remove",
     "sentinel|reset",
     "sentinel|set",
+    "shard",
 ];
 
 /// The first of a user's stored rules that a node of format level 1 would not understand.

@@ -8,6 +8,7 @@ use crate::client::Clients;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
+use crate::node::sharding;
 use crate::platform::version::REDIS_VERSION;
 use crate::platform::{allocator, process_info};
 
@@ -23,7 +24,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", format_args!("holdfast-{}", version()));
     text.line("holdfast_version", version());
-    text.line("redis_mode", "standalone");
+    text.line("redis_mode", sharding::server_mode(core));
     text.line("os", parts.join(" "));
     text.line("arch_bits", usize::BITS);
     text.line("monotonic_clock", "POSIX clock_gettime");
@@ -189,4 +190,17 @@ fn scripts(core: &Core, text: &mut Text) {
     text.bytes("used_memory_vm_total", eval + functions);
     text.line("used_memory_functions", libraries_bytes);
     text.bytes("used_memory_scripts", scripts_bytes + libraries_bytes);
+}
+
+/// `# Cluster`.
+pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
+    let map = sharding::slot_map(core);
+    text.line("cluster_enabled", u8::from(map.is_some()));
+    if let Some(map) = map {
+        let violations = core.process.stats().strict_violations;
+        text.line("shard_mode", map.mode.name());
+        text.line("strict_would_refuse_cross_slot", violations.cross_slot);
+        text.line("strict_would_refuse_other", violations.other);
+        text.line("strict_would_redirect", violations.redirects);
+    }
 }

@@ -3,7 +3,7 @@
 //!
 //! | module | sections |
 //! |---|---|
-//! | `node` | server, clients, memory |
+//! | `node` | server, clients, memory, cluster |
 //! | `activity` | persistence, stats, cpu |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
@@ -83,9 +83,7 @@ const SECTIONS: &[Section] = &[
         Shown::WithAll,
         counters::latencies,
     ),
-    section("cluster", "Cluster", Shown::ByDefault, |_, _, text| {
-        text.line("cluster_enabled", 0);
-    }),
+    section("cluster", "Cluster", Shown::ByDefault, node::cluster),
     section("keyspace", "Keyspace", Shown::ByDefault, counters::keyspace),
     section("raft", "Raft", Shown::ByDefault, replication::raft),
 ];

@@ -1,4 +1,4 @@
-//! Options for the Raft cluster and for Redis replication. The Redis Cluster options are ignored.
+//! Options for the Raft cluster and for Redis replication.
 
 use std::time::Duration;
 
@@ -8,7 +8,6 @@ use crate::nodes::{parse_list, parse_primary};
 use crate::parsers;
 
 const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always gets a full sync from a snapshot file, then the command stream.";
-const NO_SLOTS: &str = "Redis Cluster is not supported.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
@@ -257,37 +256,4 @@ pub(super) const OPTIONS: &[Definition] = &[
         "ignore",
     )
     .ignored("A log entry that cannot be applied always stops the node."),
-    yes_no("cluster-enabled", "no")
-        .at_start()
-        .only_default("Redis Cluster is not supported. Clients connect as to a single server, and `cluster` lists the nodes."),
-    text("cluster-config-file", "nodes.conf")
-        .at_start()
-        .ignored(NO_SLOTS),
-    integer("cluster-port", 0, 65_535, "0")
-        .at_start()
-        .ignored(NO_SLOTS),
-    integer("cluster-node-timeout", 0, LONG_MAX, "15000").ignored(NO_SLOTS),
-    integer("cluster-replica-validity-factor", 0, INT_MAX, "10")
-        .alias("cluster-slave-validity-factor")
-        .ignored(NO_SLOTS),
-    integer("cluster-migration-barrier", 0, INT_MAX, "1").ignored(NO_SLOTS),
-    yes_no("cluster-allow-replica-migration", "yes").ignored(NO_SLOTS),
-    yes_no("cluster-require-full-coverage", "yes").ignored(NO_SLOTS),
-    yes_no("cluster-replica-no-failover", "no")
-        .alias("cluster-slave-no-failover")
-        .ignored(NO_SLOTS),
-    yes_no("cluster-allow-reads-when-down", "no").ignored(NO_SLOTS),
-    yes_no("cluster-allow-pubsubshard-when-down", "yes").ignored(NO_SLOTS),
-    memory("cluster-link-sendbuf-limit", 0, LONG_MAX, "0").ignored(NO_SLOTS),
-    text("cluster-announce-ip", "").ignored(NO_SLOTS),
-    text("cluster-announce-hostname", "").ignored(NO_SLOTS),
-    integer("cluster-announce-port", 0, 65_535, "0").ignored(NO_SLOTS),
-    integer("cluster-announce-tls-port", 0, 65_535, "0").ignored(NO_SLOTS),
-    integer("cluster-announce-bus-port", 0, 65_535, "0").ignored(NO_SLOTS),
-    choice(
-        "cluster-preferred-endpoint-type",
-        &["ip", "hostname", "unknown-endpoint"],
-        "ip",
-    )
-    .ignored(NO_SLOTS),
 ];

@@ -14,7 +14,8 @@ const TESTING: &str = "It exists for the tests of Redis or Valkey.";
 const LUA: &str = "Scripts cannot use the deprecated Lua functions.";
 const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
 const FULL_SYNC: &str = "A full sync uses one connection.";
-const NO_SLOTS: &str = "Redis Cluster is not supported.";
+const NO_SLOTS: &str =
+    "Cluster mode has one shard and no cluster bus, and collects only key counts per slot.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     words("tls-auth-clients-user", certificate_user, "off").only_default(
@@ -104,10 +105,6 @@ pub(super) const OPTIONS: &[Definition] = &[
         .hidden(),
     memory("replica-full-sync-buffer-limit", 0, LONG_MAX, "0").ignored(FULL_SYNC),
     text("cluster-announce-human-nodename", "").ignored(NO_SLOTS),
-    text("cluster-announce-client-ipv4", "").ignored(NO_SLOTS),
-    text("cluster-announce-client-ipv6", "").ignored(NO_SLOTS),
-    integer("cluster-announce-client-port", 0, 65_535, "0").ignored(NO_SLOTS),
-    integer("cluster-announce-client-tls-port", 0, 65_535, "0").ignored(NO_SLOTS),
     integer("cluster-blacklist-ttl", 0, LONG_MAX, "60").ignored(NO_SLOTS),
     integer("cluster-compatibility-sample-ratio", 0, 100, "0").ignored(NO_SLOTS),
     choice(

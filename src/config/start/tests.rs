@@ -91,8 +91,8 @@ fn what_is_unknown_or_malformed_is_refused() {
 
 #[test]
 fn ignored_options_cause_warnings() {
-    let config = serve(&["--loadmodule", "a.so", "--cluster-enabled", "yes"]).expect("valid");
-    assert_eq!(warned(&config), ["loadmodule", "cluster-enabled"]);
+    let config = serve(&["--loadmodule", "a.so", "--cluster-port", "1"]).expect("valid");
+    assert_eq!(warned(&config), ["loadmodule", "cluster-port"]);
     for (arguments, count) in [
         (["--appendonly", "no", "--appendfsync", "everysec"], 2),
         (["--appendonly", "yes", "--appendfsync", "always"], 0),

@@ -1,4 +1,5 @@
-//! The path of a command, from its arguments to its held reply. [`dispatch`] names every step.
+//! The path of a command, from its arguments to its held reply. [`dispatch`] and [`run_admitted`]
+//! name every step.
 
 use std::rc::Rc;
 
@@ -14,6 +15,7 @@ use crate::client::stats::Stats;
 use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::forward::{route, send};
+use crate::node::sharding::{self, strict};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, watch};
 
@@ -73,11 +75,62 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     let admitted = admission::admit(core, session, &registry, arguments);
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
+    match admitted {
+        Ok(command) if sharding::is_on(core) => {
+            run_in_cluster_mode(core, session, command, arguments)
+        }
+        Ok(command) => run_admitted(core, session, command, arguments),
+        Err(refusal) => reject(core, session, arguments, refusal),
+    }
+}
+
+/// Refuses a command that breaks the rules of strict mode. In open mode it runs, and is counted by
+/// its client's node, once however often it is dispatched.
+#[inline(never)]
+fn run_in_cluster_mode(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    let is_transaction = command.has(Flags::RUNS_TRANSACTION);
+    let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
+    let is_counted = !is_queued && !session.is_forwarded() && !session.is_retrying;
+    match strict::check(core, session, command, arguments) {
+        Err(error) if sharding::is_strict(core) => {
+            session.count_rejected(command);
+            if let Some(upstream) = &mut session.upstream {
+                // The command may have waited for a leader. The next one gets a new wait.
+                upstream.waiting_since = None;
+            }
+            if is_transaction {
+                session.transaction = None;
+                watch::clear(&mut core.shard, session);
+            }
+            refuse(core, session, &Refusal::Cluster(error.into()))
+        }
+        checked => {
+            let flow = run_admitted(core, session, command, arguments);
+            if let Err(error) = checked
+                && is_counted
+                && flow != Flow::Park
+            {
+                strict::count(core, &error);
+            }
+            flow
+        }
+    }
+}
+
+/// The steps after admission.
+#[inline(always)] // With two callers, every command would otherwise pay for a call.
+fn run_admitted(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
     let reply_start = session.out.reply.len();
-    let command = match admitted {
-        Ok(command) => command,
-        Err(refusal) => return reject(core, session, arguments, refusal),
-    };
 
     // 2. Wait for a pause, a leadership transfer, free memory, or room in the log.
     if backpressure::holds_before_routing(core, session, command, arguments) {

@@ -20,6 +20,7 @@ use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::sharding;
 use crate::shard::purges;
 use crate::shard::replication::Phase;
 use crate::shard::{read_index, watch};
@@ -237,6 +238,11 @@ fn overrides_local(
         "replconf" => session.is_replica() || core.shard.replication().live_leader().is_some(),
         "config|set" | "config|unset" => settings::needs_leader(core, session, command, arguments),
         "holdfast|history" => purges::are_logged(&core.shard),
+        "cluster|failover" => sharding::is_on(core),
+        // Until the state is logged, the leader may not be in cluster mode.
+        "cluster|countkeysinslot" | "cluster|getkeysinslot" | "cluster|slot-stats" => {
+            core.shard.keyspace().slots.is_some()
+        }
         // These subcommands change the data, which only the leader may do.
         "debug" => {
             let subcommand = arguments.get(1).copied().unwrap_or_default();

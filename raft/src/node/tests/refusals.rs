@@ -99,6 +99,7 @@ impl FakePeer {
             address_book: AddressBook::default(),
             refusal_log: RefusalLog::default(),
             sentinel_ports: std::sync::Arc::default(),
+            description: crate::transport::probe::Description::default(),
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),

@@ -1,11 +1,13 @@
 //! Runs a script or function. Each command that it calls is checked, dispatched like any other, and
 //! added to the commit sequence that the script's reply waits for.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_engine::command::Flags;
+use holdfast_engine::error::ClusterError;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError};
 use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
@@ -20,6 +22,8 @@ use crate::client::session::{Session, SessionId};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, call};
+use crate::node::sharding;
+use crate::node::sharding::strict::{self, Placement};
 use crate::node::tasks::eviction;
 use crate::node::topology;
 use crate::platform::allocator;
@@ -41,6 +45,8 @@ pub(crate) struct ScriptFlags {
     pub no_writes: bool,
     pub allow_oom: bool,
     pub allow_stale: bool,
+    pub no_cluster: bool,
+    pub allow_cross_slot_keys: bool,
 }
 
 impl ScriptFlags {
@@ -67,8 +73,8 @@ impl ScriptFlags {
                 b"no-writes" => flags.no_writes = true,
                 b"allow-oom" => flags.allow_oom = true,
                 b"allow-stale" => flags.allow_stale = true,
-                // There are no hash slots, so these have no effect.
-                b"no-cluster" | b"allow-cross-slot-keys" => {}
+                b"no-cluster" => flags.no_cluster = true,
+                b"allow-cross-slot-keys" => flags.allow_cross_slot_keys = true,
                 other => return Err(String::from_utf8_lossy(other).into_owned()),
             }
         }
@@ -114,6 +120,8 @@ pub(crate) struct Running {
     effects_bytes_before: usize,
     /// Net bytes allocated by its commands: keys, effects and queued messages.
     grown_bytes: isize,
+    /// In cluster mode, the slot of its keys, unless it may use several.
+    placement: Option<Placement>,
 }
 
 /// Why [`advance`] returned.
@@ -138,6 +146,15 @@ pub(crate) fn start(
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error(Outcome::failed(text)));
     }
+    if start.flags.no_cluster
+        && sharding::is_on(core)
+        && let Err(error) = strict::enforce(core, Err(ClusterError::ScriptNoCluster))
+    {
+        core.execution.scripts_mut().put_back(start.kind, start.vm);
+        return Err(error.into());
+    }
+    let has_one_slot =
+        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && sharding::is_on(core);
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
@@ -153,6 +170,8 @@ pub(crate) fn start(
         is_out_of_memory,
         effects_bytes_before: core.shard.replication().effects.bytes(),
         grown_bytes: 0,
+        placement: has_one_slot
+            .then(|| Placement::of_script(core.execution.registry(), start.command)),
     };
     let mut vm = start.vm;
     let invocation = Invocation {
@@ -279,23 +298,29 @@ impl Running {
             Err(text) => {
                 core.process
                     .stats_mut()
-                    .count_error_for(&self.session, text);
-                reply.error(text);
+                    .count_error_for(&self.session, &text);
+                reply.error(&*text);
             }
         }
     }
 
     /// Checks a script's command, in Redis's order.
     fn admit<'r>(
-        &self,
+        &mut self,
         core: &mut Core,
         registry: &'r Registry,
         arguments: &[&[u8]],
-    ) -> Result<&'r Registered, &'static str> {
+    ) -> Result<&'r Registered, Cow<'static, str>> {
         let Found::Command(command) = registry.find(arguments) else {
-            return Err("ERR Unknown Redis command called from script");
+            return Err("ERR Unknown Redis command called from script".into());
         };
-        let checked = self.check_command(core, command, arguments);
+        let mut checked = self
+            .check_command(core, command, arguments)
+            .map_err(Cow::from);
+        if checked.is_ok() && sharding::is_on(core) {
+            let placed = strict::check_in_script(self.placement.as_mut(), command, arguments);
+            checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
+        }
         if checked.is_err() {
             self.session.count_rejected(command);
         }

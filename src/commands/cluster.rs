@@ -1,0 +1,407 @@
+//! CLUSTER and ASKING. With cluster mode off, they reply as Redis does then.
+//!
+//! - here: the table, FAILOVER, and the subcommands that do not apply
+//! - `topology`: INFO, SLOTS, SHARDS, NODES and the ids
+//! - `keys`: the keys in each slot
+
+mod keys;
+mod topology;
+
+use std::borrow::Cow;
+
+use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::{Args, CommandError};
+
+use super::{ServerHandler, no_subcommand, write_help};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::sharding;
+use crate::shard::leadership::{self, TransferRequest};
+use crate::shard::replication::Phase;
+
+/// The commands of this module.
+pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ASKING, CLUSTER];
+
+const RANDOM: &[&str] = &["nondeterministic_output"];
+/// The flags of subcommands that change the cluster.
+const CHANGE: Flags = Flags::ADMIN
+    .with(Flags::STALE)
+    .with(Flags::NO_ASYNC_LOADING);
+/// The flags of administrative subcommands that only report.
+const REPORT: Flags = Flags::ADMIN.with(Flags::STALE);
+const NODE: &[Argument] = &[Argument::string("node-id")];
+const SLOTS_LIST: &[Argument] = &[Argument::integer("slot").multiple()];
+const SLOT_RANGES: &[Argument] = &[Argument::block(
+    "start-slot_end-slot",
+    &[
+        Argument::integer("start-slot"),
+        Argument::integer("end-slot"),
+    ],
+)
+.multiple()];
+
+const ASKING: Command<ServerHandler> = command("asking", Exactly(1), accept)
+    .flags(Flags::FAST)
+    .categories(Categories::CONNECTION)
+    .doc(
+        "3.0.0",
+        "O(1)",
+        "Does nothing, because a slot is never split between nodes.",
+        &[],
+    );
+
+const CLUSTER: Command<ServerHandler> =
+    Command::<ServerHandler>::new("cluster", Group::Cluster, no_subcommand)
+        .arity(AtLeast(2))
+        .doc(
+            "3.0.0",
+            "Depends on the subcommand",
+            "Describes the shard and its slots to cluster clients.",
+            &[],
+        )
+        .subcommands(&[
+            refused("addslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
+            refused("addslotsrange", AtLeast(4), CHANGE, "7.0.0", SLOT_RANGES),
+            refused("bumpepoch", Exactly(2), CHANGE, "3.0.0", &[]).tips(RANDOM),
+            refused("count-failure-reports", Exactly(3), REPORT, "3.0.0", NODE).tips(RANDOM),
+            COUNTKEYSINSLOT,
+            refused("delslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
+            refused("delslotsrange", AtLeast(4), CHANGE, "7.0.0", SLOT_RANGES),
+            FAILOVER,
+            refused("flushslots", Exactly(2), CHANGE, "3.0.0", &[]),
+            refused("forget", Exactly(3), CHANGE, "3.0.0", NODE),
+            GETKEYSINSLOT,
+            HELP,
+            view(
+                "info",
+                topology::info,
+                "3.0.0",
+                "Returns the state of the shard.",
+            )
+            .tips(RANDOM),
+            KEYSLOT,
+            view(
+                "links",
+                topology::links,
+                "7.0.0",
+                "Returns an empty list: there is no cluster bus.",
+            )
+            .tips(RANDOM),
+            refused("meet", AtLeast(4), CHANGE, "3.0.0", MEET_ARGUMENTS),
+            view("myid", topology::my_id, "3.0.0", "Returns this node's id."),
+            view(
+                "myshardid",
+                topology::my_shard_id,
+                "7.2.0",
+                "Returns the shard's id.",
+            )
+            .tips(RANDOM),
+            view(
+                "nodes",
+                topology::nodes,
+                "3.0.0",
+                "Returns a line for each node.",
+            )
+            .tips(RANDOM),
+            replicas("replicas", "5.0.0"),
+            refused("replicate", Exactly(3), CHANGE, "3.0.0", NODE),
+            refused(
+                "reset",
+                AtLeast(2),
+                REPORT.with(Flags::NO_SCRIPT),
+                "3.0.0",
+                RESET_OPTIONS,
+            ),
+            SAVECONFIG,
+            refused(
+                "set-config-epoch",
+                Exactly(3),
+                CHANGE,
+                "3.0.0",
+                &[Argument::integer("config-epoch")],
+            ),
+            refused("setslot", AtLeast(4), CHANGE, "3.0.0", SETSLOT_ARGUMENTS),
+            view(
+                "shards",
+                topology::shards,
+                "7.0.0",
+                "Returns the shard with its slots and nodes.",
+            )
+            .tips(RANDOM),
+            replicas("slaves", "3.0.0").deprecated("5.0.0", "`CLUSTER REPLICAS`"),
+            SLOT_STATS,
+            view(
+                "slots",
+                topology::slots,
+                "3.0.0",
+                "Returns the slots with the nodes that serve them.",
+            )
+            .deprecated("7.0.0", "`CLUSTER SHARDS`")
+            .tips(RANDOM),
+        ]);
+
+/// The flags of subcommands that read the keys. A follower forwards them in cluster mode.
+const READS_KEYS: Flags = Flags::STALE.with(Flags::SAFE_TO_RETRY);
+
+const COUNTKEYSINSLOT: Command<ServerHandler> = command("countkeysinslot", Exactly(3), keys::count)
+    .flags(READS_KEYS)
+    .doc(
+        "3.0.0",
+        "O(1)",
+        "Returns the number of keys in a slot.",
+        &[Argument::integer("slot")],
+    );
+
+const GETKEYSINSLOT: Command<ServerHandler> = command("getkeysinslot", Exactly(4), keys::list)
+    .flags(READS_KEYS)
+    .tips(RANDOM)
+    .doc(
+        "3.0.0",
+        "O(N) in the count",
+        "Returns keys in a slot.",
+        &[Argument::integer("slot"), Argument::integer("count")],
+    );
+
+const SLOT_STATS: Command<ServerHandler> = command("slot-stats", AtLeast(4), keys::stats)
+    .flags(READS_KEYS)
+    .tips(&["nondeterministic_output", "request_policy:all_shards"])
+    .doc(
+        "8.2.0",
+        "O(N) in the slots",
+        "Returns the number of keys in each of several slots.",
+        STATS_FILTER,
+    );
+
+const KEYSLOT: Command<ServerHandler> = command("keyslot", Exactly(3), keys::key_slot)
+    .flags(Flags::STALE)
+    .doc(
+        "3.0.0",
+        "O(N) in the key's length",
+        "Returns the slot of a key.",
+        &[Argument::string("key")],
+    );
+
+const FAILOVER: Command<ServerHandler> = command("failover", AtLeast(2), failover)
+    .flags(CHANGE.with(Flags::ACTS_OUTSIDE_LOG))
+    .doc(
+        "3.0.0",
+        "O(1)",
+        "Starts a leadership transfer to this follower.",
+        FAILOVER_OPTIONS,
+    );
+
+const SAVECONFIG: Command<ServerHandler> =
+    command("saveconfig", Exactly(2), accept).flags(CHANGE).doc(
+        "3.0.0",
+        "O(1)",
+        "Does nothing, because the Raft log holds the configuration.",
+        &[],
+    );
+
+const HELP: Command<ServerHandler> = command("help", Exactly(2), help)
+    .flags(Flags::LOADING.with(Flags::STALE))
+    .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
+
+const STATS_FILTER: &[Argument] = &[Argument::one_of(
+    "filter",
+    &[
+        Argument::block(
+            "slotsrange",
+            &[
+                Argument::integer("start-slot"),
+                Argument::integer("end-slot"),
+            ],
+        )
+        .token("SLOTSRANGE"),
+        Argument::block("orderby", STATS_ORDER).token("ORDERBY"),
+    ],
+)];
+const STATS_ORDER: &[Argument] = &[
+    Argument::string("metric"),
+    Argument::integer("limit").token("LIMIT").optional(),
+    Argument::one_of(
+        "order",
+        &[Argument::word("asc", "ASC"), Argument::word("desc", "DESC")],
+    )
+    .optional(),
+];
+const FAILOVER_OPTIONS: &[Argument] = &[Argument::one_of(
+    "options",
+    &[
+        Argument::word("force", "FORCE"),
+        Argument::word("takeover", "TAKEOVER"),
+    ],
+)
+.optional()];
+const MEET_ARGUMENTS: &[Argument] = &[
+    Argument::string("ip"),
+    Argument::integer("port"),
+    Argument::integer("cluster_bus_port").optional(),
+];
+const RESET_OPTIONS: &[Argument] = &[Argument::one_of(
+    "hard_soft",
+    &[
+        Argument::word("hard", "HARD"),
+        Argument::word("soft", "SOFT"),
+    ],
+)
+.optional()];
+const SETSLOT_ARGUMENTS: &[Argument] = &[
+    Argument::integer("slot"),
+    Argument::one_of(
+        "subcommand",
+        &[
+            Argument::string("node-id").token("IMPORTING"),
+            Argument::string("node-id").token("MIGRATING"),
+            Argument::string("node-id").token("NODE"),
+            Argument::word("stable", "STABLE"),
+        ],
+    ),
+];
+
+const fn command(name: &'static str, arity: Arity, run: ServerHandler) -> Command<ServerHandler> {
+    Command::new(name, Group::Cluster, run)
+        .arity(arity)
+        .flags(Flags::LOCAL)
+}
+
+const fn view(
+    name: &'static str,
+    run: ServerHandler,
+    since: &'static str,
+    summary: &'static str,
+) -> Command<ServerHandler> {
+    command(name, Exactly(2), run)
+        .flags(Flags::STALE)
+        .doc(since, "O(N) in the nodes", summary, &[])
+}
+
+const fn replicas(name: &'static str, since: &'static str) -> Command<ServerHandler> {
+    command(name, Exactly(3), topology::replicas)
+        .flags(REPORT)
+        .tips(RANDOM)
+        .doc(
+            since,
+            "O(N) in the nodes",
+            "Returns a line for each replica of a master.",
+            NODE,
+        )
+}
+
+const fn refused(
+    name: &'static str,
+    arity: Arity,
+    flags: Flags,
+    since: &'static str,
+    arguments: &'static [Argument],
+) -> Command<ServerHandler> {
+    command(name, arity, refuse).flags(flags).doc(
+        since,
+        "O(1)",
+        "Returns an error that says what to use instead.",
+        arguments,
+    )
+}
+
+/// The state of cluster mode. Every subcommand but HELP fails without one.
+fn slot_map(core: &Core) -> Result<Cow<'_, SlotMap>, CommandError> {
+    sharding::slot_map(core).ok_or(CommandError::ClusterDisabled)
+}
+
+fn accept(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    slot_map(core)?;
+    session.out.reply.ok();
+    Ok(())
+}
+
+fn refuse(core: &mut Core, _: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    slot_map(core)?;
+    let name = args.all().get(1).copied().unwrap_or_default();
+    let name = String::from_utf8_lossy(name).to_ascii_uppercase();
+    let advice = match name.as_str() {
+        "MEET" | "REPLICATE" => "add a node with RAFT ADD and RAFT PROMOTE",
+        "FORGET" | "RESET" => "remove a node with RAFT REMOVE",
+        "BUMPEPOCH" | "SET-CONFIG-EPOCH" => "the epoch is the Raft term; see RAFT STATUS",
+        "COUNT-FAILURE-REPORTS" => "CLUSTER NODES shows which nodes have failed",
+        _ => "one shard owns all slots; see SHARD STATUS",
+    };
+    let name = name.into();
+    Err(ClusterError::Unsupported { name, advice }.into())
+}
+
+/// Runs on the leader, for the follower that has forwarded it.
+fn failover(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    if !session.is_forwarded() {
+        slot_map(core)?;
+    }
+    if args.accept("TAKEOVER") {
+        let (name, advice) = (
+            "FAILOVER TAKEOVER".into(),
+            "a leader needs a quorum; use CLUSTER FAILOVER",
+        );
+        return Err(ClusterError::Unsupported { name, advice }.into());
+    }
+    // FORCE is for a master that is down, and then the voters elect a new one by themselves.
+    args.accept("FORCE");
+    args.finish()?;
+    if core.shard.phase() != Phase::Leading {
+        return Err(CommandError::FailoverOnReplica);
+    }
+    let raft = core.shard.raft();
+    let mut others = raft
+        .membership()
+        .nodes
+        .into_keys()
+        .filter(|id| *id != raft.id());
+    let to = others.find(|id| session.id.belongs_to(*id));
+    let to = to.ok_or(ClusterError::FailoverOnLeader)?;
+    if !raft.status().voters.contains(&to) {
+        return Err(ClusterError::FailoverLearner.into());
+    }
+    if core.shard.leadership().is_transferring() {
+        return Err(CommandError::FailoverInProgress);
+    }
+    let request = TransferRequest {
+        to: Some(to),
+        ..TransferRequest::default()
+    };
+    leadership::request_transfer(&mut core.shard, request);
+    session.out.reply.ok();
+    Ok(())
+}
+
+fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    let lines = [
+        "INFO",
+        "    Returns the state of the shard. Like all subcommands, it needs cluster mode: see SHARD HELP.",
+        "SLOTS | SHARDS | NODES",
+        "    Return the slots and the nodes that serve them.",
+        "REPLICAS <node-id>",
+        "    Returns a line for each replica of a master.",
+        "MYID | MYSHARDID",
+        "    Return the id of this node, or of its shard.",
+        "KEYSLOT <key>",
+        "    Returns the slot of a key.",
+        "COUNTKEYSINSLOT <slot>",
+        "    Returns the number of keys in a slot.",
+        "GETKEYSINSLOT <slot> <count>",
+        "    Returns keys in a slot.",
+        "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY KEY-COUNT [LIMIT <count>] [ASC|DESC])",
+        "    Returns the number of keys in each of several slots.",
+        "FAILOVER [FORCE]",
+        "    Starts a leadership transfer to this follower.",
+        "LINKS",
+        "    Returns an empty list: there is no cluster bus.",
+        "SAVECONFIG",
+        "    Does nothing, because the Raft log holds the configuration.",
+    ];
+    write_help(session, "CLUSTER", &lines);
+    Ok(())
+}

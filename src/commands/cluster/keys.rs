@@ -1,0 +1,142 @@
+//! The CLUSTER subcommands about the keys in each slot. They look at database 0.
+
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::slots::LAST_SLOT;
+use holdfast_engine::{Args, CommandError, Keyspace};
+
+use super::slot_map;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+
+const DATABASE: DatabaseIndex = DatabaseIndex(0);
+
+/// How many slots ORDERBY returns without a LIMIT, as in Redis.
+const DEFAULT_LIMIT: usize = 16;
+
+pub(super) fn key_slot(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    slot_map(core)?;
+    session.out.reply.integer(hash_slot(args.next()?).into());
+    Ok(())
+}
+
+pub(super) fn count(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let keyspace = observe(core)?;
+    let slot = as_slot(args.next_i64()?).ok_or(ClusterError::Slot)?;
+    session.out.reply.integer(keys_count(keyspace, slot));
+    Ok(())
+}
+
+pub(super) fn list(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let keyspace = observe(core)?;
+    let (slot, count) = (args.next_i64()?, args.next_i64()?);
+    let wanted = as_slot(slot).zip(usize::try_from(count).ok());
+    let (slot, count) = wanted.ok_or(ClusterError::SlotOrCount)?;
+    session
+        .out
+        .reply
+        .array(count.min(keyspace.slot_len(DATABASE, slot)));
+    for entry in keyspace.iter_slot(DATABASE, slot).take(count) {
+        session.out.reply.bulk(entry.key());
+    }
+    Ok(())
+}
+
+/// Reports `key-count`, the only metric that is collected.
+pub(super) fn stats(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let keyspace = observe(core)?;
+    let slots = if args.remaining() == 3 && args.accept("SLOTSRANGE") {
+        let mut slot = || {
+            args.next_i64()
+                .ok()
+                .and_then(as_slot)
+                .ok_or(ClusterError::SlotOutOfRange)
+        };
+        let (first, last) = (slot()?, slot()?);
+        if first > last {
+            return Err(ClusterError::SlotOrder(first, last).into());
+        }
+        (first..=last).collect()
+    } else if args.accept("ORDERBY") {
+        ordered_slots(keyspace, args)?
+    } else {
+        return Err(args.wrong_arguments("CLUSTER"));
+    };
+    let reply = &mut session.out.reply;
+    reply.array(slots.len());
+    for slot in slots {
+        reply.array(2);
+        reply.integer(slot.into());
+        reply.map(1);
+        reply.bulk(b"key-count");
+        reply.integer(keys_count(keyspace, slot));
+    }
+    Ok(())
+}
+
+fn ordered_slots(keyspace: &Keyspace, args: &mut Args<'_>) -> Result<Vec<u16>, CommandError> {
+    if !args.accept("KEY-COUNT") {
+        return Err(ClusterError::Metric.into());
+    }
+    let mut slots: Vec<u16> = (0..=LAST_SLOT).collect();
+    let (mut limit, mut sign) = (None, None);
+    while !args.is_done() {
+        let is_repeated = if args.remaining() > 1 && args.accept("LIMIT") {
+            let count = args
+                .next_i64()
+                .ok()
+                .and_then(|count| usize::try_from(count).ok());
+            let count = count.filter(|count| (1..=slots.len()).contains(count));
+            limit.replace(count.ok_or(ClusterError::Limit)?).is_some()
+        } else if args.accept("ASC") {
+            sign.replace(1).is_some()
+        } else if args.accept("DESC") {
+            sign.replace(-1).is_some()
+        } else {
+            return Err(CommandError::Syntax);
+        };
+        if is_repeated {
+            return Err(ClusterError::RepeatedFilter.into());
+        }
+    }
+    // The sort is stable, so equal counts stay in the order of their slots.
+    slots.sort_by_key(|slot| sign.unwrap_or(-1) * keys_count(keyspace, *slot));
+    slots.truncate(limit.unwrap_or(DEFAULT_LIMIT));
+    Ok(slots)
+}
+
+/// The keyspace, for a reply that depends on all of it.
+fn observe(core: &Core) -> Result<&Keyspace, CommandError> {
+    slot_map(core)?;
+    let keyspace = core.shard.keyspace();
+    if core.shard.phase() == Phase::Leading {
+        keyspace.observe_all();
+    }
+    Ok(keyspace)
+}
+
+fn as_slot(number: i64) -> Option<u16> {
+    u16::try_from(number).ok().filter(|slot| *slot <= LAST_SLOT)
+}
+
+fn keys_count(keyspace: &Keyspace, slot: u16) -> i64 {
+    i64::try_from(keyspace.slot_len(DATABASE, slot)).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,183 @@
+//! SHARD: turns cluster mode on, and switches it between open and strict.
+
+use holdfast_engine::command::Arity::{AtLeast, Exactly};
+use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::slots::{SlotMap, SlotMode};
+use holdfast_engine::value::Collection;
+use holdfast_engine::values::time_series::TimeSeries;
+use holdfast_engine::{Args, CommandError, Keyspace};
+
+use super::{ServerHandler, no_subcommand, write_help};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::{sharding, topology};
+use crate::shard::replication::Phase;
+
+/// The commands of this module.
+pub(super) const COMMANDS: &[Command<ServerHandler>] = &[SHARD];
+
+const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
+    .arity(AtLeast(2))
+    .subcommands(&[INIT, MODE, STATUS, HELP])
+    .doc(
+        "0.1.0",
+        "Depends on the subcommand",
+        "Inspects and changes cluster mode.",
+        &[],
+    );
+
+const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
+    Command::new(name, Group::Cluster, run)
+}
+
+const ADMIN: Flags = Flags::ADMIN.with(Flags::NO_SCRIPT);
+const CHANGE: Flags = ADMIN.with(Flags::NO_MULTI).with(Flags::MAY_REPLICATE);
+
+const INIT: Command<ServerHandler> = command("init", init).arity(Exactly(2)).flags(CHANGE).doc(
+    "0.1.0",
+    "O(1)",
+    "Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
+    &[],
+);
+
+const MODE: Command<ServerHandler> = command("mode", mode).arity(Exactly(3)).flags(CHANGE).doc(
+    "0.1.0",
+    "O(N) in the keys for STRICT, otherwise O(1)",
+    "Enforces the rules of Redis Cluster, or stops enforcing them.",
+    &[Argument::one_of(
+        "mode",
+        &[
+            Argument::word("open", "OPEN"),
+            Argument::word("strict", "STRICT"),
+        ],
+    )],
+);
+
+const STATUS: Command<ServerHandler> = command("status", status)
+    .arity(Exactly(2))
+    .flags(ADMIN.with(Flags::STALE).with(Flags::LOCAL))
+    .flags(Flags::READS_OWN_WRITES)
+    .doc(
+        "0.1.0",
+        "O(1)",
+        "Returns this node's view of the mode and the slots.",
+        &[],
+    );
+
+const HELP: Command<ServerHandler> = command("help", help)
+    .arity(Exactly(2))
+    .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
+    .doc("0.1.0", "O(1)", "Lists the subcommands.", &[]);
+
+fn init(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    check_may_log(core)?;
+    let logged = core.shard.keyspace().slots.clone();
+    let map = logged.unwrap_or_else(|| sharding::first_map(&core.shard));
+    log(core, session, map);
+    Ok(())
+}
+
+fn mode(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let mode = SlotMode::parse(args.next()?).ok_or(CommandError::Syntax)?;
+    let mut map = sharding::slot_map(core)
+        .ok_or(ClusterError::NoShard)?
+        .into_owned();
+    check_may_log(core)?;
+    if (map.mode, mode) == (SlotMode::Open, SlotMode::Strict) {
+        check_data_fits(core.shard.keyspace())?;
+    }
+    map.mode = mode;
+    log(core, session, map);
+    Ok(())
+}
+
+fn check_may_log(core: &mut Core) -> Result<(), ClusterError> {
+    topology::check_writable(core).map_err(ClusterError::NotWritable)?;
+    if core.is_receiving_data() {
+        return Err(ClusterError::ImportRunning);
+    }
+    if core.shard.keyspace().format_level() < FormatLevel::TWO {
+        return Err(ClusterError::FormatLevel);
+    }
+    Ok(())
+}
+
+/// Checks that strict mode would leave all data usable.
+fn check_data_fits(keyspace: &Keyspace) -> Result<(), ClusterError> {
+    keyspace.observe_all();
+    let is_live = |entry: &Entry| !entry.is_expired(keyspace.now_ms());
+    let mut others = 1..keyspace.databases_count();
+    if let Some(index) = others.find(|index| keyspace.iter(DatabaseIndex(*index)).any(is_live)) {
+        return Err(ClusterError::DatabaseInUse(index));
+    }
+    let database = DatabaseIndex(0);
+    for entry in keyspace.iter(database).filter(|entry| is_live(entry)) {
+        let rules = TimeSeries::of(entry.value())
+            .into_iter()
+            .flat_map(TimeSeries::rules);
+        for to in rules.map(|rule| &*rule.destination) {
+            // A rule counts only while its destination names the source.
+            let destination = keyspace.stored(database, keyspace.key(to));
+            let source = destination.and_then(|it| TimeSeries::of(it.value())?.source.as_deref());
+            if source == Some(entry.key()) && hash_slot(to) != hash_slot(entry.key()) {
+                let text = |key: &[u8]| String::from_utf8_lossy(key).into();
+                return Err(ClusterError::RuleCrossesSlots(text(entry.key()), text(to)));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn log(core: &mut Core, session: &mut Session, map: SlotMap) {
+    sharding::log(&mut core.shard, map);
+    // Also without a change: another client may have made it, in a batch that is not committed.
+    core.shard.keyspace().observe_all();
+    session.out.reply.ok();
+}
+
+fn status(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    if core.shard.phase() == Phase::Leading {
+        core.shard.keyspace().observe_all();
+    }
+    let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
+    let reply = &mut session.out.reply;
+    reply.map(4);
+    reply.bulk(b"deployment");
+    reply.bulk_display(format_args!("{:032x}", map.deployment));
+    reply.bulk(b"shard");
+    reply.integer(map.shard.into());
+    reply.bulk(b"mode");
+    reply.bulk(map.mode.name().as_bytes());
+    reply.bulk(b"slots");
+    reply.array(map.ranges().len());
+    for range in map.ranges() {
+        reply.map(4);
+        for (name, value) in [
+            ("first", range.first.into()),
+            ("last", range.last.into()),
+            ("shard", range.owner.into()),
+            ("epoch", i64::try_from(range.epoch).unwrap_or(i64::MAX)),
+        ] {
+            reply.bulk(name.as_bytes());
+            reply.integer(value);
+        }
+    }
+    Ok(())
+}
+
+fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    let lines = [
+        "INIT",
+        "    Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
+        "MODE (OPEN|STRICT)",
+        "    OPEN serves plain and cluster clients. STRICT enforces the rules of Redis Cluster.",
+        "STATUS",
+        "    Returns this node's view of the mode and the slots.",
+    ];
+    write_help(session, "SHARD", &lines);
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! The options of Redis Cluster. Those of its cluster bus and its elections are ignored.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
+
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, yes_no};
+use crate::EndpointType;
+use crate::kind::Value;
+
+const NO_BUS: &str =
+    "There is no cluster bus: Raft replicates, detects failures and elects the leader.";
+
+/// The longest host name, as in Redis.
+const HOST_BYTES_MAX: usize = 255;
+
+pub(super) const OPTIONS: &[Definition] = &[
+    yes_no("cluster-enabled", "no").at_start().sets(
+        "Turns cluster mode on, as SHARD INIT does: one shard serves both plain and cluster clients. The mode is stored with the data.",
+        |config, value| {
+            config.sharding.is_enabled = value.is_yes();
+            Ok(())
+        },
+    ),
+    text("cluster-announce-ip", "").sets(
+        "This node's address in CLUSTER replies and redirects; empty uses `announce-ip` or the host in `cluster`.",
+        |config, value| {
+            config.sharding.ip = address::<IpAddr>(value).or_else(|_| host_name(value))?;
+            Ok(())
+        },
+    ),
+    text("cluster-announce-hostname", "").sets("This node's host name in CLUSTER replies.", |config, value| {
+        config.sharding.hostname = host_name(value)?;
+        Ok(())
+    }),
+    integer("cluster-announce-port", 0, 65_535, "0").sets(
+        "This node's port in CLUSTER replies and redirects; 0 uses `announce-port` or the port in `cluster`.",
+        |config, value| {
+            config.sharding.port = port(value);
+            Ok(())
+        },
+    ),
+    integer("cluster-announce-tls-port", 0, 65_535, "0").sets("Like `cluster-announce-port`, for TLS clients.", |config, value| {
+        config.sharding.tls_port = port(value);
+        Ok(())
+    }),
+    integer("cluster-announce-bus-port", 0, 65_535, "0").sets(
+        "The port after `@` in CLUSTER NODES; 0 shows the peer port. Nodes do not use it.",
+        |config, value| {
+            config.sharding.bus_port = port(value);
+            Ok(())
+        },
+    ),
+    text("cluster-announce-client-ipv4", "").sets("Overrides `cluster-announce-ip` for IPv4 clients.", |config, value| {
+        config.sharding.client_ipv4 = address::<Ipv4Addr>(value)?;
+        Ok(())
+    }),
+    text("cluster-announce-client-ipv6", "").sets("Overrides `cluster-announce-ip` for IPv6 clients.", |config, value| {
+        config.sharding.client_ipv6 = address::<Ipv6Addr>(value)?;
+        Ok(())
+    }),
+    integer("cluster-announce-client-port", 0, 65_535, "0").sets("Overrides `cluster-announce-port`.", |config, value| {
+        config.sharding.client_port = port(value);
+        Ok(())
+    }),
+    integer("cluster-announce-client-tls-port", 0, 65_535, "0").sets("Overrides `cluster-announce-tls-port`.", |config, value| {
+        config.sharding.client_tls_port = port(value);
+        Ok(())
+    }),
+    choice("cluster-preferred-endpoint-type", &["ip", "hostname", "unknown-endpoint"], "ip").sets(
+        "What this node tells cluster clients to connect to: each node's address, its host name, or the host that they already use.",
+        |config, value| {
+            config.sharding.endpoint_type = match value.string().as_str() {
+                "hostname" => EndpointType::Hostname,
+                "unknown-endpoint" => EndpointType::Unknown,
+                _ => EndpointType::Ip,
+            };
+            Ok(())
+        },
+    ),
+    yes_no("cluster-require-full-coverage", "yes").ignored("One shard owns all slots, and serves them whenever it has a quorum."),
+    text("cluster-config-file", "nodes.conf")
+        .at_start()
+        .ignored("The members and the slots are stored in the Raft log."),
+    integer("cluster-port", 0, 65_535, "0").at_start().ignored(NO_BUS),
+    integer("cluster-node-timeout", 0, LONG_MAX, "15000").ignored(NO_BUS),
+    integer("cluster-replica-validity-factor", 0, INT_MAX, "10")
+        .alias("cluster-slave-validity-factor")
+        .ignored(NO_BUS),
+    integer("cluster-migration-barrier", 0, INT_MAX, "1").ignored(NO_BUS),
+    yes_no("cluster-allow-replica-migration", "yes").ignored(NO_BUS),
+    yes_no("cluster-replica-no-failover", "no")
+        .alias("cluster-slave-no-failover")
+        .ignored(NO_BUS),
+    yes_no("cluster-allow-reads-when-down", "no").ignored("`replica-serve-stale-data` decides this for READONLY connections."),
+    yes_no("cluster-allow-pubsubshard-when-down", "yes").ignored("Messages always go through the leader."),
+    memory("cluster-link-sendbuf-limit", 0, LONG_MAX, "0").ignored(NO_BUS),
+];
+
+fn port(value: &Value) -> u16 {
+    value.unsigned(u64::from(u16::MAX)) as u16
+}
+
+/// An IP address of one kind, or nothing.
+fn address<Kind: FromStr>(value: &Value) -> Result<String, String> {
+    let text = value.string();
+    if text.is_empty() || text.parse::<Kind>().is_ok() {
+        return Ok(text);
+    }
+    Err("Invalid IP address".to_owned())
+}
+
+/// A host name, or nothing. Any other character could break the lines of CLUSTER NODES.
+fn host_name(value: &Value) -> Result<String, String> {
+    let text = value.string();
+    if text.len() > HOST_BYTES_MAX {
+        return Err(format!(
+            "Hostnames must be less than {} characters",
+            HOST_BYTES_MAX + 1
+        ));
+    }
+    if !text
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+    {
+        return Err(
+            "Hostnames may only contain alphanumeric characters, hyphens or dots".to_owned(),
+        );
+    }
+    Ok(text)
+}

@@ -1,0 +1,210 @@
+//! The members of the shard, as cluster clients see them.
+//!
+//! Each node knows its own `cluster-announce-*` options, and the others learn them by probing it.
+//! Until a member has answered, its address is the one in the membership.
+
+use std::net::IpAddr;
+
+use holdfast_config::EndpointType;
+use holdfast_net::{Address, Port, Stream};
+use holdfast_raft::Node;
+use serde::{Deserialize, Serialize};
+
+use crate::node::core::Core;
+use crate::node::topology;
+use crate::shard::replication::Phase;
+
+/// What a node says about itself, in JSON. An empty text or a port of 0 is not set.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Description {
+    /// An IP address, or the host name in `cluster`.
+    pub(crate) ip: String,
+    pub(crate) hostname: String,
+    pub(crate) port: u16,
+    pub(crate) tls_port: u16,
+    pub(crate) bus_port: u16,
+    client_ipv4: String,
+    client_ipv6: String,
+    /// Its replication offset.
+    pub(crate) offset: u64,
+}
+
+/// One member, for one client.
+#[derive(Debug)]
+pub(crate) struct Member {
+    /// Its id in CLUSTER replies: 40 hex digits.
+    pub(crate) name: String,
+    pub(crate) description: Description,
+    /// The port that the client would connect to.
+    pub(crate) port: u16,
+    pub(crate) is_myself: bool,
+    pub(crate) is_down: bool,
+}
+
+/// All members, for one client.
+#[derive(Debug)]
+pub(crate) struct Members {
+    /// The leader. While there is none it is the last one, because clients need an owner for
+    /// every slot.
+    pub(crate) master: Member,
+    pub(crate) replicas: Vec<Member>,
+}
+
+impl Description {
+    /// This node's description.
+    pub(crate) fn own(core: &Core) -> Self {
+        let (config, options) = (&core.config, &core.config.sharding);
+        let [plain, tls] = [Port::Plain, Port::Tls].map(|kind| topology::own_address(core, kind));
+        let (port, tls_port) = match (config.port, config.tls.port) {
+            (_, 0) => (plain.port, 0),
+            (0, _) => (0, tls.port),
+            // `cluster` lists only one of the two ports.
+            (_, own) if tls.port == plain.port => {
+                (plain.port, config.advertised_port(Port::Tls, own))
+            }
+            _ => (plain.port, tls.port),
+        };
+        let first_set = |ports: &[u16]| ports.iter().copied().find(|port| *port != 0).unwrap_or(0);
+        // As in Redis, a node that serves only TLS may announce its port with either option.
+        let announced = first_set(&[options.client_port, options.port]);
+        let (port, tls_port) = match port {
+            0 if tls_port != 0 => (0, first_set(&[announced, tls_port])),
+            _ => (first_set(&[announced, port]), tls_port),
+        };
+        Self {
+            ip: if options.ip.is_empty() {
+                plain.host
+            } else {
+                options.ip.clone()
+            },
+            hostname: options.hostname.clone(),
+            port,
+            tls_port: first_set(&[options.client_tls_port, options.tls_port, tls_port]),
+            bus_port: options.bus_port,
+            client_ipv4: options.client_ipv4.clone(),
+            client_ipv6: options.client_ipv6.clone(),
+            offset: topology::replication_offset(core),
+        }
+    }
+
+    /// What the membership says about a node.
+    fn listed(node: &Node) -> Self {
+        let [plain, tls] =
+            [Port::Plain, Port::Tls].map(|kind| Address::parse(&node.client_address, kind));
+        Self {
+            ip: plain.host,
+            port: plain.port,
+            tls_port: if tls.port == plain.port { 0 } else { tls.port },
+            ..Self::default()
+        }
+    }
+}
+
+impl Member {
+    /// Member `id`, for the client on `stream`. It counts as up.
+    pub(crate) fn new(core: &Core, stream: &Stream, id: u64, node: &Node) -> Self {
+        let is_myself = id == core.shard.raft().id();
+        let probed = core.process.topology().probes.description(id);
+        let mut description = match probed {
+            _ if is_myself => Description::own(core),
+            Some(description) => description.clone(),
+            None => Description::listed(node),
+        };
+        if description.bus_port == 0 {
+            description.bus_port = Address::parse(&node.address, Port::Plain).port;
+        }
+        let local = stream.local().map(|address| address.ip().to_canonical());
+        if let Some(ip) = ip_for_client(core, &description, local) {
+            description.ip = ip;
+        }
+        let port = match (description.port, description.tls_port) {
+            (port, 0) | (0, port) => port,
+            (_, port) if stream.is_tls() => port,
+            (port, _) => port,
+        };
+        Self {
+            name: format!(
+                "{:032x}{:08x}",
+                u128::from_be_bytes(node.dir_id),
+                id & 0xffff_ffff
+            ),
+            description,
+            port,
+            is_myself,
+            is_down: false,
+        }
+    }
+
+    /// The host that clients should connect to; `None` for the one that they already use.
+    pub(crate) fn endpoint(&self, kind: EndpointType) -> Option<&str> {
+        let Description { ip, hostname, .. } = &self.description;
+        match kind {
+            EndpointType::Hostname if !hostname.is_empty() => Some(hostname),
+            EndpointType::Hostname | EndpointType::Ip => Some(ip),
+            EndpointType::Unknown => None,
+        }
+    }
+}
+
+/// A member's address, if it is another one for a client that has reached this node at `local`.
+fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) -> Option<String> {
+    let config = &core.config;
+    let of_family = match local {
+        Some(IpAddr::V6(_)) => &description.client_ipv6,
+        _ => &description.client_ipv4,
+    };
+    if !of_family.is_empty() {
+        return Some(of_family.clone());
+    }
+    // A single node may listen on many addresses, and this one is known to work.
+    let has_no_address = config.cluster.is_empty()
+        && config.announced.host.is_empty()
+        && config.sharding.ip.is_empty();
+    local.filter(|_| has_no_address).map(|ip| ip.to_string())
+}
+
+impl Members {
+    /// The members, for the client on `stream`.
+    pub(crate) fn new(core: &Core, stream: &Stream) -> Self {
+        let (raft, topology) = (core.shard.raft(), core.process.topology());
+        let (status, mut nodes) = (raft.status(), raft.membership().nodes);
+        // A node that has not joined yet, or was removed, still has a line for itself.
+        nodes.entry(raft.id()).or_insert_with(|| Node {
+            address: String::new(),
+            client_address: String::new(),
+            dir_id: core.shard.replication().owner().log_id,
+        });
+        let candidates = [
+            leader_id(core),
+            topology.last_leader,
+            status.voters.first().copied(),
+        ];
+        let mut candidates = candidates.into_iter().flatten();
+        let master_id = candidates
+            .find(|id| nodes.contains_key(id))
+            .unwrap_or(raft.id());
+        let member = |id: u64, node: &Node| Member {
+            is_down: topology.probes.is_down(core, &status, id) && id != raft.id(),
+            ..Member::new(core, stream, id, node)
+        };
+        let master = nodes.remove(&master_id).expect("it was chosen among these");
+        Self {
+            master: member(master_id, &master),
+            replicas: nodes.iter().map(|(id, node)| member(*id, node)).collect(),
+        }
+    }
+
+    /// All of them, the master first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
+        std::iter::once(&self.master).chain(&self.replicas)
+    }
+}
+
+/// The leader, which may be this node.
+pub(crate) fn leader_id(core: &Core) -> Option<u64> {
+    match core.shard.phase() {
+        Phase::Leading => Some(core.shard.raft().id()),
+        _ => core.shard.replication().live_leader().map(|(id, _)| *id),
+    }
+}

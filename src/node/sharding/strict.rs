@@ -1,0 +1,274 @@
+//! The rules of Redis Cluster: one slot per command, database 0 only, and keys only at the leader.
+//! Strict mode refuses what breaks them, and open mode counts it.
+//!
+//! The leader checks forwarded commands again, because their follower may not know the mode yet.
+
+use holdfast_engine::command::Flags;
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::number;
+
+use super::members::Member;
+use crate::client::keys;
+use crate::client::registry::{Found, Registered, Registry, Run};
+use crate::client::session::{Reads, Session};
+use crate::node::core::Core;
+use crate::node::exec::{inspect, once};
+use crate::shard::replication::Phase;
+
+/// The slot that everything checked so far belongs to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Placement {
+    slot: Option<u16>,
+    /// Whether a key is among it. Shard channels have a slot too, but every node serves them.
+    has_keys: bool,
+}
+
+impl Placement {
+    /// The placement of a script's declared keys.
+    pub(crate) fn of_script(registry: &Registry, line: &[&[u8]]) -> Self {
+        let mut placement = Self::default();
+        // Dispatch has refused or counted declared keys in several slots.
+        placement.add_line(registry, line).unwrap_or_default();
+        placement
+    }
+
+    fn add_line(&mut self, registry: &Registry, line: &[&[u8]]) -> Result<(), ClusterError> {
+        match registry.find(line) {
+            Found::Command(command) => self.add_command(command, line),
+            Found::UnknownCommand | Found::UnknownSubcommand(_) => Ok(()),
+        }
+    }
+
+    fn add_command(&mut self, command: &Registered, line: &[&[u8]]) -> Result<(), ClusterError> {
+        let keys = keys::accesses(command, line).into_iter();
+        for key in keys.filter_map(|(at, _)| line.get(at)) {
+            self.has_keys = true;
+            self.add_slot(hash_slot(key))?;
+        }
+        let channels = match command.full_name {
+            "spublish" => line.get(1..2),
+            "ssubscribe" => line.get(1..),
+            _ => None,
+        };
+        for channel in channels.unwrap_or_default() {
+            self.add_slot(hash_slot(channel))?;
+        }
+        check_options(command, line)
+    }
+
+    fn add_slot(&mut self, slot: u16) -> Result<(), ClusterError> {
+        if *self.slot.get_or_insert(slot) != slot {
+            return Err(ClusterError::CrossSlot);
+        }
+        Ok(())
+    }
+}
+
+/// Checks an admitted command line of a client. For EXEC, that is the whole transaction.
+///
+/// # Errors
+/// What strict mode answers instead of running it.
+pub(crate) fn check(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> Result<(), ClusterError> {
+    let registry = core.execution.registry();
+    let mut placement = Placement::default();
+    match &session.transaction {
+        Some(transaction) if command.has(Flags::RUNS_TRANSACTION) => {
+            if transaction.is_broken {
+                return Ok(());
+            }
+            for queued in &transaction.commands {
+                let queued: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
+                placement.add_line(registry, &queued)?;
+            }
+        }
+        // The follower has answered these already. Refusing its SELECT would also run the commands
+        // behind it on the wrong database.
+        Some(_) if session.is_forwarded() => return Ok(()),
+        None if session.is_forwarded() && command.has(Flags::SETS_UP_SESSION) => return Ok(()),
+        _ => {
+            placement.add_command(command, line)?;
+            if let Some((command, line)) = once::wrapped(registry, command, line) {
+                placement.add_command(command, line)?;
+            }
+        }
+    }
+    let uses_database = |command: &Registered, _: &[&[u8]]| {
+        matches!(command.run, Run::Engine(_)) || command.has(Flags::RUNS_SCRIPT)
+    };
+    if session.database != DatabaseIndex(0)
+        && (placement.has_keys
+            || inspect::any_about_to_run(registry, session, command, line, uses_database))
+    {
+        return Err(ClusterError::OtherDatabase);
+    }
+    match placement.slot {
+        Some(slot) if placement.has_keys => check_node(core, session, command, line, slot),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that this node serves a command with keys in `slot`. Without a leader the command waits
+/// for one as usual, and is checked again then.
+fn check_node(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    line: &[&[u8]],
+    slot: u16,
+) -> Result<(), ClusterError> {
+    // A command that was accepted before a failover follows the leader.
+    if core.shard.phase() == Phase::Leading || session.is_forwarded() || session.is_retrying {
+        return Ok(());
+    }
+    let Some((id, node)) = core.shard.replication().live_leader() else {
+        return Ok(());
+    };
+    let writes = || {
+        inspect::may_write(core, command, line)
+            || command.has(Flags::RUNS_TRANSACTION) && inspect::transaction_writes(core, session)
+    };
+    if session.reads != Reads::Leader && !command.has(Flags::WRAPS_COMMAND) && !writes() {
+        return Ok(());
+    }
+    let leader = Member::new(core, &session.stream, *id, node);
+    let host = leader.endpoint(core.config.sharding.endpoint_type);
+    let address = format!("{}:{}", host.unwrap_or_default(), leader.port).into();
+    Err(ClusterError::Moved { slot, address })
+}
+
+/// Checks a command that a script calls. `script` is the placement of the script's keys so far, or
+/// `None` if its flags let it use several slots.
+///
+/// # Errors
+/// What strict mode answers instead of running it.
+pub(crate) fn check_in_script(
+    script: Option<&mut Placement>,
+    command: &Registered,
+    line: &[&[u8]],
+) -> Result<(), ClusterError> {
+    let mut own = Placement::default();
+    own.add_command(command, line)
+        .map_err(|error| match error {
+            ClusterError::CrossSlot => ClusterError::ScriptCommandCrossSlot(command.full_name),
+            other => other,
+        })?;
+    match (script, own.slot) {
+        (Some(script), Some(slot)) => script
+            .add_slot(slot)
+            .map_err(|_| ClusterError::ScriptCrossSlot),
+        _ => Ok(()),
+    }
+}
+
+/// In strict mode, returns a failed check. In open mode, counts it and lets the command run.
+pub(crate) fn enforce(
+    core: &mut Core,
+    checked: Result<(), ClusterError>,
+) -> Result<(), ClusterError> {
+    match checked {
+        Err(error) if !super::is_strict(core) => {
+            count(core, &error);
+            Ok(())
+        }
+        checked => checked,
+    }
+}
+
+/// Counts a command that strict mode would have refused.
+pub(crate) const fn count(core: &mut Core, error: &ClusterError) {
+    let counts = &mut core.process.stats_mut().strict_violations;
+    match error {
+        ClusterError::Moved { .. } => counts.redirects += 1,
+        ClusterError::NotAllowed(_)
+        | ClusterError::OtherDatabase
+        | ClusterError::ScriptNoCluster => {
+            counts.other += 1;
+        }
+        _ => counts.cross_slot += 1,
+    }
+}
+
+/// Checks the commands that can leave their slot or database 0 without naming a key there.
+fn check_options(command: &Registered, line: &[&[u8]]) -> Result<(), ClusterError> {
+    let is_other_database =
+        |index: &&[u8]| number::parse_i64(index).is_some_and(|index| index != 0);
+    let names_other_database = |pair: &[&[u8]]| matches!(pair, [word, index] if word.eq_ignore_ascii_case(b"db") && is_other_database(index));
+    let refused = match (command.full_name, line) {
+        ("sort" | "sort_ro", [_, key, options @ ..]) => return check_sort(hash_slot(key), options),
+        ("select", [_, index]) if is_other_database(index) => "SELECT",
+        ("copy", [_, _, _, options @ ..]) if options.windows(2).any(names_other_database) => {
+            "Copying to another database"
+        }
+        ("move", _) => "MOVE",
+        ("swapdb", _) => "SWAPDB",
+        // The source may have other databases.
+        ("replicaof" | "slaveof", [_, _, port]) if !port.eq_ignore_ascii_case(b"one") => {
+            "REPLICAOF"
+        }
+        ("holdfast|import", _) => "HOLDFAST IMPORT",
+        _ => return Ok(()),
+    };
+    Err(ClusterError::NotAllowed(refused))
+}
+
+/// Checks that the patterns of SORT form only keys in `slot`.
+fn check_sort(slot: u16, options: &[&[u8]]) -> Result<(), ClusterError> {
+    let mut words = options.iter().copied();
+    while let Some(word) = words.next() {
+        let option = match word.to_ascii_lowercase().as_slice() {
+            b"by" => "BY",
+            b"get" => "GET",
+            b"store" => "STORE",
+            _ => continue,
+        };
+        let value = words.next();
+        let pattern = value.filter(|value| match option {
+            "BY" => value.contains(&b'*'),
+            "GET" => *value != b"#",
+            _ => false,
+        });
+        if pattern.is_some_and(|pattern| pattern_slot(pattern) != Some(slot)) {
+            return Err(ClusterError::SortPattern(option));
+        }
+    }
+    Ok(())
+}
+
+/// The slot of all keys that a pattern can form: it needs a whole hash tag before its `*`.
+fn pattern_slot(pattern: &[u8]) -> Option<u16> {
+    let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
+        return Some(hash_slot(pattern));
+    };
+    let fixed = pattern.get(..star)?;
+    let mut tag = fixed.iter().skip_while(|byte| **byte != b'{').skip(1);
+    let tag_len = tag.position(|byte| *byte == b'}')?;
+    (tag_len > 0).then(|| hash_slot(fixed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_has_a_slot_only_if_the_element_cannot_change_it() {
+        for (pattern, like) in [
+            ("{a}*", Some("a")),
+            ("x{a}:*->{b}", Some("a")),
+            ("plain", Some("plain")),
+            ("*{a}", None),
+            ("{a*}", None),
+            ("{}{a}*", None),
+            ("a}*", None),
+        ] {
+            let want = like.map(|key| hash_slot(key.as_bytes()));
+            assert_eq!(pattern_slot(pattern.as_bytes()), want, "{pattern}");
+        }
+    }
+}
