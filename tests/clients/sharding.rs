@@ -1,5 +1,7 @@
 //! Cluster mode on a single node: CLUSTER replies, and the rules of strict mode.
 
+use std::net::TcpListener;
+
 use super::expect;
 use super::node::{Client, Node};
 
@@ -196,6 +198,8 @@ fn strict_mode_waits_for_data_that_fits_and_binds_older_connections() {
             .ask("SHARD MODE STRICT")
             .contains("from 'a' to 'b' crosses slots")
     );
+    let primary = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = primary.local_addr().expect("it is bound").port();
     expect(
         &mut admin,
         &[
@@ -207,7 +211,7 @@ fn strict_mode_waits_for_data_that_fits_and_binds_older_connections() {
                 "ERR HOLDFAST IMPORT is not allowed in cluster mode",
             ),
             (
-                "REPLICAOF 127.0.0.1 0",
+                &format!("REPLICAOF 127.0.0.1 {port}"),
                 "ERR REPLICAOF is not allowed in cluster mode",
             ),
         ],

@@ -189,10 +189,12 @@ impl Members {
             ..Member::new(core, stream, id, node)
         };
         let master = nodes.remove(&master_id).expect("it was chosen among these");
-        Self {
-            master: member(master_id, &master),
-            replicas: nodes.iter().map(|(id, node)| member(*id, node)).collect(),
-        }
+        let mut master = member(master_id, &master);
+        let replicas: Vec<_> = nodes.iter().map(|(id, node)| member(*id, node)).collect();
+        // The offsets were sampled at different times, and the master has had every replica's.
+        let offsets = replicas.iter().map(|replica| replica.description.offset);
+        master.description.offset = offsets.fold(master.description.offset, u64::max);
+        Self { master, replicas }
     }
 
     /// All of them, the master first.
