@@ -16,6 +16,7 @@ from members import IDS, Cluster
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [
     (["RAFT", "STATUS"], {"level": 2}),
+    (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
     (["DBSIZE"], 3),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
@@ -29,9 +30,13 @@ def write(cluster, server):
     follower = cluster.client(2)
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
+    follower("SHARD", "INIT")
+    follower("SHARD", "MODE", "STRICT")
     for node in IDS:
         cluster.wait_until_current(node)
         cluster.client(node)("SAVE")
+    follower("SHARD", "MODE", "OPEN")
+    cluster.wait_until_current(2)
     follower("RPUSH", "in-log", "a", "b")
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
