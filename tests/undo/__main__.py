@@ -61,7 +61,7 @@ class Undo(unittest.TestCase):
 
     def doctor(self, moment, *options, url=None, status=0, **environment):
         command = [DOCTOR, "restore", self.directory, "--to-time", moment, "--into", url or self.url, *options]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, env={**os.environ, **environment})
+        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120, env={**os.environ, **environment})
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done
 

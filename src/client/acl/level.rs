@@ -2,10 +2,11 @@
 //! names a command that it does not know.
 
 /// The commands that release 0.1.0 does not have.
-const NEWER_COMMANDS: [&str; 13] = [
+const NEWER_COMMANDS: [&str; 14] = [
     "cluster|slot-stats",
     "config|set-local",
     "config|unset",
+    "holdfast|history",
     "once",
     "raft|upgrade",
     "sentinel|failover",
