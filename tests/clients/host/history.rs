@@ -246,7 +246,8 @@ fn a_history_that_is_turned_on_later_begins_with_a_base() {
     write_and_save_times(&mut client, 3);
     assert!(!host.path("data/history").exists());
     assert_eq!(client.ask("CONFIG SET holdfast-history-seconds 3600"), "OK");
-    await_field(&mut client, "bases", "1");
+    // Either of the two snapshots may become a base, or both.
+    eventually("it has a base", || field(&mut client, "bases") != "0");
     write_and_save_times(&mut client, 3);
     let kept = Kept::of(&host);
     eventually("it grows", || {
