@@ -316,3 +316,20 @@ fn a_single_node_describes_itself() {
     );
     assert!(client.ask("CLUSTER MEET a 1").contains("RAFT ADD"));
 }
+
+#[test]
+fn a_host_name_that_the_first_release_accepted_still_starts_a_node() {
+    let node = Node::start_with(&[
+        "--cluster-announce-ip",
+        "redis_1",
+        "--cluster-announce-hostname",
+        "my_host",
+    ]);
+    expect(
+        &mut node.client(),
+        &[(
+            "CONFIG GET cluster-announce-ip",
+            "[cluster-announce-ip redis_1]",
+        )],
+    );
+}

@@ -109,7 +109,8 @@ fn address<Kind: FromStr>(value: &Value) -> Result<String, String> {
     Err("Invalid IP address".to_owned())
 }
 
-/// A host name, or nothing. Any other character could break the lines of CLUSTER NODES.
+/// A host name, or nothing. Redis is stricter, but release 0.1.0 accepted names such as `redis_1`. Only
+/// what would break the lines of CLUSTER NODES is refused.
 fn host_name(value: &Value) -> Result<String, String> {
     let text = value.string();
     if text.len() > HOST_BYTES_MAX {
@@ -120,7 +121,7 @@ fn host_name(value: &Value) -> Result<String, String> {
     }
     if !text
         .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+        .all(|byte| byte.is_ascii_graphic() && byte != b',')
     {
         return Err(
             "Hostnames may only contain alphanumeric characters, hyphens or dots".to_owned(),
