@@ -204,6 +204,23 @@ fn purged_segments_are_used_again() {
 }
 
 #[test]
+fn a_tool_that_probes_the_lock_does_not_keep_the_log_from_opening() {
+    let directory = directory();
+    let path = options(&directory).directory;
+    let (wal, _) = Wal::open(options(&directory)).expect("an empty directory");
+    assert!(holdfast_wal::is_in_use(&path).expect("a lock file"));
+    wal.close().expect("nothing failed");
+    let probe = std::fs::File::open(path.join("LOCK")).expect("a lock file");
+    probe.lock_shared().expect("the log is closed");
+    assert!(!holdfast_wal::is_in_use(&path).expect("a lock file"));
+    std::thread::spawn(move || {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        drop(probe);
+    });
+    Wal::open(options(&directory)).expect("the probe ends");
+}
+
+#[test]
 fn a_second_opener_another_identity_and_a_missing_log_are_refused() {
     let directory = directory();
     let never = WalOptions {

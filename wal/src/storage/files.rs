@@ -10,6 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::Errno;
@@ -24,6 +25,8 @@ use crate::mutants::{Mutant, has};
 use crate::segment::{BLOCK, sequence_of};
 
 const LOCK_NAME: &str = "LOCK";
+const LOCK_ATTEMPTS: u32 = 100;
+const LOCK_PAUSE: Duration = Duration::from_millis(10);
 const PROBE_NAME: &str = "probe.tmp";
 
 /// File descriptors that an open log needs, whatever its length: two for each cached segment, the directory and its lock
@@ -40,15 +43,13 @@ pub fn is_log_file(name: &str) -> bool {
 /// # Errors
 /// The lock file cannot be opened.
 pub fn is_in_use(directory: &Path) -> io::Result<bool> {
-    let lock = match OpenOptions::new()
-        .write(true)
-        .open(directory.join(LOCK_NAME))
-    {
+    let lock = match File::open(directory.join(LOCK_NAME)) {
         Ok(lock) => lock,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) => return Err(error),
     };
-    match lock.try_lock() {
+    // Shared, so that two callers do not take each other for a server.
+    match lock.try_lock_shared() {
         Ok(()) => Ok(false),
         Err(std::fs::TryLockError::WouldBlock) => Ok(true),
         Err(std::fs::TryLockError::Error(error)) => Err(error),
@@ -131,11 +132,16 @@ fn takes_direct_writes(directory: &Path) -> bool {
 
 impl Storage for FileStorage {
     fn try_lock(&self) -> io::Result<bool> {
-        match self.lock.try_lock() {
-            Ok(()) => Ok(true),
-            Err(TryLockError::WouldBlock) => Ok(false),
-            Err(TryLockError::Error(error)) => Err(error),
+        for _ in 0..LOCK_ATTEMPTS {
+            match self.lock.try_lock() {
+                Ok(()) => return Ok(true),
+                Err(TryLockError::WouldBlock) if is_in_use(&self.directory)? => break,
+                // Only a caller of `is_in_use` holds it, for an instant.
+                Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
+                Err(TryLockError::Error(error)) => return Err(error),
+            }
         }
+        Ok(false)
     }
 
     fn free_bytes(&self) -> io::Result<u64> {

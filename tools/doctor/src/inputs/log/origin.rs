@@ -1,6 +1,6 @@
 //! `Origin`: the snapshots, archive and live log from which a state can be restored.
 
-use std::fs::{self, File, TryLockError};
+use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
@@ -22,8 +22,6 @@ use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline};
 
 /// The group of Raft's own log.
 pub(super) const GROUP: GroupId = GroupId(0);
-/// A node locks this file in its log's directory.
-const LOCK: &str = "LOCK";
 const IDENTITY: &str = "identity";
 const SNAPSHOT_PREFIX: &str = "snapshot-";
 const SNAPSHOT_SUFFIX: &str = ".rdb";
@@ -340,8 +338,7 @@ impl Timeline for Origin {
 
 /// Whether a node has the log open. It needs no write access, and holds no lock afterwards.
 pub(super) fn is_in_use(wal: &Path) -> bool {
-    let lock = File::open(wal.join(LOCK));
-    lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    holdfast_wal::is_in_use(wal).unwrap_or(false)
 }
 
 fn field_in<'i>(identity: &'i str, name: &str) -> Option<&'i str> {
