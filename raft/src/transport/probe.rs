@@ -84,7 +84,7 @@ async fn read_description(local: &LocalNode, link: &mut Link) -> Option<Bytes> {
 pub(super) async fn answer(local: &LocalNode, mut link: Link) -> io::Result<()> {
     let description = local.description.get();
     link.push(kind::DESCRIPTION, 0, |body| {
-        body.extend_from_slice(&description)
+        body.extend_from_slice(&description);
     })?;
     link.flush().await
 }
