@@ -6,6 +6,7 @@ Run it once for each level. Needs the `zstd` program. `tests/release/stored_data
 """
 
 import json
+import socket
 import subprocess
 import sys
 import tempfile
@@ -17,6 +18,8 @@ from members import IDS, Cluster
 READS = [
     (["RAFT", "STATUS"], {"level": 2}),
     (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
+    (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
+    (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["DBSIZE"], 3),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
@@ -28,6 +31,11 @@ def write(cluster, server):
     """Writes through a follower, so that the log has receipts, before and after a snapshot."""
     cluster.transfer(1)
     follower = cluster.client(2)
+    follower("HOLDFAST", "HISTORY", "PURGE")
+    with socket.create_server(("127.0.0.1", 0)) as silent_primary:
+        follower("REPLICAOF", *silent_primary.getsockname())
+        follower("REPLICAOF", "NO", "ONE")
+    follower("CONFIG", "SET", "maxmemory-policy", "volatile-ttl")
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
     follower("SHARD", "INIT")
@@ -37,6 +45,7 @@ def write(cluster, server):
         cluster.client(node)("SAVE")
     follower("SHARD", "MODE", "OPEN")
     cluster.wait_until_current(2)
+    follower("CONFIG", "SET", "set-max-intset-entries", "7")
     follower("RPUSH", "in-log", "a", "b")
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
