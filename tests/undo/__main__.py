@@ -97,6 +97,8 @@ class Undo(unittest.TestCase):
         self.assertEqual(client.get("acct:2"), b"21")
         self.assertEqual(self.counts(before, "--pattern", "acct:*", "--replace"), {"replaced": 2})
         self.assertEqual(client.mget(names), [b"10", b"20", b"30", None])
+        self.assertIn("2 keys restored", self.doctor(before, "--pattern", "acct:*", "--replace").stdout)
+        self.assertIn("no key of that state is selected", self.doctor(before, "--pattern", "acct").stdout)
 
     def test_before_flush_finds_the_last_flush_and_keeps_the_writes_of_its_batch(self):
         client = self.start()

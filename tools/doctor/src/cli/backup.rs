@@ -8,7 +8,7 @@ use clap::Args;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
-use crate::base::stdio::print;
+use crate::base::stdio::{note, print};
 use crate::ops::backup::{self, BackupOptions};
 
 const EXAMPLES: &str = "\
@@ -82,6 +82,11 @@ pub(crate) fn run(
         chunk_bytes: arguments.chunk_bytes,
     };
     let report = backup::backup(&options, interrupt)?;
+    if let (Ok(source), Ok(to)) = (options.source.canonicalize(), options.to.canonicalize())
+        && to.starts_with(source)
+    {
+        note("warning: this backup is inside the data directory, and would be lost with it");
+    }
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
         false => report.to_text(),

@@ -96,6 +96,11 @@ fn query_of(arguments: &HistoryArguments) -> Result<Query, DoctorError> {
             "--since is later than --until".to_owned(),
         ));
     }
+    if matches!(&arguments.key, Some(key) if key.as_encoded_bytes().contains(&b'*'))
+        && !arguments.json
+    {
+        note("KEY is matched exactly; use --pattern for a glob pattern");
+    }
     let bytes = |text: &OsString| text.as_encoded_bytes().to_vec();
     let key = |key: &OsString| key.to_str().map_or_else(|| bytes(key), unprintable);
     Ok(Query {

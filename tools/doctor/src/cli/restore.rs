@@ -9,7 +9,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
-use crate::base::stdio::print;
+use crate::base::stdio::{note, print};
 use crate::encode::format::Form;
 use crate::inputs::timeline;
 use crate::ops::restore::into::{Endpoint, Login, Plan, Restorer, Tally};
@@ -141,6 +141,9 @@ pub(crate) fn run(
         true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
         false => restored.to_text() + &report.into.map(Tally::to_text).unwrap_or_default(),
     })?;
+    if endpoint.is_none() && arguments.output.is_none() && !arguments.json {
+        note("nothing was written; --into or --output restores this state");
+    }
     Ok(report
         .into
         .map_or_else(|| restored.outcome(), Tally::outcome))

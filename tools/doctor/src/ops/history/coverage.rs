@@ -90,7 +90,8 @@ impl Coverage {
         }
         let mut text = match self.searched {
             Some(range) => format!("changes: {}; searched {range}", self.changes),
-            None => "changes: 0; the history has no batch in that time".to_owned(),
+            None => "changes: 0; no committed write was found (an archive alone lacks the newest)"
+                .to_owned(),
         };
         for gap in &self.gaps {
             let last = gap

@@ -93,7 +93,7 @@ impl Restored {
                 );
             }
             None => {
-                text.push_str("from an empty state: no intact snapshot is old enough\n");
+                text.push_str("from the start of the log\n");
             }
         }
         let (batches, effects) = (self.batches, self.effects);

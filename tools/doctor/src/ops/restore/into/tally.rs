@@ -58,14 +58,17 @@ impl Tally {
     }
 
     pub(crate) fn to_text(&self) -> String {
-        let (server, restored) = (&self.server, self.restored);
+        let (server, restored) = (&self.server, self.restored + self.replaced);
         let mut text = match self.dry_run {
             true => format!("dry run: {restored} keys would be restored into {server}\n"),
             false => format!("{restored} keys restored into {server}\n"),
         };
         let were = if self.dry_run { "would be" } else { "were" };
         let others = [
-            (self.replaced, format!("existing keys {were} replaced")),
+            (
+                self.replaced,
+                "of them in place of existing keys".to_owned(),
+            ),
             (
                 self.kept,
                 format!("existing keys {were} kept; --replace overwrites them"),
@@ -80,6 +83,9 @@ impl Tally {
             ),
             (self.refused, "keys were refused".to_owned()),
         ];
+        if restored == 0 && others.iter().all(|(count, _)| *count == 0) && self.stopped.is_none() {
+            text.push_str("no key of that state is selected; `history` shows when a key existed\n");
+        }
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             let _ = writeln!(text, "{count} {what}");
         }
