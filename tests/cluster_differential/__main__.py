@@ -32,6 +32,8 @@ from steps import ClusterRound
 from tables import Table
 
 STEPS_SHOWN = 25
+# One PFDEBUG GETREG exceeds the default, and the writes behind it would then rightly get UNKNOWN in a kill.
+OPTIONS = ["--holdfast-receipt-bytes-max", "16mb"]
 
 
 def main():
@@ -42,7 +44,7 @@ def main():
         return 2
     print(f"seed {options.seed}", flush=True)
     counts = collections.Counter()
-    with Server(flavour_of(options.peer), mode="volatile") as peer, Cluster(options.server) as cluster:
+    with Server(flavour_of(options.peer), mode="volatile") as peer, Cluster(options.server, options=OPTIONS) as cluster:
         cluster.all_follow()
         with contextlib.closing(Link(peer.port)) as link:
             table = Table(link.beside())
