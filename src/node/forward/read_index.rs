@@ -14,7 +14,7 @@ use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::shard::{purges, read_index};
 
-/// Whether a local command must see every acknowledged write: an export, a purge of this node alone,
+/// Whether a local command must see every acknowledged write: an export, a node-local purge,
 /// or a DEBUG subcommand that inspects a key.
 pub(super) fn needs_read_index(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
     let inspects_key = |subcommand: &&[u8]| {

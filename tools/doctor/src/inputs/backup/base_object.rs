@@ -1,6 +1,6 @@
 //! A base in a backup: a snapshot, byte for byte, in one zstd frame with a checksum.
 //!
-//! The snapshot's own CRC-64 is checked on the way in and on the way out, so a base that rotted on
+//! The snapshot's own CRC-64 is checked on upload and on download, so a base that is corrupt on
 //! the node's disk is never uploaded.
 
 use std::fs::File;

@@ -213,8 +213,8 @@ impl Origin {
             .map_err(|error| newer::log_error(&self.path, &error))
     }
 
-    /// Whether this node alone decides what is committed, as its identity says now. `None` without
-    /// an identity.
+    /// Whether this is a single node, whose synced entries are all committed. `None` without
+    /// an identity file.
     pub(super) fn is_single_node(&self) -> Result<Option<bool>, DoctorError> {
         let Some(before) = &self.identity else {
             return Ok(None);
