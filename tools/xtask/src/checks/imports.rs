@@ -15,6 +15,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
     ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
     ("holdfast-net", &["holdfast-raft"]),
+    ("holdfast-http", &["holdfast-net"]),
     ("holdfast-config", BELOW_THE_CONFIG),
     ("holdfast", SERVER),
     ("holdfast-doctor", BELOW_THE_SERVER),
@@ -33,6 +34,7 @@ const SERVER: &[&str] = &[
     "holdfast-raft",
     "holdfast-net",
     "holdfast-config",
+    "holdfast-http",
 ];
 
 const BELOW_THE_CONFIG: &[&str] = &[

@@ -1,0 +1,1 @@
+//! The HTTP port: probes, Prometheus metrics and the status page.
