@@ -50,7 +50,8 @@ def _imitate_checkout(directory: Path, programs: Programs) -> Path:
     (release / "holdfast").symlink_to(programs.server)
     (release / "holdfast-doctor").symlink_to(programs.doctor)
     (directory / "tools").mkdir()
-    (directory / "tools" / "three-nodes").symlink_to(ROOT / "tools" / "three-nodes")
+    for script in ("three-nodes", "three-shards"):
+        (directory / "tools" / script).symlink_to(ROOT / "tools" / script)
     return release
 
 
