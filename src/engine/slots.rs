@@ -1,12 +1,22 @@
 //! The replicated state of cluster mode: which shard this group is, and who owns each hash slot.
 //!
 //! The server interprets it, and replay never reads it. Every change logs the whole state.
+//!
+//! Its text has the owners in the first line. Each further line begins with a tag.
+//!
+//! - `ranges`: looking up and changing owners
+//! - `members`: the shards and their nodes
+
+pub mod members;
+mod ranges;
 
 use std::fmt;
 
 use crate::control;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use members::Shards;
+use ranges::Owned;
 
 /// The snapshot field that holds the state.
 pub const FIELD: &[u8] = b"hf-slots";
@@ -25,6 +35,10 @@ pub struct SlotMap {
     pub mode: SlotMode,
     /// In ascending order, without a gap or an overlap.
     ranges: Vec<SlotRange>,
+    /// Follows from `shard` and `ranges`.
+    owned: Owned,
+    /// The shards and their nodes.
+    pub shards: Shards,
 }
 
 /// Which rules clients must follow.
@@ -53,23 +67,39 @@ pub struct SlotRange {
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, map: SlotMap) {
     let text = map.to_string();
     effects.push(DatabaseIndex(0), &[control::SLOTS, text.as_bytes()]);
-    keyspace.dirty.mark_batch();
+    keyspace.dirty.mark_slots();
     keyspace.slots = Some(map);
 }
 
 impl SlotMap {
     /// The state of a new deployment: shard 1 owns every slot, in open mode.
     pub fn first(deployment: u128) -> Self {
+        let all = SlotRange {
+            first: 0,
+            last: LAST_SLOT,
+            owner: 1,
+            epoch: 1,
+        };
+        Self::new(deployment, 1, SlotMode::Open, vec![all])
+    }
+
+    fn new(deployment: u128, shard: u32, mode: SlotMode, ranges: Vec<SlotRange>) -> Self {
         Self {
             deployment,
-            shard: 1,
-            mode: SlotMode::Open,
-            ranges: vec![SlotRange {
-                first: 0,
-                last: LAST_SLOT,
-                owner: 1,
-                epoch: 1,
-            }],
+            shard,
+            mode,
+            owned: Owned::new(shard, &ranges),
+            ranges,
+            shards: Shards::default(),
+        }
+    }
+
+    /// The part that all shards have in common, which is the owners and the members, as the state
+    /// of shard `shard`.
+    pub fn common_part(&self, shard: u32) -> Self {
+        Self {
+            shards: self.shards.clone(),
+            ..Self::new(self.deployment, shard, self.mode, self.ranges.clone())
         }
     }
 
@@ -83,19 +113,31 @@ impl SlotMap {
         self.ranges.iter().filter(|range| range.owner == self.shard)
     }
 
-    /// Parses `deployment shard mode first-last:owner:epoch ...`.
+    /// Parses what `Display` writes.
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let mut words = std::str::from_utf8(text).ok()?.split(' ');
-        let map = Self {
-            deployment: u128::from_str_radix(words.next()?, 16).ok()?,
-            shard: words.next()?.parse().ok()?,
-            mode: SlotMode::parse(words.next()?.as_bytes())?,
-            ranges: words.map(SlotRange::parse).collect::<Option<_>>()?,
-        };
-        let end = map.ranges.iter().try_fold(0, |next, range| {
+        let mut lines = std::str::from_utf8(text).ok()?.split('\n');
+        let mut map = Self::parse_owners(lines.next()?)?;
+        for line in lines {
+            let (tag, rest) = line.split_once(' ')?;
+            match tag {
+                members::TAG => map.shards.parse_line(rest)?,
+                _ => return None,
+            }
+        }
+        Some(map)
+    }
+
+    /// Parses `deployment shard mode first-last:owner:epoch ...`.
+    fn parse_owners(line: &str) -> Option<Self> {
+        let mut words = line.split(' ');
+        let deployment = u128::from_str_radix(words.next()?, 16).ok()?;
+        let shard = words.next()?.parse().ok()?;
+        let mode = SlotMode::parse(words.next()?.as_bytes())?;
+        let ranges: Vec<_> = words.map(SlotRange::parse).collect::<Option<_>>()?;
+        let end = ranges.iter().try_fold(0, |next, range| {
             (range.first == next).then_some(range.last + 1)
         })?;
-        (end == LAST_SLOT + 1).then_some(map)
+        (end == LAST_SLOT + 1).then(|| Self::new(deployment, shard, mode, ranges))
     }
 }
 
@@ -116,7 +158,8 @@ impl SlotMode {
 }
 
 impl SlotRange {
-    fn parse(word: &str) -> Option<Self> {
+    /// Parses `first-last:owner:epoch`.
+    pub fn parse(word: &str) -> Option<Self> {
         let (first, rest) = word.split_once('-')?;
         let mut fields = rest.splitn(3, ':');
         let range = Self {
@@ -133,10 +176,18 @@ impl fmt::Display for SlotMap {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (deployment, shard, mode) = (self.deployment, self.shard, self.mode.name());
         write!(formatter, "{deployment:032x} {shard} {mode}")?;
-        self.ranges.iter().try_for_each(|range| {
-            let (first, last) = (range.first, range.last);
-            write!(formatter, " {first}-{last}:{}:{}", range.owner, range.epoch)
-        })
+        for range in &self.ranges {
+            write!(formatter, " {range}")?;
+        }
+        write!(formatter, "{}", self.shards)?;
+        Ok(())
+    }
+}
+
+impl fmt::Display for SlotRange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (first, last) = (self.first, self.last);
+        write!(formatter, "{first}-{last}:{}:{}", self.owner, self.epoch)
     }
 }
 
@@ -154,6 +205,10 @@ mod tests {
         for text in [
             "000000000000000000000000000000ab 1 open 0-16383:1:1",
             "c753dae91271ba777e085c9d8509eb9c 2 strict 0-0:1:1 1-99:2:7 100-16383:1:3",
+            "000000000000000000000000000000ab 2 strict 0-16383:2:2\n\
+             shard 1 3 retired 000000000000000000000000000000ab\n\
+             shard 2 2 active 000000000000000000000000000000cd \
+             1,000000000000000000000000000000ef,a:7380,a:6379",
         ] {
             let map = SlotMap::parse(text.as_bytes()).expect(text);
             assert_eq!(map.to_string(), text);
@@ -173,6 +228,7 @@ mod tests {
             "ab 1 open",
             "ab 1 shut 0-16383:1:1",
             "ab 1 open 0-16383:1",
+            "ab 1 open 0-16383:1:1\nunknown tag",
             "ab 1 open 0-16382:1:1",
             "ab 1 open 0-65535:1:1",
             "ab 1 open 0-5:1:1 7-16383:2:1",

@@ -23,6 +23,8 @@ pub struct DirtyTable {
     libraries: u64,
     /// The last batch that changed ACL users.
     users: u64,
+    /// The last batch that changed the state of cluster mode.
+    slots: u64,
     /// The open batch, which receives the effects of commands that run now.
     filling: u64,
     /// The newest batch that holds a change.
@@ -39,6 +41,7 @@ impl Default for DirtyTable {
             scripts: 0,
             libraries: 0,
             users: 0,
+            slots: 0,
             filling: 1,
             newest: 0,
             committed: 0,
@@ -77,6 +80,7 @@ impl DirtyTable {
         self.scripts = 0;
         self.libraries = 0;
         self.users = 0;
+        self.slots = 0;
         self.newest = 0;
         self.committed = self.filling - 1;
     }
@@ -118,6 +122,17 @@ impl DirtyTable {
     pub(crate) const fn mark_users(&mut self) {
         self.newest = self.filling;
         self.users = self.filling;
+    }
+
+    /// Marks the state of cluster mode.
+    pub(crate) const fn mark_slots(&mut self) {
+        self.newest = self.filling;
+        self.slots = self.filling;
+    }
+
+    /// The batch that the state of cluster mode depends on.
+    pub const fn need_of_slots(&self) -> u64 {
+        self.slots
     }
 
     /// The batch that an ACL decision depends on.
