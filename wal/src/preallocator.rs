@@ -9,6 +9,7 @@
 //! Taking one therefore changes nothing on disk. A full disk shows up here as a lack of spares, never as a failed write
 //! in the writer.
 
+mod growth;
 mod wiping;
 
 use std::collections::VecDeque;
@@ -27,6 +28,7 @@ use crate::segment::{file_name, unfinished_name};
 use crate::segments::LiveSegment;
 use crate::storage::Storage;
 use crate::{Shortage, Space, WalError, WalOptions};
+use growth::Growth;
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -52,6 +54,7 @@ struct Pool {
     spares: VecDeque<Spare>,
     retired: VecDeque<Arc<LiveSegment>>,
     next_sequence: u64,
+    growth: Growth,
     /// The last attempt to create a spare failed.
     is_blocked: bool,
     /// Why the last failed attempt failed.
@@ -74,7 +77,6 @@ struct Pool {
 /// The pool of spare segments and the work of refilling it.
 pub(crate) struct Preallocator {
     storage: Arc<dyn Storage>,
-    segment_bytes: u64,
     spares_count: usize,
     reserve_count: usize,
     recycled_max: usize,
@@ -102,6 +104,7 @@ impl Preallocator {
             spares,
             retired: VecDeque::new(),
             next_sequence,
+            growth: Growth::new(options.segment_bytes, options.segment_bytes),
             is_blocked: false,
             shortage: Shortage::DiskSpace,
             is_awaited: false,
@@ -115,7 +118,6 @@ impl Preallocator {
         };
         Preallocator {
             storage,
-            segment_bytes: options.segment_bytes,
             spares_count: options.spares_count,
             reserve_count: options.reserve_count,
             recycled_max: options.recycled_max,
@@ -126,6 +128,26 @@ impl Preallocator {
             pool: Mutex::new(pool),
             changed: Condvar::new(),
         }
+    }
+
+    /// Creates segments of `first_bytes`, or as large as the spares are, and lets them grow to the configured size.
+    /// Call it before the thread starts.
+    pub(crate) fn start_small(&self, first_bytes: u64) {
+        let mut pool = self.lock();
+        let sizes = pool.spares.iter().map(|spare| spare.size_bytes);
+        let first_bytes = sizes.fold(first_bytes, u64::max);
+        pool.growth = Growth::new(first_bytes, pool.growth.segment_bytes());
+    }
+
+    /// The size of the next spare.
+    fn next_segment_bytes(&self) -> u64 {
+        let is_finished = self.lock().growth.is_finished();
+        if !is_finished && let Ok(free_bytes) = self.storage.free_bytes() {
+            let left_free = self.left_free_bytes.load(Ordering::Relaxed);
+            let free_bytes = free_bytes.saturating_sub(left_free);
+            self.lock().growth.advance(free_bytes);
+        }
+        self.lock().growth.segment_bytes()
     }
 
     fn lock(&self) -> MutexGuard<'_, Pool> {
@@ -141,6 +163,7 @@ impl Preallocator {
                 && let Some(spare) = pool.spares.pop_front()
             {
                 pool.is_awaited = false;
+                pool.growth.note_taken(spare.size_bytes, Instant::now());
                 self.note_space(&pool);
                 self.changed.notify_all();
                 return Some(spare);
@@ -184,7 +207,7 @@ impl Preallocator {
         }
         let missing_count = on_disk(self.reserve_count + 2 - pool.spares.len());
         let left_free = self.left_free_bytes.load(Ordering::Relaxed);
-        let wanted_bytes = left_free.saturating_add(missing_count * self.segment_bytes);
+        let wanted_bytes = left_free.saturating_add(missing_count * pool.growth.segment_bytes());
         self.storage
             .free_bytes()
             .is_ok_and(|free| free >= wanted_bytes)
@@ -210,7 +233,7 @@ impl Preallocator {
     /// The free disk space that the log's next segment and the next snapshot need.
     pub(crate) fn needed_bytes(&self) -> u64 {
         let left_free = self.left_free_bytes.load(Ordering::Relaxed);
-        left_free.saturating_add(self.segment_bytes)
+        left_free.saturating_add(self.lock().growth.segment_bytes())
     }
 
     /// The size of the spares that `give_space_back` would remove.
@@ -374,10 +397,11 @@ impl Preallocator {
         let retired = pool.retired.front().cloned();
         let is_unwanted = pool.clean_from.is_some() && pool.spares.len() >= kept_max;
         drop(pool);
+        let segment_bytes = self.next_segment_bytes();
         let result = match &retired {
             Some(segment) if is_unwanted => self.storage.remove(&segment.name()).map(|()| None),
-            Some(segment) => self.recycle(segment, sequence),
-            None => self.create_making_room(sequence),
+            Some(segment) => self.recycle(segment, sequence, segment_bytes),
+            None => self.create_making_room(sequence, segment_bytes),
         };
         if result.is_ok() {
             // The writer must not use a segment before its name is durable.
@@ -460,9 +484,9 @@ impl Preallocator {
     }
 
     /// Fails if another segment would take disk space that must stay free.
-    fn check_room(&self) -> io::Result<()> {
+    fn check_room(&self, segment_bytes: u64) -> io::Result<()> {
         let left_free = self.left_free_bytes.load(Ordering::Relaxed);
-        if left_free == 0 || self.storage.free_bytes()? >= left_free + self.segment_bytes {
+        if left_free == 0 || self.storage.free_bytes()? >= left_free + segment_bytes {
             return Ok(());
         }
         let what =
@@ -472,10 +496,10 @@ impl Preallocator {
 
     /// Creates a segment, at the cost of an optional archive if the disk is full. `None` if that has released a
     /// segment to recycle.
-    fn create_making_room(&self, sequence: u64) -> io::Result<Option<Spare>> {
+    fn create_making_room(&self, sequence: u64, segment_bytes: u64) -> io::Result<Option<Spare>> {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         loop {
-            match self.create(sequence) {
+            match self.create(sequence, segment_bytes) {
                 Err(error)
                     if matches!(error.kind(), StorageFull | QuotaExceeded)
                         && self.archiver.get().is_some_and(|it| it.give_way()) => {}
@@ -488,20 +512,20 @@ impl Preallocator {
     }
 
     /// Creates a segment: write, sync the file, rename. The caller syncs the directory.
-    fn create(&self, sequence: u64) -> io::Result<Spare> {
-        self.check_room()?;
+    fn create(&self, sequence: u64, segment_bytes: u64) -> io::Result<Spare> {
+        self.check_room(segment_bytes)?;
         let unfinished = unfinished_name(sequence);
         let made = self.storage.create(&unfinished).and_then(|file| {
             // Allocate first, to detect a full disk before the writer has used up the spares.
-            let is_whole = file.allocate(self.segment_bytes)?;
+            let is_whole = file.allocate(segment_bytes)?;
             let bulk = self.storage.open_for_bulk(&unfinished)?;
             let mut zeros = AlignedBuffer::with_capacity(PIECE_BYTES);
             let mut zeroed_bytes = 0;
-            while zeroed_bytes < self.segment_bytes && !(is_whole && self.is_urgent(&self.lock())) {
+            while zeroed_bytes < segment_bytes && !(is_whole && self.is_urgent(&self.lock())) {
                 if self.lock().is_closing {
                     return Err(io::ErrorKind::Interrupted.into());
                 }
-                zeros.resize(in_memory(self.segment_bytes - zeroed_bytes).min(PIECE_BYTES));
+                zeros.resize(in_memory(segment_bytes - zeroed_bytes).min(PIECE_BYTES));
                 let began = Instant::now();
                 bulk.write_at(zeros.as_slice(), zeroed_bytes)?;
                 zeroed_bytes += on_disk(zeros.len());
@@ -526,7 +550,7 @@ impl Preallocator {
         self.storage.rename(&unfinished, &file_name(sequence))?;
         Ok(Spare {
             sequence,
-            size_bytes: self.segment_bytes,
+            size_bytes: segment_bytes,
             zeroed_bytes,
             file,
         })
@@ -551,9 +575,14 @@ impl Preallocator {
 
     /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
     /// A segment of another size is removed instead.
-    fn recycle(&self, segment: &LiveSegment, sequence: u64) -> io::Result<Option<Spare>> {
+    fn recycle(
+        &self,
+        segment: &LiveSegment,
+        sequence: u64,
+        segment_bytes: u64,
+    ) -> io::Result<Option<Spare>> {
         let size_bytes = segment.header.segment_bytes;
-        if size_bytes != self.segment_bytes {
+        if size_bytes != segment_bytes {
             self.storage.remove(&segment.name())?;
             return Ok(None);
         }

@@ -21,7 +21,7 @@ use crate::state::{Op, Phase, Shared};
 use crate::storage::{FileStorage, Storage};
 use crate::writer::Writer;
 use crate::{
-    Bounds, Entry, GroupId, LogPosition, Method, Recovery, Scrub, Shortage, Space, Synced,
+    Bounds, Entry, Failure, GroupId, LogPosition, Method, Recovery, Scrub, Shortage, Space, Synced,
     WalError, WalOptions, WalStats, reader, writer,
 };
 
@@ -51,18 +51,42 @@ impl Wal {
     /// `Locked`, `Missing`, `WrongLog`, `Corrupt`, `BadOption` or `Io`. Nothing that was ever reported
     /// durable was changed on disk then.
     pub fn open(options: WalOptions) -> Result<(Wal, Recovery), WalError> {
+        let first_segment_bytes = options.segment_bytes;
+        Self::open_growing(options, first_segment_bytes, None)
+    }
+
+    /// Like `open`, or like `open_with_optional_archive` if there is an `optional_archive`. Segments start at
+    /// `first_segment_bytes`, and grow to `options.segment_bytes` with the write rate.
+    ///
+    /// # Errors
+    /// As `open`.
+    pub fn open_growing(
+        options: WalOptions,
+        first_segment_bytes: u64,
+        optional_archive: Option<&Path>,
+    ) -> Result<(Wal, Recovery), WalError> {
+        let first = WalOptions {
+            segment_bytes: first_segment_bytes,
+            ..options.clone()
+        };
         let storage = open_files(&options)?;
-        let kept = match &options.archive {
-            Some(archive) => {
+        first.check()?;
+        let archive = match (optional_archive, &options.archive) {
+            (Some(archive), _) => Archiving::Optional(archive),
+            (None, Some(archive)) => {
                 let directory = archive::directory_of(&archive.directory, &options.log_id);
                 let opened = FileStorage::open(&directory, Method::Fdatasync);
                 let name = directory.display().to_string();
                 let storage = opened.map_err(|source| WalError::io("open", name, source))?;
                 Archiving::Required(Arc::new(storage))
             }
-            None => Archiving::Off,
+            (None, None) => Archiving::Off,
         };
-        Self::start(options, storage, kept)
+        let failure = options.failure.clone();
+        let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
+        wal.inner.preallocator.start_small(first_segment_bytes);
+        wal.start_threads(writer, failure)?;
+        Ok((wal, recovery))
     }
 
     /// Like `open`, with an optional archive in `archive` instead of `options.archive`. Such an archive never stops the
@@ -74,8 +98,8 @@ impl Wal {
         options: WalOptions,
         archive: &Path,
     ) -> Result<(Wal, Recovery), WalError> {
-        let storage = open_files(&options)?;
-        Self::start(options, storage, Archiving::Optional(archive))
+        let first_segment_bytes = options.segment_bytes;
+        Self::open_growing(options, first_segment_bytes, Some(archive))
     }
 
     /// Like `open`, on the caller's storage, for tests. It ignores `options.method` and archives nothing.
@@ -119,7 +143,12 @@ impl Wal {
     ) -> Result<(Wal, Recovery), WalError> {
         let failure = options.failure.clone();
         let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
-        let inner = &wal.inner;
+        wal.start_threads(writer, failure)?;
+        Ok((wal, recovery))
+    }
+
+    fn start_threads(&self, writer: Writer, failure: Failure) -> Result<(), WalError> {
+        let inner = &self.inner;
         inner.start("wal-writer", move || writer.run())?;
         let (preallocator, shared) = (Arc::clone(&inner.preallocator), Arc::clone(&inner.shared));
         inner.start("wal-prealloc", move || {
@@ -136,7 +165,7 @@ impl Wal {
                 archiver.run(|segment| preallocator.retire([segment]));
             })?;
         }
-        Ok((wal, recovery))
+        Ok(())
     }
 
     /// Like `open_on`, without threads. The [`Stepper`](crate::Stepper) does their work.
@@ -431,19 +460,28 @@ impl Wal {
         Scrub::start(shared, preallocator, inner.archiver.clone())
     }
 
+    /// The total size of the segments that the log has filled and not purged.
+    pub fn filled_bytes(&self) -> u64 {
+        let segments = Arc::clone(&self.inner.shared.lock().segments);
+        let filled = segments.list.iter().rev().skip(1);
+        filled.map(|segment| segment.header.segment_bytes).sum()
+    }
+
+    /// The total size of the log's segments, without the spares.
+    pub fn live_bytes(&self) -> u64 {
+        let segments = Arc::clone(&self.inner.shared.lock().segments);
+        let live = segments.list.iter();
+        live.map(|segment| segment.header.segment_bytes).sum()
+    }
+
     /// Counters since the log was opened.
     pub fn stats(&self) -> WalStats {
-        let (counters, segments) = {
+        let (counters, segments_count) = {
             let state = self.inner.shared.lock();
-            (state.counters.clone(), Arc::clone(&state.segments))
+            (state.counters.clone(), state.segments.list.len())
         };
         let (spares_count, spare_bytes) = self.inner.preallocator.counts();
         let archiver = self.inner.archiver.as_ref();
-        let live_bytes: u64 = segments
-            .list
-            .iter()
-            .map(|segment| segment.header.segment_bytes)
-            .sum();
         WalStats {
             written_bytes: counters.written_bytes,
             syncs_count: counters.syncs_count,
@@ -455,9 +493,9 @@ impl Wal {
                 .unwrap_or_default(),
             sync_max: counters.sync_max,
             sync_average: counters.sync_average,
-            segments_count: segments.list.len(),
+            segments_count,
             spares_count,
-            disk_bytes: live_bytes
+            disk_bytes: self.live_bytes()
                 + spare_bytes
                 + archiver.map_or(0, |archiver| archiver.waiting_bytes()),
             tail_bytes: counters.tail_bytes,

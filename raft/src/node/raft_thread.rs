@@ -329,9 +329,7 @@ async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contac
 /// The first index that some follower still needs. `None` if the log is too large to keep entries
 /// for followers.
 fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64> {
-    let stats = parts.wal.stats();
-    let log_bytes = (stats.segments_count as u64).saturating_mul(options.wal.segment_bytes);
-    if log_bytes > options.lagging_log_bytes_max {
+    if parts.wal.live_bytes() > options.lagging_log_bytes_max {
         return None;
     }
     let metrics = raft.metrics();
