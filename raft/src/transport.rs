@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `options`, `socket` | configuration; opening and accepting connections |
 //! | `frame`, `message` | the wire format |
-//! | `handshake`, `pending_handshakes` | mutual authentication, and its connection limit |
+//! | `handshake`, `secrets`, `pending_handshakes` | mutual authentication, and its connection limit |
 //! | `local_node` | this node's identity; connecting to peers |
 //! | `announced`, `address_book`, `clocks`, `membership_status` | what handshakes exchange |
 //! | `link_pool` | spare links for elections |
@@ -39,6 +39,7 @@ pub(crate) mod pending_handshakes;
 mod position_check;
 pub(crate) mod probe;
 pub(crate) mod refusal_log;
+pub(crate) mod secrets;
 pub(crate) mod server;
 mod snapshot;
 mod socket;

@@ -9,6 +9,9 @@
 //! peer learns nothing about a node. Without a configured secret the key is empty, which proves
 //! nothing; the server warns about that.
 //!
+//! During a rotation a node has two secrets. CHALLENGE then has a proof for each, and the caller
+//! continues with the newest secret that both nodes have.
+//!
 //! The messages are JSON, so their field names and field order are part of the wire format.
 
 use std::io;
@@ -23,6 +26,7 @@ use crate::transport::announced::Announced;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
+use crate::transport::secrets::Secrets;
 use crate::transport::{PROTOCOL_VERSION, Purpose};
 
 type Proof = [u8; 32];
@@ -49,7 +53,11 @@ struct HelloVersion {
 #[derive(Debug, Serialize, Deserialize)]
 struct Challenge {
     nonce: Nonce,
+    /// During a rotation this is for the previous secret, because release 0.1.0 checks no other.
     proof: Proof,
+    /// During a rotation, the proof for the new secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    new_proof: Option<Proof>,
     #[serde(flatten)]
     announced: Announced,
 }
@@ -106,8 +114,26 @@ pub(crate) struct Caller {
 struct Transcript(Hmac<Sha256>);
 
 impl Transcript {
-    fn new(secret: &[u8]) -> Self {
-        Self(Hmac::new_from_slice(secret).expect("HMAC takes keys of any length"))
+    fn new(secret: &[u8], parts: &[&[u8]]) -> Self {
+        let mut transcript =
+            Self(Hmac::new_from_slice(secret).expect("HMAC takes keys of any length"));
+        for part in parts {
+            transcript.add(part);
+        }
+        transcript
+    }
+
+    /// The transcript of `parts` under the first secret for which one of the proofs holds.
+    fn proven(
+        secrets: Secrets<'_>,
+        parts: &[&[u8]],
+        whose: &[u8],
+        proofs: &[Proof],
+    ) -> io::Result<Self> {
+        let mut transcripts = secrets.accepted().map(|secret| Self::new(secret, parts));
+        transcripts
+            .find(|it| proofs.iter().any(|proof| it.check(whose, proof).is_ok()))
+            .ok_or_else(another_secret)
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -124,13 +150,15 @@ impl Transcript {
     fn check(&self, whose: &[u8], proof: &Proof) -> io::Result<()> {
         let mut mac = self.clone();
         mac.add(whose);
-        mac.0.verify_slice(proof).map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                "the other node has another cluster secret",
-            )
-        })
+        mac.0.verify_slice(proof).map_err(|_| another_secret())
     }
+}
+
+fn another_secret() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::PermissionDenied,
+        "the other node has another cluster secret",
+    )
 }
 
 const OF_ANSWERER: &[u8] = b"answerer";
@@ -181,7 +209,7 @@ fn parse<T: for<'de> Deserialize<'de>>(frame: &Frame) -> io::Result<T> {
 /// The peer refuses with a reason, its secret or version differs, or the connection breaks.
 pub(crate) async fn call(
     link: &mut Link,
-    secret: &[u8],
+    secrets: Secrets<'_>,
     (from, to): (u64, u64),
     purpose: Purpose,
     (announced, info): (Announced, NodeInfo),
@@ -194,13 +222,15 @@ pub(crate) async fn call(
         nonce: nonce()?,
         announced,
     });
-    let mut transcript = Transcript::new(secret);
-    transcript.add(&hello);
     send(link, kind::HELLO, &hello).await?;
 
     let (challenge, _) = receive::<Challenge>(link, kind::CHALLENGE).await?;
-    transcript.add(&challenge.nonce);
-    transcript.check(OF_ANSWERER, &challenge.proof)?;
+    let proofs = [
+        challenge.proof,
+        challenge.new_proof.unwrap_or(challenge.proof),
+    ];
+    let parts: [&[u8]; 2] = [&hello, &challenge.nonce];
+    let mut transcript = Transcript::proven(secrets, &parts, OF_ANSWERER, &proofs)?;
     if let Err(reason) = announced.check_peer(from, to, &challenge.announced) {
         // An older node does not check levels, and would join this cluster if it got the proof.
         send(link, kind::REFUSED, reason.as_bytes()).await?;
@@ -226,7 +256,7 @@ pub(crate) async fn call(
 /// The caller's secret, version or protocol differs, or the connection breaks.
 pub(crate) async fn answer(
     link: &mut Link,
-    secret: &[u8],
+    secrets: Secrets<'_>,
     announced: Announced,
 ) -> io::Result<(Caller, Answer)> {
     let (hello, frame) = receive::<HelloVersion>(link, kind::HELLO).await?;
@@ -244,24 +274,23 @@ pub(crate) async fn answer(
         return Err(malformed(reason));
     }
     let hello: Hello = parse(&frame)?;
-    let mut transcript = Transcript::new(secret);
-    transcript.add(&frame.body);
     let nonce = nonce()?;
-    transcript.add(&nonce);
-    let proof = transcript.proof(OF_ANSWERER);
+    let prove = |secret: &[u8]| Transcript::new(secret, &[&frame.body, &nonce]).proof(OF_ANSWERER);
     let challenge = Challenge {
         nonce,
-        proof,
+        proof: prove(secrets.previous.unwrap_or(secrets.current)),
+        new_proof: secrets.previous.map(|_| prove(secrets.current)),
         announced,
     };
     send(link, kind::CHALLENGE, &to_json(&challenge)).await?;
 
     let (introduction, _) = receive::<Introduction>(link, kind::PROOF).await?;
-    transcript.add(&to_json(&introduction.info));
-    if let Err(error) = transcript.check(OF_CALLER, &introduction.proof) {
+    let parts: [&[u8]; 3] = [&frame.body, &nonce, &to_json(&introduction.info)];
+    let Ok(transcript) = Transcript::proven(secrets, &parts, OF_CALLER, &[introduction.proof])
+    else {
         send(link, kind::REFUSED, b"another cluster secret").await?;
-        return Err(error);
-    }
+        return Err(another_secret());
+    };
     link.set_announced(hello.announced);
     let caller = Caller {
         id: hello.from,
@@ -300,132 +329,4 @@ impl Answer {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn info(dir: u8) -> NodeInfo {
-        NodeInfo {
-            dir_id: [dir; 16],
-            expected_dir_id: None,
-            confirmed: None,
-            cluster: None,
-            former_cluster: None,
-            rejoins: false,
-            named_at: None,
-            list: 0,
-            client_address: String::new(),
-            peer_address: String::new(),
-            members_at: Vec::new(),
-            wall_ms: 0,
-        }
-    }
-
-    async fn handshake(
-        caller: &'static [u8],
-        answerer: &'static [u8],
-    ) -> (io::Result<NodeInfo>, io::Result<Caller>) {
-        let (one, other) = tokio::io::duplex(1 << 16);
-        let calling = tokio::spawn(async move {
-            let mut link = Link::new(Box::new(one));
-            call(
-                &mut link,
-                caller,
-                (1, 2),
-                Purpose::Append,
-                (Announced::default(), info(1)),
-            )
-            .await
-        });
-        let mut link = Link::new(Box::new(other));
-        let answered = match answer(&mut link, answerer, Announced::default()).await {
-            Ok((caller, answer)) => answer.welcome(&mut link, info(2)).await.map(|()| caller),
-            Err(error) => Err(error),
-        };
-        drop(link);
-        (calling.await.expect("no panic"), answered)
-    }
-
-    #[test]
-    fn an_introduction_keeps_its_wire_format() {
-        let (zeros, proof) = (format!("{:?}", [0; 16]), format!("{:?}", [7; 32]));
-        let released = format!(
-            r#"{{"about":{{"dir_id":{zeros},"expected_dir_id":null,"confirmed":null,
-            "cluster":null,"former_cluster":null,"rejoins":false,"named_at":null,"list":0,
-            "client_address":"","peer_address":"","members_at":[],"wall_ms":0}},"proof":{proof}}}"#
-        );
-        let introduction = Introduction {
-            info: info(0),
-            proof: [7; 32],
-        };
-        let released = released.replace(char::is_whitespace, "");
-        assert_eq!(to_json(&introduction), released.as_bytes());
-    }
-
-    #[tokio::test]
-    async fn nodes_with_the_same_secret_exchange_their_info() {
-        let (called, answered) = handshake(b"secret", b"secret").await;
-        assert_eq!(called.expect("welcome"), info(2));
-        let caller = answered.expect("a caller");
-        assert_eq!((caller.id, caller.to, caller.info), (1, 2, info(1)));
-    }
-
-    #[tokio::test]
-    async fn a_wrong_secret_fails_the_handshake() {
-        let (called, answered) = handshake(b"secret", b"other").await;
-        let refused = called.expect_err("another secret");
-        assert!(
-            refused.to_string().contains("another cluster secret"),
-            "{refused}"
-        );
-        assert!(answered.is_err());
-    }
-
-    #[tokio::test]
-    async fn a_version_mismatch_is_named_in_the_refusal() {
-        let (one, other) = tokio::io::duplex(1 << 16);
-        let mut calling = Link::new(Box::new(one));
-        let hello = Hello {
-            version: 999,
-            purpose: Purpose::Append,
-            from: 1,
-            to: 2,
-            nonce: nonce().expect("randomness"),
-            announced: Announced::default(),
-        };
-        send(&mut calling, kind::HELLO, &to_json(&hello))
-            .await
-            .expect("room");
-        assert!(
-            answer(&mut Link::new(Box::new(other)), b"", Announced::default())
-                .await
-                .is_err()
-        );
-        let refused = receive::<Challenge>(&mut calling, kind::CHALLENGE).await;
-        let message = refused.map(drop).expect_err("another version").to_string();
-        assert!(
-            message.contains("node 1 version 999, which is newer"),
-            "{message}"
-        );
-    }
-
-    #[tokio::test]
-    async fn other_protocols_are_refused() {
-        for bytes in [
-            &b"*1\r\n$4\r\nPING\r\n"[..],
-            b"GET / HTTP/1.1\r\n\r\n",
-            &[0; 64],
-            &[0xff; 64],
-        ] {
-            let (mut raw, other) = tokio::io::duplex(1 << 16);
-            tokio::io::AsyncWriteExt::write_all(&mut raw, bytes)
-                .await
-                .expect("room");
-            drop(raw);
-            assert!(
-                answer(&mut Link::new(Box::new(other)), b"", Announced::default())
-                    .await
-                    .is_err()
-            );
-        }
-    }
-}
+mod tests;

@@ -12,6 +12,7 @@ use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::link_pool::LinkPool;
 use crate::transport::probe::{Description, SentinelPorts};
 use crate::transport::refusal_log::{RefusalLog, Side};
+use crate::transport::secrets::Secrets;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
@@ -58,6 +59,13 @@ impl LocalNode {
     /// The entry for node `id` in the configured node list.
     pub(crate) fn listed(&self, id: u64) -> Option<&Listed> {
         self.options.list.iter().find(|listed| listed.id == id)
+    }
+
+    pub(crate) fn secrets(&self) -> Secrets<'_> {
+        Secrets {
+            current: &self.options.secret,
+            previous: self.options.belonging.previous_secret.as_deref(),
+        }
     }
 
     pub(crate) fn format_levels(&self) -> &FormatLevels {
@@ -208,9 +216,9 @@ impl LocalNode {
     ) -> io::Result<(Link, NodeInfo)> {
         let connecting = async {
             let mut link = Link::new(self.options.dial.dial(address).await?);
-            let secret = &self.options.secret;
+            let secrets = self.secrets();
             let own = (self.announced(), self.info(expected_dir_id));
-            let answerer = handshake::call(&mut link, secret, (self.id, to), purpose, own).await?;
+            let answerer = handshake::call(&mut link, secrets, (self.id, to), purpose, own).await?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =
                     "it runs on another data directory than the membership says".to_owned();

@@ -130,7 +130,7 @@ impl Service {
     /// Authenticates and admits a caller. Returns `None` after sending and logging a refusal.
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let (caller, answer) =
-            handshake::answer(link, &self.local.options.secret, self.local.announced()).await?;
+            handshake::answer(link, self.local.secrets(), self.local.announced()).await?;
         let announced = link.announced();
         let supported = self
             .local

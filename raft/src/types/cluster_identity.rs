@@ -34,6 +34,7 @@ pub struct Belonging {
     persist: Persist,
     pub(crate) format_levels: FormatLevels,
     pub(crate) initial_import: InitialImport,
+    pub(crate) previous_secret: Option<Vec<u8>>,
 }
 
 impl std::fmt::Debug for Belonging {
@@ -54,6 +55,7 @@ impl Belonging {
             persist,
             format_levels: FormatLevels::default(),
             initial_import: InitialImport::default(),
+            previous_secret: None,
         }
     }
 
@@ -71,6 +73,15 @@ impl Belonging {
     pub fn with_initial_import(self, initial_import: InitialImport) -> Self {
         Self {
             initial_import,
+            ..self
+        }
+    }
+
+    /// Also accepts peers that have only the cluster's previous secret.
+    #[must_use]
+    pub fn with_previous_secret(self, previous_secret: Option<Vec<u8>>) -> Self {
+        Self {
+            previous_secret,
             ..self
         }
     }

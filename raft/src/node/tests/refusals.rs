@@ -6,6 +6,7 @@ use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
+use crate::transport::secrets::Secrets;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus, Purpose, handshake};
 use crate::types::ElectionTimeout;
@@ -68,7 +69,8 @@ impl FakePeer {
             ..Announced::default()
         };
         let own = (announced, self.local_node(cluster).info(None));
-        let calling = handshake::call(&mut link, self.secret, (self.id, 1), Purpose::Append, own);
+        let secrets = Secrets::only(self.secret);
+        let calling = handshake::call(&mut link, secrets, (self.id, 1), Purpose::Append, own);
         calling.await.expect("welcome");
         link
     }
