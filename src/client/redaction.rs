@@ -1,21 +1,10 @@
 //! Identifies the command arguments that are secrets. The slow log and MONITOR show `(redacted)`
 //! instead.
 
+use holdfast_config::options;
+
 /// The replacement for a secret.
 pub const REDACTED: &[u8] = b"(redacted)";
-
-/// The options whose values are secret in `CONFIG SET`.
-const SECRET_OPTIONS: &[&[u8]] = &[
-    b"cluster-secret",
-    b"masterauth",
-    b"masteruser",
-    b"primaryauth",
-    b"primaryuser",
-    b"requirepass",
-    b"sentinel-requirepass",
-    b"tls-client-key-file-pass",
-    b"tls-key-file-pass",
-];
 
 /// Whether the argument at index `at` is a secret.
 pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
@@ -35,9 +24,7 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
         // Names and values alternate, starting with the third argument.
         let is_value = at >= 3 && at % 2 == 1;
         return is_value
-            && SECRET_OPTIONS
-                .iter()
-                .any(|option| word(at - 1).eq_ignore_ascii_case(option));
+            && options::find(word(at - 1)).is_some_and(|(_, option)| option.is_secret());
     }
     if is(0, b"sentinel") && is(1, b"set") {
         return follows(arguments, at, b"auth-pass", 3, 1);

@@ -1,67 +1,117 @@
-//! Applies the lines of the configuration files and the command line to a [`Config`], and explains those that are invalid.
+//! Applies the lines of the configuration files, the environment and the command line to a [`Config`], and explains those that are invalid.
 
 use std::collections::HashSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 
 use crate::file::Line;
 use crate::kind::Origin;
 use crate::start::{Program, StartError};
-use crate::{Config, SetError, options};
+use crate::{Config, SetError, options, secret_file};
 
 /// How the options of the modules that come with Redis 8 and Valkey begin.
 const MODULE_PREFIXES: [&str; 7] = ["bf-", "cf-", "search-", "ts-", "bf.", "json.", "search."];
 const NO_MODULES: &str = "Modules are not supported; Bloom filters and time series are built in.";
 
-/// Applies the valid lines, and returns an error for each of the others.
-pub(super) fn apply_all(config: &mut Config, lines: &[Line], program: &Program) -> Vec<StartError> {
+/// Where lines come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A configuration file or the command line, whose lines of one option may accumulate.
+    Written,
+    /// The environment or a secret's file. Such a value replaces an earlier one, and a later one replaces it.
+    External,
+}
+
+/// Applies the valid lines in order, and returns an error for each of the others.
+pub(super) fn apply_all(
+    config: &mut Config,
+    sources: &[(Source, &[Line])],
+    program: &Program,
+) -> Vec<StartError> {
     let mut seen = HashSet::new();
     let mut errors = Vec::new();
-    for line in lines {
-        let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
-        let Some((name, words)) = words.split_first() else {
-            continue;
-        };
-        let origin = match options::find(name) {
-            Some((index, _)) if !seen.insert(index) => Origin::Further,
-            _ => Origin::First,
-        };
-        let name = String::from_utf8_lossy(name);
-        let refused = |why: &str| SetError::Refused(why.to_owned());
-        // Some directives are not options, and `CONFIG` does not know them.
-        let applied = match name.to_ascii_lowercase().as_str() {
-            "user" => {
-                config.acl.user_lines.push(line.clone());
-                Ok(())
-            }
-            lower if is_for_modules(lower) => {
-                config.pending_warnings.retain(|(known, _)| known != lower);
-                config.pending_warnings.push((lower.to_owned(), NO_MODULES));
-                Ok(())
-            }
-            // Redis 7.0 accepts and ignores these obsolete options.
-            "list-max-ziplist-entries" | "list-max-ziplist-value" | "lua-replicate-commands" => {
-                Ok(())
-            }
-            "rename-command" => config
-                .acl
-                .renames
-                .add(words, &program.commands)
-                .map_err(refused),
-            "sentinel" => Err(refused(
-                "Sentinel mode is not supported; every node answers SENTINEL queries itself, also on `sentinel-port`",
-            )),
-            _ => config.set(name.as_bytes(), words, origin),
-        };
-        if let Err(error) = applied {
-            let (name, source) = explained(&name, words, error);
-            let place = line.place.clone();
-            errors.push(StartError::Option {
-                place,
-                name,
-                source,
-            });
+    for (source, lines) in sources {
+        for line in *lines {
+            errors.extend(apply(config, line, *source, &mut seen, program).err());
         }
     }
     errors
+}
+
+/// Applies one line. `seen` has the options whose next line is not their first.
+fn apply(
+    config: &mut Config,
+    line: &Line,
+    source: Source,
+    seen: &mut HashSet<usize>,
+    program: &Program,
+) -> Result<(), StartError> {
+    let words: Vec<&[u8]> = line.words.iter().map(Vec::as_slice).collect();
+    let Some((name, words)) = words.split_first() else {
+        return Ok(());
+    };
+    let name = String::from_utf8_lossy(name);
+    let refused = |why: &str| SetError::Refused(why.to_owned());
+    // Some directives are not options, and `CONFIG` does not know them.
+    let applied = match name.to_ascii_lowercase().as_str() {
+        "user" => {
+            config.acl.user_lines.push(line.clone());
+            Ok(())
+        }
+        lower if is_for_modules(lower) => {
+            config.pending_warnings.retain(|(known, _)| known != lower);
+            config.pending_warnings.push((lower.to_owned(), NO_MODULES));
+            Ok(())
+        }
+        // Redis 7.0 accepts and ignores these obsolete options.
+        "list-max-ziplist-entries" | "list-max-ziplist-value" | "lua-replicate-commands" => Ok(()),
+        "rename-command" => config
+            .acl
+            .renames
+            .add(words, &program.commands)
+            .map_err(refused),
+        "sentinel" => Err(refused(
+            "Sentinel mode is not supported; every node answers SENTINEL queries itself, also on `sentinel-port`",
+        )),
+        lower => match (secret_file::option_of(lower), words) {
+            (None, _) => set(config, lower, words, source, seen),
+            (Some(option), [path]) => secret_file::read(Path::new(OsStr::from_bytes(path)))
+                .map_err(SetError::Refused)
+                .and_then(|secret| set(config, option.name, &[&secret], Source::External, seen)),
+            (Some(_), _) => Err(refused("wrong number of arguments")),
+        },
+    };
+    applied.map_err(|error| {
+        let (name, source) = explained(&name, words, error);
+        StartError::Option {
+            place: line.place.clone(),
+            name,
+            source,
+        }
+    })
+}
+
+fn set(
+    config: &mut Config,
+    name: &str,
+    words: &[&[u8]],
+    source: Source,
+    seen: &mut HashSet<usize>,
+) -> Result<(), SetError> {
+    let (index, _) = options::find(name.as_bytes()).ok_or(SetError::Unknown)?;
+    let origin = match source {
+        Source::Written if seen.insert(index) => Origin::First,
+        Source::Written => Origin::Further,
+        Source::External => {
+            seen.remove(&index);
+            Origin::First
+        }
+    };
+    config.set(name.as_bytes(), words, origin)?;
+    let value = (source == Source::External).then(|| config.settings.at(index).clone());
+    config.settings.set_external(index, value);
+    Ok(())
 }
 
 fn is_for_modules(name: &str) -> bool {

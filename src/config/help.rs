@@ -16,6 +16,13 @@ Usage:
 FILE is a configuration file in the redis.conf syntax; - reads one from standard input.
 Options on the command line override the file. --include PATH reads a further file at its position.
 
+Environment and secrets:
+    HOLDFAST_<OPTION>
+            Sets an option, such as HOLDFAST_MAXMEMORY_POLICY, or HOLDFAST_LEADER_WAIT_MS for
+            holdfast-leader-wait-ms. It overrides the file, and the command line overrides it.
+    HOLDFAST_<OPTION>_FILE, --<option>-file PATH
+            Reads a password or a cluster secret from a file, as in --requirepass-file.
+
 Import and export:
     --import PATH [--import-time TIME]
             Load an RDB file, an append-only file or a data directory of Redis or Valkey, or a

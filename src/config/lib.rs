@@ -7,7 +7,8 @@
 //! - `kind`, `parsers`    parse and validate values
 //! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
 //! - `start`, `help`      the command line; `--help`
-//! - `directives`         applies the lines of both
+//! - `environment`, `secret_file`  options from environment variables; secrets from files
+//! - `directives`         applies the lines of all these sources
 //! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
@@ -15,6 +16,7 @@
 
 pub mod descriptors;
 mod directives;
+mod environment;
 mod export;
 pub mod file;
 mod groups;
@@ -28,6 +30,7 @@ pub mod options;
 mod parsers;
 mod renames;
 pub mod rewrite;
+mod secret_file;
 pub mod start;
 
 use std::collections::BTreeMap;
@@ -55,6 +58,9 @@ pub use kind::quote;
 pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
 pub use renames::Renames;
+
+/// The smallest value of `wal-segment-bytes`.
+const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// Why an option was not set. `Display` gives Redis's text.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -96,6 +102,8 @@ pub struct Config {
     pub settings: Settings,
     /// Ignored options that were set and not yet logged, each with the reason.
     pending_warnings: Vec<(String, &'static str)>,
+    /// Environment variables that name no option, and were not yet logged.
+    unknown_variables: Vec<String>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
     /// Startup is over, so options that are fixed at startup can no longer be set.
@@ -276,6 +284,7 @@ impl Config {
         Self {
             settings: Settings::default(),
             pending_warnings: Vec::new(),
+            unknown_variables: Vec::new(),
             file: None,
             is_running: false,
             once: StartupFlags::default(),
@@ -406,6 +415,9 @@ impl Config {
 
     /// Warns about the ignored options that were set since the last call, with one line per reason.
     pub fn warn_of_unfollowed(&mut self) {
+        for variable in self.unknown_variables.drain(..) {
+            environment::warn_of_unknown(&variable);
+        }
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for (name, why) in self.pending_warnings.drain(..) {
             by_reason.entry(why).or_default().push(name);
@@ -416,6 +428,22 @@ impl Config {
                 why, "these options are accepted but have no effect"
             );
         }
+    }
+
+    /// The size of a new log's first segments. They grow to `wal-segment-bytes`, unless that option was set.
+    pub fn first_segment_bytes(&self) -> u64 {
+        match self.settings.given_text("wal-segment-bytes") {
+            Some(_) => self.log_files.segment_bytes,
+            None => FIRST_SEGMENT_BYTES.min(self.log_files.segment_bytes),
+        }
+    }
+
+    /// The secret that is still accepted from other nodes during a rotation. It is empty for `cluster-secret-optional`.
+    pub fn previous_cluster_secret(&self) -> Option<String> {
+        let text = |name| self.settings.text(name).unwrap_or_default();
+        let previous = text("cluster-secret-previous");
+        let is_rotating = !previous.is_empty() || text("cluster-secret-optional") == b"yes";
+        is_rotating.then(|| String::from_utf8_lossy(previous).into_owned())
     }
 
     /// The number of a client port; 0 if it is disabled.

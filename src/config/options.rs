@@ -33,6 +33,18 @@ pub const SECTIONS: &[(&str, &[Definition])] = &[
     ("Newer options of Redis and Valkey", newer::OPTIONS),
 ];
 
+/// The options whose values are secret.
+const SECRETS: &[&str] = &[
+    "cluster-secret",
+    "cluster-secret-previous",
+    "masterauth",
+    "masteruser",
+    "requirepass",
+    "sentinel-requirepass",
+    "tls-client-key-file-pass",
+    "tls-key-file-pass",
+];
+
 /// When an option may change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Changes {
@@ -169,6 +181,11 @@ impl Definition {
         replicated::NAMES.contains(&self.name)
     }
 
+    /// Whether its value is a secret, which can be read from a file and is never logged.
+    pub fn is_secret(&self) -> bool {
+        SECRETS.contains(&self.name)
+    }
+
     /// Its names, the current one first.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         std::iter::once(self.name).chain(self.alias)
@@ -240,6 +257,8 @@ pub struct Settings {
     values: Vec<Value>,
     /// Which of them were set, even if to their default.
     given: Vec<bool>,
+    /// The values that came from the environment or from a secret's file at startup.
+    external: Vec<Option<Value>>,
 }
 
 impl PartialEq for Settings {
@@ -253,6 +272,7 @@ impl Default for Settings {
         Self {
             values: all().map(Definition::default_value).collect(),
             given: all().map(|_| false).collect(),
+            external: all().map(|_| None).collect(),
         }
     }
 }
@@ -277,6 +297,15 @@ impl Settings {
     pub fn given_text(&self, name: &str) -> Option<&[u8]> {
         let (place, _) = find(name.as_bytes())?;
         self.given[place].then(|| &*self.at(place).text)
+    }
+
+    /// The value that the option at this index got from the environment or from a secret's file.
+    pub(super) fn external(&self, place: usize) -> Option<&Value> {
+        self.external[place].as_ref()
+    }
+
+    pub(super) fn set_external(&mut self, place: usize, value: Option<Value>) {
+        self.external[place] = value;
     }
 
     /// Replaces the value of the option at this index.

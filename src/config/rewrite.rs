@@ -32,6 +32,7 @@ pub fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()>
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read?,
     };
+    warn_of_overridden(settings);
     replace_file(path, &rewritten(&file::lines(&old)?, settings, added))
 }
 
@@ -93,6 +94,10 @@ fn rewritten(old: &[&[u8]], settings: &Settings, added: Added) -> Vec<u8> {
             lines.push(line.to_vec());
             continue;
         };
+        if is_external(definition, settings, index) {
+            lines.push(line.to_vec());
+            continue;
+        }
         if !written.insert(index) {
             continue; // the option's first line has the whole value
         }
@@ -107,7 +112,8 @@ fn rewritten(old: &[&[u8]], settings: &Settings, added: Added) -> Vec<u8> {
     }
     for (index, definition) in options::all().enumerate() {
         let is_default = *settings.at(index) == definition.default_value();
-        if written.contains(&index) || is_default && added == Added::Changed {
+        let is_skipped = written.contains(&index) || is_external(definition, settings, index);
+        if is_skipped || is_default && added == Added::Changed {
             continue;
         }
         if !has_marker {
@@ -119,6 +125,30 @@ fn rewritten(old: &[&[u8]], settings: &Settings, added: Added) -> Vec<u8> {
     let mut text = lines.join(&b'\n');
     text.push(b'\n');
     text
+}
+
+/// Whether the option is managed outside the file, which then keeps its lines. A secret stays so even if it was changed, or
+/// copied to another option.
+fn is_external(definition: &Definition, settings: &Settings, index: usize) -> bool {
+    let value = Some(settings.at(index));
+    if !definition.is_secret() {
+        return settings.external(index) == value;
+    }
+    let mut secrets = options::all().enumerate().filter(|(_, it)| it.is_secret());
+    settings.external(index).is_some()
+        || secrets.any(|(other, _)| settings.external(other) == value)
+}
+
+/// Warns about the changed options that a restart takes from the environment or a secret's file again.
+fn warn_of_overridden(settings: &Settings) {
+    for (index, (definition, value)) in settings.iter().enumerate() {
+        if settings.external(index).is_some_and(|it| it != value) {
+            tracing::warn!(
+                option = definition.name,
+                "the next start takes this option from the environment or its secret file again; change it there too"
+            );
+        }
+    }
 }
 
 /// Whether this line alone yields the current value, so that it can keep its spelling.

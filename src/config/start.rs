@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use super::directives::Source;
+use super::environment::Environment;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
 use super::{Config, SetError, directives, help};
@@ -40,7 +42,7 @@ pub enum StartError {
     /// An option is unknown or has an invalid value.
     #[error("{place}: {name}: {source}")]
     Option {
-        /// File and line, or the command line.
+        /// File and line, an environment variable, or the command line.
         place: String,
         /// The option.
         name: String,
@@ -72,6 +74,20 @@ pub fn start_listing(
     program: &Program,
     later_errors: impl FnOnce(&Config) -> Option<String>,
 ) -> Result<Start, StartError> {
+    start_with_environment(arguments, [], program, later_errors)
+}
+
+/// Like [`start_listing`], and also takes options from environment variables. They override the file, and the command line
+/// overrides them.
+///
+/// # Errors
+/// An argument, a variable or a line of the file is invalid.
+pub fn start_with_environment(
+    arguments: impl IntoIterator<Item = OsString>,
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+    program: &Program,
+    later_errors: impl FnOnce(&Config) -> Option<String>,
+) -> Result<Start, StartError> {
     let arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
     match arguments.first().map(Vec::as_slice) {
         Some(b"--version" | b"-v") => return Ok(Start::Print(program.version.clone())),
@@ -98,15 +114,29 @@ pub fn start_listing(
     if has_input {
         reader.read(Path::new("-"), 0);
     }
+    let file_lines = std::mem::take(&mut reader.lines);
     for line in option_lines(rest, &mut config)? {
         reader.add(line, 0);
     }
     let mut errors: Vec<StartError> = reader.errors.into_iter().map(Into::into).collect();
-    errors.extend(directives::apply_all(&mut config, &reader.lines, program));
+    let environment = Environment::read(variables);
+    errors.extend(environment.errors);
+    config.unknown_variables = environment.unknown;
+    let sources = [
+        (Source::Written, file_lines.as_slice()),
+        (Source::External, environment.lines.as_slice()),
+        (Source::Written, reader.lines.as_slice()),
+    ];
+    errors.extend(directives::apply_all(&mut config, &sources, program));
     if !errors.is_empty() {
         errors.extend(later_errors(&config).map(StartError::Arguments));
         return Err(combined(errors));
     }
+    finish(config).map(Start::Serve)
+}
+
+/// Applies what depends on several options.
+fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
     if let Some(export) = &config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(
@@ -125,7 +155,7 @@ pub fn start_listing(
         set_dir(&mut config, &dir)?;
     }
     config.is_running = true;
-    Ok(Start::Serve(Box::new(config)))
+    Ok(Box::new(config))
 }
 
 /// The only error, or a list with one error per line.

@@ -9,10 +9,11 @@ use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::platform::version::REDIS_VERSION;
 
-/// Parses the arguments (without the program name) and the configuration file that they name.
+/// Parses the arguments (without the program name), the configuration file that they name, and the
+/// environment.
 ///
 /// # Errors
-/// An argument or a line of the file is invalid.
+/// An argument, a variable or a line of the file is invalid.
 pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
     let version = env!("CARGO_PKG_VERSION");
     let registry = Registry::new();
@@ -20,7 +21,7 @@ pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, Sta
         version: format!("holdfast {version} (speaks Redis {REDIS_VERSION})\n"),
         commands: registry.iter().map(|command| command.spec.name).collect(),
     };
-    start::start_listing(arguments, &program, |config| {
+    start::start_with_environment(arguments, std::env::vars_os(), &program, |config| {
         let error = ConfiguredUsers::read(config, &registry).err();
         error.as_ref().map(ToString::to_string)
     })

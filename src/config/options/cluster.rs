@@ -42,6 +42,15 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    text("cluster-secret-previous", "").at_start_unlike_redis().sets(
+        "The former `cluster-secret`, which this node also accepts until all nodes have the new one.",
+        |_, _| Ok(()), // read by `Config::previous_cluster_secret`
+    ),
+    yes_no("cluster-secret-optional", "no").at_start_unlike_redis().sets(
+        "Also accept nodes that have no `cluster-secret`, until all nodes have been given their first one. Ignored with \
+         `cluster-secret-previous`.",
+        |_, _| Ok(()), // read by `Config::previous_cluster_secret`
+    ),
     integer("holdfast-heartbeat-interval-ms", 10, 15_000, "100").at_start_unlike_redis().sets(
         "Milliseconds between the leader's heartbeats. At most a quarter of `holdfast-election-timeout-ms`.",
         |config, value| {

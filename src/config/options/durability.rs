@@ -133,7 +133,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     yes_no("aof-rewrite-incremental-fsync", "yes").ignored(LOG),
     yes_no("aof-disable-auto-gc", "no").only_default(LOG),
     memory("wal-segment-bytes", 1 << 20, 1 << 40, "64mb").at_start_unlike_redis().sets(
-        "Size of a log segment file, rounded down to a multiple of 4 KiB. Segments are preallocated.",
+        "Size of a log segment file, rounded down to a multiple of 4 KiB. Segments are preallocated. Unless this is set, they start at 1 MiB and grow to the default with the write rate.",
         |config, value| {
             config.log_files.segment_bytes = value.unsigned(u64::MAX) & !4095;
             Ok(())

@@ -127,7 +127,10 @@ pub(super) const OPTIONS: &[Definition] = &[
         .only_default("The process stays in the foreground; run it under a service manager."),
     choice("supervised", &["no", "auto", "systemd", "upstart"], "no")
         .at_start()
-        .only_default("The service manager is not notified of readiness."),
+        .sets(
+            "With `systemd` or `auto`, report readiness and status to the service manager at `NOTIFY_SOCKET`. `upstart` has no effect.",
+            |_, _| Ok(()), // its users read it from `Config::settings`
+        ),
     yes_no("syslog-enabled", "no")
         .at_start()
         .only_default("The server log goes to standard error or to `logfile`."),
