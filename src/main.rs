@@ -42,7 +42,7 @@ fn abort_on_panic() {
     }));
 }
 
-/// Reports an error that occurs before logging is set up.
+/// Reports a failed start on standard error.
 fn fail_early(reason: &str) -> ExitCode {
     let _ = writeln!(std::io::stderr(), "holdfast: {reason}");
     ExitCode::FAILURE
@@ -59,11 +59,16 @@ fn serve(mut config: Config) -> ExitCode {
         warn!(%error, "cannot start the purge thread; the command thread returns free memory itself");
     }
     descriptors::make_room_at_start(&mut config);
+    let has_log_file = config.logging.file.is_some();
     let code = match holdfast::server::run(config) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(1)),
         Err(error) => {
             error!(%error, "cannot start");
-            ExitCode::FAILURE
+            if has_log_file {
+                fail_early(&format!("cannot start: {error}"))
+            } else {
+                ExitCode::FAILURE
+            }
         }
     };
     logging::flush();

@@ -17,6 +17,7 @@ use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{admission, blocking};
+use crate::node::probes;
 use crate::shard::leadership::{self, TransferRequest};
 use crate::shard::replication::Phase;
 use crate::shard::{cluster, format_level};
@@ -322,11 +323,13 @@ fn status(
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let phase = phase_name(core.shard.phase());
     let reply = &mut session.out.reply;
+    let leader = probes::shown_leader(core, &status);
+    let members = probes::members(core, &status);
     reply.map(10);
     let fields = [
         ("node", number(status.id)),
         ("term", number(status.term)),
-        ("leader", index(status.leader)),
+        ("leader", index(leader)),
         ("committed", index(status.committed_index)),
         ("applied", index(status.applied_index)),
         ("last", index(status.last_log_index)),
@@ -341,13 +344,13 @@ fn status(
     reply.bulk(b"nodes");
     reply.array(membership.nodes.len());
     for (id, node) in &membership.nodes {
-        let peer = status.peers.iter().find(|peer| peer.id == *id);
-        let role = match (status.leader == Some(*id), status.voters.contains(id)) {
+        let health = members.iter().find(|member| member.id == *id);
+        let role = match (leader == Some(*id), status.voters.contains(id)) {
             (true, _) => "leader",
             (false, true) => "voter",
             (false, false) => "learner",
         };
-        reply.map(6);
+        reply.map(8);
         reply.bulk(b"id");
         reply.integer(number(*id));
         reply.bulk(b"role");
@@ -357,7 +360,12 @@ fn status(
         reply.bulk(b"peer-address");
         reply.bulk(node.address.as_bytes());
         reply.bulk(b"lag");
-        reply.integer(peer.map_or(-1, |peer| number(peer.lag_entries)));
+        reply.integer(health.and_then(|it| it.lag_entries).map_or(-1, number));
+        let down_for = health.and_then(|it| it.down_for);
+        reply.bulk(b"state");
+        reply.bulk(down_for.map_or("up", |_| "down").as_bytes());
+        reply.bulk(b"down-seconds");
+        reply.integer(down_for.map_or(0, |time| number(time.as_secs())));
         let supported = format_level::supported_by(&core.shard, *id);
         reply.bulk(b"level");
         reply.integer(supported.map_or(-1, |level| level.0.into()));

@@ -10,6 +10,7 @@
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
 //! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
+//! | `probes`, `journal` | which members are down; the recent events of the cluster |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
 //! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
 //!
@@ -20,6 +21,7 @@ pub mod core;
 pub mod exec;
 pub(crate) mod execution;
 pub mod forward;
+pub(crate) mod journal;
 pub(crate) mod listeners;
 pub(crate) mod probes;
 pub(crate) mod process;

@@ -1,6 +1,9 @@
 //! Finds out which members are down. Raft tells that only to the leader, so every node also probes
-//! the others. Sentinel and CLUSTER replies and the readiness check use the results; replication
+//! the others. Status replies, the readiness check and the server log use the results; replication
 //! does not.
+
+mod alarm;
+mod reports;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,6 +19,7 @@ use crate::node::sharding::members::{self, Description};
 use crate::shard::cluster::is_responsive;
 use crate::shard::loading;
 use crate::shard::replication::Phase;
+use reports::Reports;
 
 /// How often results are collected, and how often a member that is down is probed.
 const TICK: Duration = Duration::from_millis(200);
@@ -26,12 +30,27 @@ pub(crate) struct Probes {
     members: BTreeMap<u64, Member>,
     /// Since when fewer than a quorum of the voters have answered.
     minority_since: Option<Instant>,
+    reports: Reports,
+}
+
+/// What this node knows about a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MemberHealth {
+    pub(crate) id: u64,
+    pub(crate) is_voter: bool,
+    pub(crate) is_down: bool,
+    /// How many entries it lacks. Only the leader knows.
+    pub(crate) lag_entries: Option<u64>,
+    /// How long it has been down.
+    pub(crate) down_for: Option<Duration>,
 }
 
 /// One other member. It counts as up until a probe fails.
 #[derive(Debug, Default)]
 struct Member {
     has_failed: bool,
+    has_answered: bool,
+    down_since: Option<Instant>,
     /// As of its last answer.
     sentinel_ports: SentinelPorts,
     description: Option<Description>,
@@ -49,6 +68,11 @@ impl Probes {
                 .get(&id)
                 .is_some_and(|member| member.has_failed),
         }
+    }
+
+    /// Whether a member has been up since this node started.
+    fn has_answered(&self, id: u64) -> bool {
+        self.members.get(&id).is_some_and(|it| it.has_answered)
     }
 
     /// The Sentinel ports that a member has announced since this node started.
@@ -74,6 +98,7 @@ impl Member {
         let Some(answer) = answer else {
             return;
         };
+        self.has_answered = true;
         self.sentinel_ports = answer.sentinel_ports;
         if let Ok(description) = serde_json::from_slice(&answer.description) {
             self.description = Some(description);
@@ -100,8 +125,60 @@ pub(crate) async fn run(shared: Shared) {
         probe_members(&mut core);
         let status = core.shard.raft().status();
         check_quorum(&mut core, &status);
+        report(&mut core, &status);
         events::announce_changes(&mut core, &status);
     }
+}
+
+/// All members, this node included, by id.
+pub(crate) fn members(core: &Core, status: &Status) -> Vec<MemberHealth> {
+    let probes = &core.process.topology().probes;
+    let health = |&id: &u64| {
+        let is_down = probes.is_down(core, status, id);
+        let peer = status.peers.iter().find(|peer| peer.id == id);
+        let since = probes.members.get(&id).and_then(|it| it.down_since);
+        MemberHealth {
+            id,
+            is_voter: status.voters.contains(&id),
+            is_down,
+            lag_entries: peer.map(|peer| peer.lag_entries),
+            down_for: is_down.then(|| since.map(|at| at.elapsed()).unwrap_or_default()),
+        }
+    };
+    let ids = status.voters.iter().chain(&status.learners);
+    let mut members: Vec<_> = ids.map(health).collect();
+    members.sort_by_key(|member| member.id);
+    members
+}
+
+/// The leader that status replies name. Raft keeps naming one that has lost its quorum.
+pub(crate) fn shown_leader(core: &Core, status: &Status) -> Option<u64> {
+    let is_single_node = core.config.cluster.is_empty();
+    status
+        .leader
+        .filter(|_| is_single_node || !lacks_quorum(core))
+}
+
+/// Notes since when members are down, and logs what has changed.
+fn report(core: &mut Core, status: &Status) {
+    for health in members(core, status) {
+        if let Some(member) = core
+            .process
+            .topology_mut()
+            .probes
+            .members
+            .get_mut(&health.id)
+        {
+            let since = member.down_since.unwrap_or_else(Instant::now);
+            member.down_since = health.is_down.then_some(since);
+        }
+    }
+    let topology = core.process.topology_mut();
+    let mut reports = std::mem::take(&mut topology.probes.reports);
+    let mut journal = std::mem::take(&mut topology.journal);
+    reports.update(core, status, &mut journal);
+    let topology = core.process.topology_mut();
+    (topology.probes.reports, topology.journal) = (reports, journal);
 }
 
 /// Updates what this node answers to probes.
@@ -144,6 +221,7 @@ fn probe_members(core: &mut Core) {
             member.probed_at = Some(Instant::now());
         }
         member.has_failed &= !is_leader;
+        member.has_answered |= is_leader;
     }
 }
 

@@ -13,6 +13,7 @@ use crate::client::replicas::options::listening_address;
 use crate::client::session::Session;
 use crate::node::clients::sentinel::events::Events;
 use crate::node::core::Core;
+use crate::node::journal::Journal;
 use crate::node::probes::Probes;
 use crate::node::transfers::primary::LinkState;
 use crate::platform::clock;
@@ -51,6 +52,8 @@ pub(crate) struct TopologyCache {
     pub(crate) events: Events,
     /// Which members answer.
     pub(crate) probes: Probes,
+    /// The recent events.
+    pub(crate) journal: Journal,
     /// The last leader that this node has known.
     pub(crate) last_leader: Option<u64>,
 }
@@ -114,7 +117,11 @@ pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Dur
     let silence = core.shard.raft().leader_silence();
     match leader_address(core, kind) {
         Some(address) => (address, LinkState::Up, silence),
-        None => (Address::default(), LinkState::Down, silence),
+        // A former leader last heard from another one before its own term.
+        None => {
+            let leaderless = core.shard.replication().leaderless_for();
+            (Address::default(), LinkState::Down, leaderless)
+        }
     }
 }
 

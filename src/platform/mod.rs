@@ -8,6 +8,7 @@
 //! | `logging` | the server log |
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
 //! | `mailbox` | a queue to one task |
+//! | `systemd` | notifications to systemd |
 //! | `version` | the versions that this build reports |
 
 pub mod allocator;
@@ -20,5 +21,6 @@ pub(crate) mod process_info;
 pub(crate) mod random;
 pub mod rates;
 pub(crate) mod simulation;
+pub(crate) mod systemd;
 pub(crate) mod thread;
 pub mod version;

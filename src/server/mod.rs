@@ -10,6 +10,7 @@
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
+//! | `supervision` | reports the state to systemd |
 //! | `errors` | why a node cannot start |
 //! | `simulation` | starts a node in the deterministic simulation |
 
@@ -30,6 +31,7 @@ mod shutdown;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod startup;
+mod supervision;
 mod tasks;
 mod timed;
 
@@ -45,6 +47,7 @@ use tracing::info;
 use crate::node::core::Shared;
 use crate::node::listeners::listen;
 use crate::node::process::Shutdown;
+use crate::platform::systemd::{Stage, Systemd};
 use crate::shard::cluster;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::transfer::import::primary;
@@ -63,7 +66,16 @@ const TASKS_PER_POLL: u32 = 61;
 ///
 /// # Errors
 /// The node could not start, and has served no data.
-pub fn run(mut config: Config) -> Result<i32, ServerError> {
+pub fn run(config: Config) -> Result<i32, ServerError> {
+    let Some(systemd) = Systemd::connect(&config).map(Rc::new) else {
+        return run_with(config, None);
+    };
+    systemd.report(Stage::Loading, "Opening the log");
+    run_with(config, Some(&systemd))
+        .inspect_err(|error| systemd.report(Stage::Failed, &format!("Cannot start: {error}")))
+}
+
+fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, ServerError> {
     startup::disable_huge_pages();
     if let Some(loaded) = config.tls.load()? {
         config.tls.credentials.replace(loaded);
@@ -78,7 +90,7 @@ pub fn run(mut config: Config) -> Result<i32, ServerError> {
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |start_point: StartPoint| run_from(&config, &claim, umasks, start_point);
+    let start = |start_point: StartPoint| run_from(&config, &claim, umasks, systemd, start_point);
     let result = start(StartPoint::with(generations.first(), Loss::Nothing));
     let result = match result {
         // The log is retained from the older snapshot on for exactly this case.
@@ -99,6 +111,7 @@ fn run_from(
     config: &Config,
     claim: &Claim,
     umasks: Umasks,
+    systemd: Option<&Rc<Systemd>>,
     start_point: StartPoint,
 ) -> Result<i32, ServerError> {
     let (identity, peers) = (&claim.identity, claim.peers.as_ref());
@@ -122,7 +135,13 @@ fn run_from(
     let mut runtime_files = RuntimeFiles::new(umasks);
     let result = local.block_on(
         &runtime,
-        serve(&shared, events, start_point.generation, &mut runtime_files),
+        serve(
+            &shared,
+            events,
+            start_point.generation,
+            systemd,
+            &mut runtime_files,
+        ),
     );
     raft.shutdown();
     drop(runtime_files);
@@ -137,6 +156,7 @@ async fn serve(
     shared: &Shared,
     events: Events,
     generation: Option<Generation>,
+    systemd: Option<&Rc<Systemd>>,
     runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
     let config = shared.borrow().config.clone();
@@ -161,11 +181,20 @@ async fn serve(
     if !config.cluster.is_empty() {
         timed::spawn(shared, crate::node::probes::run);
     }
+    let supervision = systemd.map(|systemd| {
+        timed::spawn(shared, |shared| {
+            supervision::run(shared, Rc::clone(systemd))
+        })
+    });
     let shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().shard.loading_mut().failure.take();
     if let Some(source) = failure {
         let path = generation.map(|generation| generation.path);
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
+    }
+    if let (Some(task), Some(systemd)) = (supervision, systemd) {
+        task.abort();
+        supervision::report_stopping(Rc::clone(shared), Rc::clone(systemd));
     }
     shutdown::run(shared, unix_acceptor).await;
     event_task.abort();

@@ -123,10 +123,9 @@ pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<
     core.shard.set_format_levels(claim.format_levels.clone());
     core.shard.set_initial_import(claim.initial_import.clone());
     source::start(&mut core);
-    let segments = raft.status().wal.segments_count.saturating_sub(1);
     core.shard
         .snapshots_mut()
-        .set_log_bytes_at_start(segments as u64 * config.log_files.segment_bytes);
+        .set_log_bytes_at_start(raft.wal().filled_bytes());
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
     let configured = ConfiguredUsers::read(config, core.execution.registry())?;
     configured.warn_if_open(config, core.execution.registry());

@@ -31,7 +31,12 @@ pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but the peer po
 
 /// Whether the peer port is unauthenticated, so that anyone who reaches it can act as any user.
 pub(crate) fn is_open_to_peers(config: &Config) -> bool {
-    !config.cluster.is_empty() && config.cluster_secret.is_empty() && !config.tls.is_between_nodes()
+    !config.cluster.is_empty() && accepts_no_secret(config) && !config.tls.is_between_nodes()
+}
+
+fn accepts_no_secret(config: &Config) -> bool {
+    let previous = config.previous_cluster_secret();
+    config.cluster_secret.is_empty() || previous.is_some_and(|secret| secret.is_empty())
 }
 
 /// Whether the configuration may require a password from clients.
@@ -107,9 +112,7 @@ pub(crate) fn peers(
             )
         })?;
     let port = peer_port(config, own).ok_or("this node's peer port is unknown; set `peer-port`")?;
-    if is_open_to_peers(config) && has_password(config) {
-        return Err(OPEN_TO_PEERS.to_owned());
-    }
+    check_secrets(config)?;
     let (accept, dial) = open_port(config, port)?;
     if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
         own.client_address = announced(config, &own.client_address);
@@ -117,7 +120,8 @@ pub(crate) fn peers(
     }
     let belonging = cluster_identity(&config.dir, identity)
         .with_format_levels(format_levels.clone())
-        .with_initial_import(initial_import.clone());
+        .with_initial_import(initial_import.clone())
+        .with_previous_secret(config.previous_cluster_secret().map(String::into_bytes));
     Ok(Some(PeerOptions {
         list,
         may_form: !config.once.rejoin,
@@ -132,6 +136,32 @@ pub(crate) fn peers(
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
+}
+
+/// Refuses secrets that protect less than they seem to, and warns while a rotation is unfinished.
+fn check_secrets(config: &Config) -> Result<(), String> {
+    let is_open = is_open_to_peers(config) && has_password(config);
+    let Some(previous) = config.previous_cluster_secret() else {
+        return if is_open {
+            Err(OPEN_TO_PEERS.to_owned())
+        } else {
+            Ok(())
+        };
+    };
+    let (option, accepted) = match previous.is_empty() {
+        true => ("cluster-secret-optional", "nodes without a secret"),
+        false => ("cluster-secret-previous", "the previous secret"),
+    };
+    if config.cluster_secret.is_empty() {
+        return Err(format!("`{option}` requires a `cluster-secret`"));
+    }
+    if is_open {
+        return Err(format!("{OPEN_TO_PEERS}, and remove `{option}`"));
+    }
+    warn!(
+        "this node still accepts {accepted}; remove `{option}` once all nodes have the new `cluster-secret`"
+    );
+    Ok(())
 }
 
 /// Listens for peers, over TCP or TLS.

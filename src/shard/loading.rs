@@ -51,7 +51,7 @@ impl Fraction {
         self.done as f64 / self.total.max(1) as f64 * 100.0
     }
 
-    const fn is_complete(self) -> bool {
+    pub(crate) const fn is_complete(self) -> bool {
         self.done >= self.total
     }
 
@@ -128,10 +128,14 @@ pub(crate) fn report(shard: &mut Shard, config: &Config) {
     let elapsed = clock::elapsed(shard.loading.started);
     let per_second = |count: u64| (count as f64 / elapsed.as_secs_f64()) as u64;
     let snapshot = shard.loading.snapshot_read();
-    if awaits_quorum(shard, config) {
-        info!("waiting for a quorum to establish the commit index");
-    } else if snapshot.is_complete() {
+    if snapshot.is_complete() {
         let replay = log_replayed(shard);
+        // Only a leader can say what to replay. `node::probes` reports a missing quorum.
+        let is_waiting = replay.done == 0
+            || shard.raft().status().committed_index <= shard.replication.applied_index();
+        if is_waiting && !config.cluster.is_empty() {
+            return;
+        }
         info!(
             percent = replay.percent() as u64,
             entries = replay.done,

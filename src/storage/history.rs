@@ -113,13 +113,14 @@ pub(crate) fn archive_of(config: &Config) -> PathBuf {
 
 /// Opens the log with the archive that `options` names, or else with the default history.
 pub(crate) fn open_log(config: &Config, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
+    let first_bytes = config.first_segment_bytes();
     match options.archive {
-        Some(_) => Wal::open(options),
+        Some(_) => Wal::open_growing(options, first_bytes, None),
         None => {
             let archive = archive_of(config);
             let is_kept = !config.history.window.is_zero()
                 && directory_of(&archive, &options.log_id).is_dir();
-            let (wal, recovery) = Wal::open_with_optional_archive(options, &archive)?;
+            let (wal, recovery) = Wal::open_growing(options, first_bytes, Some(&archive))?;
             // Starting Raft may purge the log.
             wal.archive()
                 .iter()

@@ -3,16 +3,21 @@
 mod banner;
 mod descriptors;
 mod directory;
+mod environment;
 mod failover;
 mod format_level;
 mod forwarding;
+mod growth;
 mod history;
 mod initial_import;
 mod modes;
 mod primary;
 mod replicas;
+mod reports;
+mod rotation;
 mod sharding;
 mod shutdown;
+mod supervised;
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -157,6 +162,15 @@ impl Host {
             client.is_some()
         });
         client.expect("connected")
+    }
+
+    /// The server log, if `logfile` is `server.log`.
+    fn log(&self) -> String {
+        fs::read_to_string(self.path("server.log")).unwrap_or_default()
+    }
+
+    fn await_log(&self, text: &str) {
+        eventually(text, || self.log().contains(text));
     }
 
     pub(crate) fn kill(&mut self) {

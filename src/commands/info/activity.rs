@@ -89,7 +89,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     snapshots(&core.shard, text);
     transfers(core.transfers.jobs(), text);
     if is_loading {
-        loading(&core.shard, text);
+        loading(core, text);
     }
 }
 
@@ -211,7 +211,8 @@ fn imported(jobs: &Jobs, text: &mut Text) {
     }
 }
 
-fn loading(shard: &Shard, text: &mut Text) {
+fn loading(core: &Core, text: &mut Text) {
+    let shard = &core.shard;
     let (snapshot, replay) = (
         shard.loading().snapshot_read(),
         loading::log_replayed(shard),
@@ -224,7 +225,11 @@ fn loading(shard: &Shard, text: &mut Text) {
         "loading_loaded_perc",
         format_args!("{:.2}", snapshot.percent()),
     );
-    text.line("loading_eta_seconds", loading::eta_seconds(shard));
+    let eta_seconds = match loading::awaits_quorum(shard, &core.config) {
+        true => -1,
+        false => i128::from(loading::eta_seconds(shard)),
+    };
+    text.line("loading_eta_seconds", eta_seconds);
     text.line("loading_log_entries", replay.done);
     text.line("loading_log_entries_total", replay.total);
 }

@@ -9,6 +9,7 @@ use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::sharding;
+use crate::platform::systemd;
 use crate::platform::version::REDIS_VERSION;
 use crate::platform::{allocator, process_info};
 
@@ -33,7 +34,8 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     // Redis reports this value when it is not compiled with GCC.
     text.line("gcc_version", "0.0.0");
     text.line("process_id", std::process::id());
-    text.line("process_supervised", "no");
+    let socket = systemd::socket_name(config);
+    text.line("process_supervised", socket.map_or("no", |_| "systemd"));
     text.line("run_id", core.process.run_id());
     text.line("tcp_port", config.client_port());
     text.line(

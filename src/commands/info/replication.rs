@@ -2,10 +2,12 @@
 
 use holdfast_engine::level::FormatLevel;
 use holdfast_net::Port;
+use holdfast_raft::{NodeState, Status};
 
 use super::sections::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::probes;
 use crate::node::settings;
 use crate::node::topology;
 use crate::node::transfers::primary::LinkState;
@@ -93,6 +95,23 @@ pub(crate) const fn phase_name(phase: Phase) -> &'static str {
     }
 }
 
+/// Who leads. Without a quorum nobody does, whatever state Raft is in.
+fn raft_role(core: &Core, status: &Status, text: &mut Text) {
+    let leader = probes::shown_leader(core, status);
+    let role = match status.state {
+        NodeState::Leader if leader.is_none() => NodeState::Follower,
+        state => state,
+    };
+    let has_quorum = core.config.cluster.is_empty() || !probes::lacks_quorum(core);
+    text.line("raft_node_id", status.id);
+    text.line("raft_state", format!("{:?}", status.state).to_lowercase());
+    text.line("raft_role", format!("{role:?}").to_lowercase());
+    text.line("raft_phase", phase_name(core.shard.phase()));
+    text.line("raft_term", status.term);
+    text.line("raft_leader", leader.map_or(-1, i128::from));
+    text.line("raft_quorum", u8::from(has_quorum));
+}
+
 /// `# Raft`: this node's Raft state and write-ahead log statistics.
 pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     let raft = core.shard.raft();
@@ -106,12 +125,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         .lease()
         .remaining()
         .map_or(-1, |left| i128::try_from(left.as_millis()).unwrap_or(-1));
-    text.line("raft_node_id", status.id);
-    text.line("raft_state", format!("{:?}", status.state).to_lowercase());
-    text.line("raft_role", format!("{:?}", status.state).to_lowercase());
-    text.line("raft_phase", phase_name(core.shard.phase()));
-    text.line("raft_term", status.term);
-    text.line("raft_leader", index(status.leader));
+    raft_role(core, &status, text);
     text.line("raft_last_log_index", index(status.last_log_index));
     text.line("raft_committed_index", index(status.committed_index));
     text.line("raft_applied_index", index(status.applied_index));
@@ -121,6 +135,9 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     text.line("raft_lease_ms", lease_ms);
     text.line("raft_voters", ids(&status.voters));
     text.line("raft_learners", ids(&status.learners));
+    let members = probes::members(core, &status).into_iter();
+    let down: Vec<u64> = members.filter(|it| it.is_down).map(|it| it.id).collect();
+    text.line("raft_members_down", ids(&down));
     text.line("raft_format_level", core.shard.keyspace().format_level());
     text.line("raft_format_level_max", FormatLevel::NEWEST);
     text.line("raft_batches_committed", core.shard.committed());

@@ -19,7 +19,7 @@ use tracing::warn;
 
 use super::InstallError;
 use super::position::LogPosition;
-use crate::storage::identity::Owner;
+use crate::storage::identity::{Identity, Owner};
 
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".rdb";
@@ -233,7 +233,7 @@ fn set_aside_if_foreign(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::
         Some(snapshot) => is_of_same_log(&named, snapshot),
         None => LogPosition::is_image(&named),
     };
-    if named.exists() && !is_ours() {
+    if named.exists() && !is_ours() && !predates_cluster(dir, &named) {
         let aside = unused_path(dir, &format!("{name}.kept"));
         fs::rename(&named, &aside)?;
         warn!(
@@ -242,6 +242,15 @@ fn set_aside_if_foreign(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::
         );
     }
     Ok(())
+}
+
+/// Whether this node wrote the file before it joined or forced its cluster, which changed the id
+/// that its snapshots carry.
+fn predates_cluster(dir: &Path, file: &Path) -> bool {
+    match (Identity::load(dir, None), read_position(file)) {
+        (Ok(Some(identity)), Ok(stored)) => identity.owner().has_name(stored.log_id),
+        _ => false,
+    }
 }
 
 /// Whether both files belong to the same log, or the first is a DEBUG RELOAD image.
@@ -294,7 +303,7 @@ pub(crate) fn remove_before(dir: &Path, index: u64) -> io::Result<()> {
     removed.into_iter().try_for_each(RemovedFile::give_back)
 }
 
-/// Removes the `dbfilename` links that were set aside when this node joined or forced a cluster.
+/// Removes the `dbfilename` links that release 0.1.0 set aside when this node joined or forced a cluster.
 ///
 /// # Errors
 /// An I/O error.

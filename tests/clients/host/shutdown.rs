@@ -54,7 +54,7 @@ impl Host {
         port
     }
 
-    fn terminate(&self) {
+    pub(super) fn terminate(&self) {
         let process = self.process.as_ref().expect("it runs");
         kill_process(Pid::from_child(process), Signal::TERM).expect("it is this one's child");
     }
@@ -65,7 +65,7 @@ impl Host {
         });
     }
 
-    fn await_exit(&mut self) {
+    pub(super) fn await_exit(&mut self) {
         let mut process = self.process.take().expect("it runs");
         assert_eq!(
             process.wait().expect("it is this one's child").code(),

@@ -1,0 +1,231 @@
+//! Writes one line to the journal, with what to do next, when the health or the membership of the
+//! cluster changes. A condition is reported only once it has outlasted an ordinary election or start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use holdfast_raft::Status;
+
+use super::MemberHealth;
+use super::alarm::{Alarm, Edge};
+use crate::node::core::Core;
+use crate::node::journal::Journal;
+use crate::node::sharding::members::leader_id;
+use crate::shard::replication::Phase;
+
+/// How long a member must be down, after the failure detector has said so.
+const DOWN_AFTER: Duration = Duration::from_secs(1);
+/// How long the other conditions must last.
+const LASTING_AFTER: Duration = Duration::from_secs(3);
+/// How long a member, or a quorum, may take to appear for the first time.
+const START_GRACE: Duration = Duration::from_secs(5);
+
+/// What has been reported.
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    members: BTreeMap<u64, MemberAlarms>,
+    no_quorum: Alarm,
+    had_quorum: bool,
+    sole_voter: Alarm,
+    /// The voters and the learners, from the first update on.
+    membership: Option<(Vec<u64>, Vec<u64>)>,
+    leader: Option<u64>,
+    was_ready: bool,
+    /// The commit index at the previous update.
+    committed_index: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct MemberAlarms {
+    down: Alarm,
+    /// It is a learner that has caught up.
+    promotable: Alarm,
+}
+
+/// What one update sees.
+struct View<'a> {
+    core: &'a Core,
+    status: &'a Status,
+    members: Vec<MemberHealth>,
+    now: Instant,
+}
+
+impl View<'_> {
+    fn scaled(&self, time: Duration) -> Duration {
+        self.core.shard.raft().scale_timeout(time)
+    }
+}
+
+impl Reports {
+    pub(super) fn update(&mut self, core: &Core, status: &Status, journal: &mut Journal) {
+        let view = View {
+            core,
+            status,
+            members: super::members(core, status),
+            now: Instant::now(),
+        };
+        self.report_membership(&view, journal);
+        // Bootstrap and removal have their own messages.
+        let is_member = view.members.iter().any(|member| member.id == status.id);
+        if !is_member || core.process.shutdown().is_some() {
+            return;
+        }
+        self.members
+            .retain(|id, _| view.members.iter().any(|member| member.id == *id));
+        for member in view.members.iter().filter(|it| it.id != status.id) {
+            self.report_reachability(&view, member, journal);
+            self.report_promotable(&view, member, journal);
+        }
+        self.report_quorum(&view, journal);
+        self.report_leader(&view, journal);
+        self.report_sole_voter(&view, journal);
+        self.committed_index = status.committed_index;
+    }
+
+    fn report_membership(&mut self, view: &View<'_>, journal: &mut Journal) {
+        let (voters, learners) = (&view.status.voters, &view.status.learners);
+        let membership = (voters.clone(), learners.clone());
+        let before = self.membership.replace(membership.clone());
+        if before.is_none_or(|before| before == membership) {
+            return;
+        }
+        let members: BTreeSet<_> = voters.iter().chain(learners).collect();
+        let advice = if !members.contains(&view.status.id) {
+            "; this node is not a member"
+        } else if members != view.core.config.cluster.iter().collect() {
+            "; update this node's `cluster` option before its next start"
+        } else {
+            ""
+        };
+        let (voters, learners) = (listed(voters), listed(learners));
+        journal.info(format!(
+            "the membership has changed: voters {voters}, learners {learners}{advice}"
+        ));
+    }
+
+    fn report_reachability(
+        &mut self,
+        view: &View<'_>,
+        member: &MemberHealth,
+        journal: &mut Journal,
+    ) {
+        let id = member.id;
+        let delay = match view.core.process.topology().probes.has_answered(id) {
+            true => DOWN_AFTER,
+            false => START_GRACE,
+        };
+        let alarm = &mut self.members.entry(id).or_default().down;
+        match alarm.update(member.is_down, view.scaled(delay), view.now) {
+            None => {}
+            Some(Edge::Raised) => {
+                let nodes = view.core.shard.raft().membership().nodes;
+                let address = nodes.get(&id).map_or("", |node| node.address.as_str());
+                journal.warn(format!(
+                    "node {id} is unreachable at {address}: restart it or check the network; if \
+                     it is lost, use RAFT REPLACE or RAFT REMOVE"
+                ));
+            }
+            Some(Edge::Cleared) => journal.info(format!(
+                "node {id} is reachable again; it catches up by itself"
+            )),
+        }
+    }
+
+    fn report_promotable(&mut self, view: &View<'_>, member: &MemberHealth, journal: &mut Journal) {
+        let id = member.id;
+        let alarm = &mut self.members.entry(id).or_default().promotable;
+        // Under load a follower always lacks the newest entries.
+        let peer = view.status.peers.iter().find(|peer| peer.id == id);
+        let has_caught_up = peer.is_some_and(|peer| peer.matched_index >= self.committed_index);
+        let holds = has_caught_up && !member.is_voter && !member.is_down;
+        if alarm.update(holds, view.scaled(DOWN_AFTER), view.now) == Some(Edge::Raised) {
+            journal.info(format!(
+                "learner {id} has caught up; RAFT PROMOTE {id} makes it a voter"
+            ));
+        }
+    }
+
+    fn report_quorum(&mut self, view: &View<'_>, journal: &mut Journal) {
+        let (status, shard) = (view.status, &view.core.shard);
+        let voters = view.members.iter().filter(|member| member.is_voter);
+        let down: Vec<u64> = voters.filter(|it| it.is_down).map(|it| it.id).collect();
+        let voters_count = status.voters.len();
+        let up_count = voters_count.saturating_sub(down.len());
+        let is_minority = up_count <= voters_count / 2;
+        // Raft is asked, because a node that is loading has not applied its events yet.
+        let is_heard = shard.raft().leader_silence() < shard.raft().leader_timeout();
+        let has_leader = status.leader.is_some_and(|id| id == status.id || is_heard);
+        let has_quorum = shard.phase() == Phase::Leading || has_leader && !is_minority;
+        self.had_quorum |= has_quorum && shard.phase() != Phase::Loading;
+        let delay = if self.had_quorum {
+            LASTING_AFTER
+        } else {
+            START_GRACE
+        };
+        match self
+            .no_quorum
+            .update(!has_quorum, view.scaled(delay), view.now)
+        {
+            None => {}
+            Some(Edge::Raised) if is_minority => journal.warn(format!(
+                "no quorum: this node reaches {up_count} of {voters_count} voters and refuses \
+                 commands; restart or reconnect nodes {}, or follow the runbook \"Lost quorum\"",
+                listed(&down)
+            )),
+            Some(Edge::Raised) => journal.warn(format!(
+                "no quorum: this node reaches {up_count} of {voters_count} voters but no leader, \
+                 and refuses commands; check the other nodes' logs, disks and network"
+            )),
+            Some(Edge::Cleared) => {
+                journal.info("the quorum is back; commands are served again".to_owned());
+            }
+        }
+    }
+
+    fn report_leader(&mut self, view: &View<'_>, journal: &mut Journal) {
+        let Some(leader) = leader_id(view.core) else {
+            return;
+        };
+        if self.leader.replace(leader) != Some(leader) {
+            let term = view.status.term;
+            journal.keep(format!("node {leader} leads in term {term}"));
+        }
+        let phase = view.core.shard.phase();
+        let is_applied = view.status.applied_index >= self.committed_index;
+        let is_loading = view.core.transfers.is_loading_import();
+        if !self.was_ready && phase == Phase::Following && is_applied && !is_loading {
+            self.was_ready = true;
+            journal.info(format!(
+                "ready to accept commands, as a follower of node {leader}"
+            ));
+        }
+        // A leader has said so itself.
+        self.was_ready |= phase == Phase::Leading;
+    }
+
+    fn report_sole_voter(&mut self, view: &View<'_>, journal: &mut Journal) {
+        let (id, list) = (view.status.id, &view.core.config.cluster);
+        let holds = list.len() > 1 && view.status.voters == [id];
+        let edge = self
+            .sole_voter
+            .update(holds, view.scaled(LASTING_AFTER), view.now);
+        if edge == Some(Edge::Raised) {
+            let others: Vec<u64> = list.iter().copied().filter(|it| *it != id).collect();
+            journal.warn(format!(
+                "`cluster` lists {} nodes, but this node is the only voter, so writes are safe on \
+                 one disk only; run RAFT ADD and RAFT PROMOTE for nodes {}",
+                list.len(),
+                listed(&others)
+            ));
+        }
+    }
+}
+
+fn listed(ids: &[u64]) -> String {
+    let ids: Vec<_> = ids.iter().map(u64::to_string).collect();
+    if ids.is_empty() {
+        "none".to_owned()
+    } else {
+        ids.join(",")
+    }
+}
