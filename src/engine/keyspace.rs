@@ -11,6 +11,7 @@
 //! | `interest`, `changed` | changed keys, for WATCH, blocked commands and client tracking |
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
+//! | `discarded` | removed data that another thread frees |
 //! | `series_index` | the label index of time series |
 //! | `warming` | prefetching keys into the CPU caches |
 
@@ -20,6 +21,7 @@ mod changed;
 mod counts;
 mod database;
 mod dirty;
+mod discarded;
 mod entry;
 mod evict;
 mod expiry;
@@ -37,6 +39,7 @@ pub use capture::{CaptureEnd, Walk};
 pub use changed::{ChangedKeys, Changes};
 pub use counts::SLOTS;
 pub use dirty::DirtyTable;
+pub use discarded::Discarded;
 pub(crate) use entry::Contents;
 pub use entry::{Compact, CompactKind, CompactMut, Entry};
 pub use interest::{Interest, Touch};
@@ -607,7 +610,7 @@ impl Keyspace {
     /// Frees a value: small ones here, large ones on the server's background thread.
     pub(crate) fn discard(&mut self, value: Value) {
         if value.as_ref().weight() > WEIGHT_FREED_IN_PLACE_MAX {
-            self.discarded.push(Discarded(Garbage::Value(value)));
+            self.discarded.push(Discarded::value(value));
         }
     }
 
@@ -764,32 +767,4 @@ fn next_random(state: &Cell<u64>) -> u64 {
     next ^= next >> 27;
     state.set(next);
     next.wrapping_mul(0x2545_f491_4f6c_dd1d)
-}
-
-/// Something large that left the keyspace, to be freed on whichever thread drops it.
-#[derive(Debug)]
-pub struct Discarded(Garbage);
-
-impl Discarded {
-    fn database(database: Box<Database>) -> Self {
-        Self(Garbage::Database(database))
-    }
-
-    /// How many values it holds.
-    pub fn objects_count(&self) -> u64 {
-        match &self.0 {
-            Garbage::Value(_) => 1,
-            Garbage::Database(database) => database.len() as u64,
-        }
-    }
-}
-
-#[derive(Debug)]
-enum Garbage {
-    #[expect(
-        dead_code,
-        reason = "held only so that its drop happens where the owner wants it"
-    )]
-    Value(Value),
-    Database(Box<Database>),
 }

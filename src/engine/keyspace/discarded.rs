@@ -1,0 +1,36 @@
+//! Removed values and databases, which the server frees on another thread.
+
+use super::database::Database;
+use crate::value::Value;
+
+/// Something large that left the keyspace, to be freed on whichever thread drops it.
+#[derive(Debug)]
+pub struct Discarded(Garbage);
+
+impl Discarded {
+    pub(super) const fn value(value: Value) -> Self {
+        Self(Garbage::Value(value))
+    }
+
+    pub(super) const fn database(database: Box<Database>) -> Self {
+        Self(Garbage::Database(database))
+    }
+
+    /// How many values it holds.
+    pub fn objects_count(&self) -> u64 {
+        match &self.0 {
+            Garbage::Value(_) => 1,
+            Garbage::Database(database) => database.len() as u64,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Garbage {
+    #[expect(
+        dead_code,
+        reason = "held only so that its drop happens where the owner wants it"
+    )]
+    Value(Value),
+    Database(Box<Database>),
+}
