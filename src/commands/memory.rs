@@ -131,7 +131,7 @@ struct Usage {
 
 impl Usage {
     fn of(core: &Core) -> Self {
-        let databases = 0..core.shard.keyspace().databases_count();
+        let databases = 0..core.shard.keyspace().served_databases_count();
         let used = allocator::used_bytes();
         Self {
             used,
@@ -167,7 +167,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     core.shard.keyspace().observe_all(); // The reply includes key counts.
     let usage = Usage::of(core);
-    let databases: Vec<_> = (0..core.shard.keyspace().databases_count())
+    let databases: Vec<_> = (0..core.shard.keyspace().served_databases_count())
         .map(DatabaseIndex)
         .filter(|&database| core.shard.keyspace().len(database) > 0)
         .collect();

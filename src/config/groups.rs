@@ -196,6 +196,26 @@ pub struct ShardingOptions {
     pub client_tls_port: u16,
     /// `cluster-preferred-endpoint-type`.
     pub endpoint_type: EndpointType,
+    /// The `holdfast-move-*` options.
+    pub moves: MoveLimits,
+}
+
+/// Limits on one move of slots between shards.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct MoveLimits {
+    /// `holdfast-move-keys-target`.
+    pub keys_target: usize,
+    /// `holdfast-move-bytes-target`.
+    pub bytes_target: usize,
+    /// `holdfast-move-backlog-bytes-max`.
+    pub backlog_bytes_max: usize,
+    /// `holdfast-move-freeze-max-ms`.
+    pub freeze_max: Duration,
+    /// `holdfast-move-wait-max-ms`.
+    pub park_max: Duration,
+    /// `holdfast-move-clock-skew-max-ms`.
+    pub clock_skew_max: Duration,
 }
 
 /// What cluster clients are told to connect to.

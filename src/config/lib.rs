@@ -51,8 +51,9 @@ use options::{Changes, Definition, Meaning, Settings};
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
     AclOptions, Announced, ChannelDefault, EndpointType, ForwardingLimits, HistoryLimits,
-    LagLimits, LastSnapshot, LogArchive, LogFiles, MinReplicas, Permission, RedisReplication,
-    SavePoint, ScriptLimits, ShardingOptions, StartupFlags, TransactionLimits, TransferOptions,
+    LagLimits, LastSnapshot, LogArchive, LogFiles, MinReplicas, MoveLimits, Permission,
+    RedisReplication, SavePoint, ScriptLimits, ShardingOptions, StartupFlags, TransactionLimits,
+    TransferOptions,
 };
 pub use kind::quote;
 pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};

@@ -230,6 +230,18 @@ impl<'a> CapturedKey<'a> {
         writer.finish()
     }
 
+    /// A payload from which RESTORE makes the same value. Unlike DUMP's, it keeps the compaction
+    /// rules of a time series, and only Holdfast can read it.
+    pub(crate) fn exact_payload(&self) -> Vec<u8> {
+        let CapturedValue::Value(value) = &self.captured.value else {
+            return self.payload(Compression::None);
+        };
+        let mut writer = DumpWriter::new(Compression::None);
+        let written = saved::write_value(value.as_ref(), writer.value());
+        written.expect("writing to memory does not fail");
+        writer.finish()
+    }
+
     /// Its digest: that of the key in the keyspace at the moment when it was taken.
     #[must_use]
     pub fn digest(&self) -> Digest {

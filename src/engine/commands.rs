@@ -88,16 +88,26 @@ impl Default for CommandTable {
 impl CommandTable {
     /// The handler of a command line, and how many of its words are names.
     pub fn find(&self, arguments: &[&[u8]]) -> Option<(Handler, usize)> {
+        let (command, name_words) = self.resolve(arguments)?;
+        Some((command.run, name_words))
+    }
+
+    /// The command or subcommand of a command line, and how many of its words are names.
+    #[inline]
+    pub(crate) fn resolve(
+        &self,
+        arguments: &[&[u8]],
+    ) -> Option<(&'static Command<Handler>, usize)> {
         let command = self.command(arguments.first()?)?;
         if command.subcommands.is_empty() {
-            return Some((command.run, 1));
+            return Some((command, 1));
         }
         let wanted = arguments.get(1)?;
         let subcommand = command
             .subcommands
             .iter()
             .find(|subcommand| wanted.eq_ignore_ascii_case(subcommand.spec.name.as_bytes()))?;
-        Some((subcommand.run, 2))
+        Some((subcommand, 2))
     }
 
     /// The names of all, in no order.

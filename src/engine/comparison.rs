@@ -123,7 +123,8 @@ fn digest_of(keyspace: &Keyspace, database: DatabaseIndex, slots: RangeInclusive
         .fold(Digest::default(), Digest::plus)
 }
 
-fn is_small(entry: &Entry) -> bool {
+/// Whether the digest of a key is cheap.
+pub(crate) fn is_small(entry: &Entry) -> bool {
     match entry.value() {
         ValueRef::String(string) => string.len() <= STRING_BYTES_MAX,
         ValueRef::List(list) => list.len() <= ELEMENTS_MAX,

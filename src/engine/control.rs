@@ -10,6 +10,7 @@ use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
 use crate::settings::Change;
 use crate::slots::SlotMap;
+use crate::slots::moves::{self, OpenMove, Step};
 use crate::source::Source;
 
 /// Raises the format level. Its argument is the new level.
@@ -26,6 +27,8 @@ pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 /// Replaces the [`SlotMap`]. Since format level 2.
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
+/// A [`Step`] of a slot move. Unlike the others, it may change keys. Since format level 2.
+pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
 
 const NAMES: &[&[u8]] = &[
     comparison::EFFECT,
@@ -36,6 +39,7 @@ const NAMES: &[&[u8]] = &[
     SOURCE,
     PURGE,
     SLOTS,
+    MOVE,
 ];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
@@ -70,6 +74,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
         [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
         [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
         [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
+        [MOVE, arguments @ ..] => step_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -87,6 +92,10 @@ pub(crate) fn apply(
         [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
         [SOURCE, arguments @ ..] => keyspace.source = Some(source_of(arguments)?),
         [SLOTS, arguments @ ..] => keyspace.slots = Some(slots_of(arguments)?),
+        [MOVE, arguments @ ..] => {
+            let (step, open) = step_of(arguments)?;
+            moves::apply(keyspace, step, open);
+        }
         _ => {}
     }
     Ok(())
@@ -116,6 +125,12 @@ fn source_of(arguments: &[&[u8]]) -> Result<Source, ReplayError> {
 
 fn slots_of(arguments: &[&[u8]]) -> Result<SlotMap, ReplayError> {
     state_of(SLOTS, arguments, SlotMap::parse)
+}
+
+fn step_of(arguments: &[&[u8]]) -> Result<(Step, OpenMove), ReplayError> {
+    moves::parse_effect(arguments).ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(MOVE).into_owned(),
+    })
 }
 
 /// Parses the one argument of an effect that replaces a state.

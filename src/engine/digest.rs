@@ -53,7 +53,7 @@ pub fn of_keyspace(keyspace: &Keyspace) -> Digest {
 
 /// The digest of all keys, without the users.
 pub fn of_keys(keyspace: &Keyspace) -> Digest {
-    (0..keyspace.databases_count())
+    (0..keyspace.stored_databases_count())
         .map(DatabaseIndex)
         .flat_map(|database| {
             keyspace

@@ -5,10 +5,13 @@
 //! [`crate::replay`] reads them back. A database marker (`@` and a little-endian u32) precedes the
 //! first effect and each change of database, so the effects need no SELECT.
 
+pub mod tap;
+
 use bytes::BytesMut;
 use holdfast_resp::{MalformedCommand, encode_command, read_command};
 
 use crate::keyspace::DatabaseIndex;
+use tap::Tap;
 
 /// The first byte of a database marker.
 const DATABASE_MARK: u8 = b'@';
@@ -28,6 +31,8 @@ pub struct Effects {
     unit_at: usize,
     /// The current database at `unit_at`.
     unit_database: Option<DatabaseIndex>,
+    /// Set while slots move away.
+    tap: Option<Box<Tap>>,
 }
 
 impl Effects {
@@ -70,6 +75,9 @@ impl Effects {
 
     /// Returns the batch body and starts an empty one.
     pub fn take(&mut self) -> BytesMut {
+        if let Some(tap) = &mut self.tap {
+            tap.end_batch(&self.body);
+        }
         self.database = None;
         self.count = 0;
         self.unit_at = 0;

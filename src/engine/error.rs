@@ -2,11 +2,13 @@
 //! the error code, and the text is defined nowhere else.
 
 mod cluster;
+mod moves;
 mod time_series;
 
 use thiserror::Error;
 
 pub use cluster::ClusterError;
+pub use moves::MoveError;
 pub use time_series::TimeSeriesError;
 
 use crate::scripts::HeaderError;

@@ -12,6 +12,7 @@
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
 //! | `discarded` | removed data that another thread frees |
+//! | `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index` | the label index of time series |
 //! | `warming` | prefetching keys into the CPU caches |
 
@@ -29,6 +30,7 @@ mod interest;
 mod observed;
 mod replacement;
 mod series_index;
+mod staging;
 mod warming;
 
 use std::cell::Cell;
@@ -45,6 +47,7 @@ pub use entry::{Compact, CompactKind, CompactMut, Entry};
 pub use interest::{Interest, Touch};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
+pub use staging::STAGING;
 pub use warming::KEYS_WARMED_AT_ONCE;
 
 use capture::Capture;
@@ -131,7 +134,9 @@ pub struct KeyspaceStats {
 /// All data, and what the commands that run on it leave behind for the server.
 #[derive(Debug)]
 pub struct Keyspace {
+    /// At least two, because of [`STAGING`].
     databases: Vec<Database>,
+    databases_count: u32,
     seed: HashSeed,
     random: Cell<u64>,
     now_ms: i64,
@@ -192,9 +197,10 @@ impl Keyspace {
     pub fn new(databases_count: u32, encodings: Encodings, random: u64) -> Self {
         let seed = encodings.seed;
         Self {
-            databases: (0..databases_count.max(1))
+            databases: (0..databases_count.max(STAGING.0 + 1))
                 .map(|_| Database::new(seed))
                 .collect(),
+            databases_count: databases_count.max(1),
             seed,
             random: Cell::new(random | 1),
             now_ms: 0,
@@ -270,9 +276,9 @@ impl Keyspace {
         self.format_level = self.format_level.max(level);
     }
 
-    /// How many databases there are.
-    pub fn databases_count(&self) -> u32 {
-        u32::try_from(self.databases.len()).expect("created from a u32")
+    /// How many databases clients can name.
+    pub const fn databases_count(&self) -> u32 {
+        self.databases_count
     }
 
     /// The database that a client means by an argument.
@@ -716,7 +722,7 @@ impl Keyspace {
 
     /// Drops all data, as it is before the first batch: to be rebuilt from the log.
     pub fn reset(&mut self) {
-        for number in 0..self.databases_count() {
+        for number in 0..self.allocated_databases_count() {
             self.flush(DatabaseIndex(number));
         }
         self.scripts.clear_scripts();
@@ -740,7 +746,7 @@ impl Keyspace {
         if seed == self.seed {
             return;
         }
-        for number in 0..self.databases_count() {
+        for number in 0..self.allocated_databases_count() {
             assert!(
                 self.len(DatabaseIndex(number)) == 0,
                 "a keyspace with keys keeps its seed"

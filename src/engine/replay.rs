@@ -117,7 +117,7 @@ fn replay_all(
     let mut group = Group::default();
     let (mut at, mut count) = (0, 0);
     while at < body.len() {
-        at = group.read(body, at, keyspace.databases_count())?;
+        at = group.read(body, at, keyspace.stored_databases_count())?;
         if group.ends.len() > 1 {
             let keys = group.commands().filter_map(|words| words.get(1).copied());
             keyspace.warm(group.database, keys);

@@ -1,14 +1,18 @@
 //! The replicated state of cluster mode: which shard this group is, and who owns each hash slot.
 //!
-//! The server interprets it, and replay never reads it. Every change logs the whole state.
+//! The server interprets it. A step of a move is an effect of its own, and every other change logs
+//! the whole state.
 //!
 //! Its text has the owners in the first line. Each further line begins with a tag.
 //!
 //! - `ranges`: looking up and changing owners
 //! - `members`: the shards and their nodes
+//! - `moves`, `transfer`: the open move and its effects; the data that it sends
 
 pub mod members;
+pub mod moves;
 mod ranges;
+pub mod transfer;
 
 use std::fmt;
 
@@ -16,6 +20,7 @@ use crate::control;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use members::Shards;
+use moves::OpenMove;
 use ranges::Owned;
 
 /// The snapshot field that holds the state.
@@ -39,6 +44,7 @@ pub struct SlotMap {
     owned: Owned,
     /// The shards and their nodes.
     pub shards: Shards,
+    open_move: Option<OpenMove>,
 }
 
 /// Which rules clients must follow.
@@ -91,6 +97,7 @@ impl SlotMap {
             owned: Owned::new(shard, &ranges),
             ranges,
             shards: Shards::default(),
+            open_move: None,
         }
     }
 
@@ -121,6 +128,7 @@ impl SlotMap {
             let (tag, rest) = line.split_once(' ')?;
             match tag {
                 members::TAG => map.shards.parse_line(rest)?,
+                moves::TAG => map.open_move = Some(OpenMove::parse(rest.as_bytes())?),
                 _ => return None,
             }
         }
@@ -180,6 +188,9 @@ impl fmt::Display for SlotMap {
             write!(formatter, " {range}")?;
         }
         write!(formatter, "{}", self.shards)?;
+        if let Some(open) = &self.open_move {
+            write!(formatter, "\n{} {open}", moves::TAG)?;
+        }
         Ok(())
     }
 }

@@ -151,7 +151,7 @@ pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression)
     write_head(&mut writer, false)?;
     writer.aux(position::IMAGE.as_bytes(), b"1")?;
     AuxFields::of(keyspace).write(&mut writer)?;
-    for number in 0..keyspace.databases_count() {
+    for number in 0..keyspace.stored_databases_count() {
         write_database(keyspace, DatabaseIndex(number), &mut writer)?;
     }
     writer.finish()
@@ -242,8 +242,7 @@ pub fn read<R: Read>(
             other => debug!(?other, "skipped a record in a snapshot"),
         }
     }
-    aux.put(into);
-    Ok(())
+    aux.put(into)
 }
 
 /// Prepares a decoded key for insertion.

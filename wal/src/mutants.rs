@@ -36,6 +36,18 @@ pub enum Mutant {
     ReceiptInNextBatch,
     /// `trunk-outlives-term`: a leader executes commands from a trunk that it accepted in an earlier term.
     TrunkOutlivesTerm,
+    /// `move-without-freeze`: the source of a move accepts writes after it has sent the last ones.
+    MoveWithoutFreeze,
+    /// `offer-epoch-unchecked`: the target of a move accepts slots of which it knows a newer owner.
+    OfferEpochUnchecked,
+    /// `check-before-commit`: the target of a move confirms data that it has not committed.
+    CheckBeforeCommit,
+    /// `give-before-commit`: the source of a move announces its GIVE before that has committed.
+    GiveBeforeCommit,
+    /// `aborted-during-give`: the source of a move calls it aborted while its GIVE is in flight.
+    AbortedDuringGive,
+    /// `drop-on-timeout`: the target of a move drops the data when the source does not answer.
+    DropOnTimeout,
 }
 
 /// Whether this bug is enabled.
@@ -96,6 +108,12 @@ pub fn named(name: &str) -> Option<Mutant> {
         "no-end-mark" => Mutant::NoEndMark,
         "receipt-in-next-batch" => Mutant::ReceiptInNextBatch,
         "trunk-outlives-term" => Mutant::TrunkOutlivesTerm,
+        "move-without-freeze" => Mutant::MoveWithoutFreeze,
+        "offer-epoch-unchecked" => Mutant::OfferEpochUnchecked,
+        "check-before-commit" => Mutant::CheckBeforeCommit,
+        "give-before-commit" => Mutant::GiveBeforeCommit,
+        "aborted-during-give" => Mutant::AbortedDuringGive,
+        "drop-on-timeout" => Mutant::DropOnTimeout,
         _ => return None,
     })
 }

@@ -75,7 +75,7 @@ pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
     if core.shard.phase() == Phase::Frozen {
         return;
     }
-    for number in 0..keyspace.databases_count() {
+    for number in 0..keyspace.served_databases_count() {
         let index = DatabaseIndex(number);
         let keys = keyspace.len(index);
         if keys > 0 {

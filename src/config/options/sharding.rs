@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+use std::time::Duration;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, yes_no};
 use crate::EndpointType;
@@ -74,6 +75,45 @@ pub(super) const OPTIONS: &[Definition] = &[
                 "unknown-endpoint" => EndpointType::Unknown,
                 _ => EndpointType::Ip,
             };
+            Ok(())
+        },
+    ),
+    integer("holdfast-move-keys-target", 1, LONG_MAX, "4096").sets(
+        "Slots move between shards in steps of about this many keys, and of at least one slot.",
+        |config, value| {
+            config.sharding.moves.keys_target = value.size();
+            Ok(())
+        },
+    ),
+    memory("holdfast-move-bytes-target", 1, LONG_MAX, "32mb").sets("Like `holdfast-move-keys-target`, for the memory that the keys use.", |config, value| {
+        config.sharding.moves.bytes_target = value.size();
+        Ok(())
+    }),
+    memory("holdfast-move-backlog-bytes-max", 1, LONG_MAX, "64mb").sets(
+        "Maximum size of the writes to moving slots that the target has not been sent yet. Beyond it the move starts again.",
+        |config, value| {
+            config.sharding.moves.backlog_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-move-freeze-max-ms", 1, INT_MAX, "1000").sets(
+        "Milliseconds for which writes to moving slots pause while the target confirms the last ones. Then the move starts again.",
+        |config, value| {
+            config.sharding.moves.freeze_max = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("holdfast-move-wait-max-ms", 1, INT_MAX, "1000").sets(
+        "Milliseconds for which a command waits for the target to take over its slot. Then it gets `-CLUSTERDOWN`.",
+        |config, value| {
+            config.sharding.moves.park_max = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("holdfast-move-clock-skew-max-ms", 0, INT_MAX, "250").sets(
+        "Slots do not move between shards whose clocks differ by more than this. Keys may expire early by the difference.",
+        |config, value| {
+            config.sharding.moves.clock_skew_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),

@@ -100,6 +100,10 @@ fn flushall(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    if context.keyspace.is_staging() {
+        // The staged keys still belong to another shard. Clients have only database 0.
+        return flushdb(context, args, reply);
+    }
     read_mode(args)?;
     for number in 0..context.keyspace.databases_count() {
         let database = DatabaseIndex(number);

@@ -28,6 +28,14 @@ pub enum ClusterError {
     )]
     ScriptCommandCrossSlot(&'static str),
 
+    // Slot moves.
+    #[error("{0}")]
+    Move(super::MoveError),
+    #[error("CLUSTERDOWN slot {0} is moving to a shard that does not answer")]
+    MoveStalled(u16),
+    #[error("NOMASTERLINK Can't SYNC while slots are moving")]
+    SyncDuringMove,
+
     // CLUSTER.
     #[error("ERR Invalid slot")]
     Slot,

@@ -109,8 +109,8 @@ impl Keyspace {
     /// number of keys, and of those with a deadline, by database.
     pub fn begin_capture(&mut self) -> Vec<(usize, usize)> {
         self.end_capture();
-        let numbers = (0..self.databases_count()).map(DatabaseIndex);
-        let sources = numbers.clone().map(|index| Source {
+        let numbers = (0..self.allocated_databases_count()).map(DatabaseIndex);
+        let sources = numbers.map(|index| Source {
             place: Place::Keyspace(index),
             next: Some(0),
             keys_left: self.len(index),
@@ -125,7 +125,8 @@ impl Keyspace {
             seed: self.seed,
         }));
         let counts = |index| (self.len(index), self.volatile_len(index));
-        numbers.map(counts).collect()
+        let stored = (0..self.stored_databases_count()).map(DatabaseIndex);
+        stored.map(counts).collect()
     }
 
     /// Walks about `count` keys further, or up to about a thousand small ones that stand together, so

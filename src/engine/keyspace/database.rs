@@ -157,6 +157,49 @@ impl Database {
         Some(entry)
     }
 
+    /// Takes all keys of a hash slot out.
+    pub(super) fn take_slot(&mut self, slot: u16) -> Table<Entry> {
+        let table = self.slots.get_mut(usize::from(slot));
+        let table = table.map(std::mem::take).unwrap_or_default();
+        for entry in table.iter() {
+            let key = self.key_of(slot, entry);
+            self.counts.decrease(slot);
+            if let Some(deadline) = entry.expires_at_ms() {
+                self.remove_deadline(deadline, key.place);
+            }
+            self.forget(key, entry.value());
+        }
+        table
+    }
+
+    /// Fills an empty hash slot with what [`Self::take_slot`] has returned in another database.
+    pub(super) fn put_slot(&mut self, slot: u16, table: Table<Entry>) {
+        assert_eq!(self.slot_len(slot), 0, "slot {slot} must be empty");
+        for entry in table.iter() {
+            let place = self.key_of(slot, entry).place;
+            self.counts.increase(slot);
+            if let Some(deadline) = entry.expires_at_ms() {
+                self.add_deadline(deadline, place);
+            }
+            if let ValueRef::TimeSeries(series) = entry.value() {
+                self.series.note(entry.key(), &series.labels);
+            }
+            if let Some(at_ms) = noted_ms(entry) {
+                self.field_deadlines.insert(Deadline::new(at_ms, place));
+            }
+        }
+        self.slots.resize_with(SLOTS, Table::new);
+        self.slots[usize::from(slot)] = table;
+    }
+
+    fn key_of<'e>(&self, slot: u16, entry: &'e Entry) -> Key<'e> {
+        let hash = self.seed.hash(entry.key());
+        Key {
+            bytes: entry.key(),
+            place: KeyHash { slot, hash },
+        }
+    }
+
     /// Whether a field of some hash may be due.
     #[inline]
     pub(super) fn may_have_due_fields(&self, now_ms: i64) -> bool {

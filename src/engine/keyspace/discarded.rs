@@ -1,6 +1,8 @@
 //! Removed values and databases, which the server frees on another thread.
 
+use super::Entry;
 use super::database::Database;
+use crate::table::Table;
 use crate::value::Value;
 
 /// Something large that left the keyspace, to be freed on whichever thread drops it.
@@ -16,11 +18,16 @@ impl Discarded {
         Self(Garbage::Database(database))
     }
 
+    pub(super) const fn slots(tables: Vec<Table<Entry>>) -> Self {
+        Self(Garbage::Slots(tables))
+    }
+
     /// How many values it holds.
     pub fn objects_count(&self) -> u64 {
         match &self.0 {
             Garbage::Value(_) => 1,
             Garbage::Database(database) => database.len() as u64,
+            Garbage::Slots(tables) => tables.iter().map(|table| table.len() as u64).sum(),
         }
     }
 }
@@ -33,4 +40,5 @@ enum Garbage {
     )]
     Value(Value),
     Database(Box<Database>),
+    Slots(Vec<Table<Entry>>),
 }

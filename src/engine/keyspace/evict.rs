@@ -83,7 +83,7 @@ impl Keyspace {
     }
 
     fn databases(&self) -> impl Iterator<Item = DatabaseIndex> + use<> {
-        (0..self.databases_count()).map(DatabaseIndex)
+        (0..self.served_databases_count()).map(DatabaseIndex)
     }
 
     fn candidates_count(&self, database: DatabaseIndex, policy: EvictionPolicy) -> usize {
@@ -115,7 +115,7 @@ impl Keyspace {
 
     /// Any key, from one database after the other.
     fn choose_random(&mut self, policy: EvictionPolicy) -> Option<(DatabaseIndex, Box<[u8]>)> {
-        let count = self.databases_count();
+        let count = self.served_databases_count();
         let start = self.eviction_pool.next_database;
         let mut databases = (0..count).map(|offset| DatabaseIndex((start + offset) % count));
         let chosen = databases.find_map(|database| {
@@ -185,6 +185,7 @@ impl Keyspace {
     ) -> Option<(DatabaseIndex, Box<[u8]>)> {
         while let Some(Candidate { database, key, .. }) = pool.candidates.pop() {
             let found = self.stored(database, self.key(&key));
+            let found = found.filter(|_| database.0 < self.served_databases_count());
             let may_go =
                 found.is_some_and(|entry| !policy.is_volatile() || entry.expires_at_ms().is_some());
             if may_go {

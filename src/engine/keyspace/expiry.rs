@@ -14,7 +14,7 @@ impl Keyspace {
     /// Removes one expired key, as an effect.
     pub(crate) fn expire(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.remove(index, key) {
-            effects.push(index, &[b"DEL", key.bytes]);
+            effects.push_expiry(index, &[b"DEL", key.bytes]);
             self.mark_changed(index, key);
             self.notice(index, NotifyClasses::EXPIRED, "expired", key.bytes);
             self.stats.expired += 1;
@@ -80,7 +80,7 @@ impl Keyspace {
             Some(ValueRef::Hash(hash))
                 if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.now_ms) =>
             {
-                effects.push(index, &[b"DEL", key.bytes]);
+                effects.push_expiry(index, &[b"DEL", key.bytes]);
                 (hash.len(), true)
             }
             _ => self.take_due_fields(effects, index, key, count_max),
@@ -112,7 +112,7 @@ impl Keyspace {
         for part in names.chunks(FIELDS_IN_ONE_EFFECT_MAX) {
             let mut command: Vec<&[u8]> = vec![b"HDEL", key.bytes];
             command.extend(part.iter().map(|name| &**name));
-            effects.push(index, &command);
+            effects.push_expiry(index, &command);
         }
         (names.len(), is_empty)
     }
@@ -161,7 +161,11 @@ impl Keyspace {
     /// Each database has two queues, of keys and of fields, the longest overdue first. A call begins
     /// behind the queue at which the last one ended, so that a long one starves no other.
     pub fn expire_due(&mut self, effects: &mut Effects, count_max: usize) -> usize {
-        let databases_count = self.databases_count();
+        let databases_count = self.served_databases_count();
+        let (Queue::Keys(next) | Queue::Fields(next)) = self.next_to_expire;
+        if next.0 >= databases_count {
+            self.next_to_expire = Queue::FIRST;
+        }
         let mut removed = 0;
         for _ in 0..2 * u64::from(databases_count) {
             if removed >= count_max {

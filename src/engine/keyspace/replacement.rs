@@ -112,6 +112,14 @@ impl Replacement {
         self.0.slots = slots;
     }
 
+    /// A database that holds keys although this node does not have it. Only the staging database
+    /// can be one, and whether that exists is known once the state of cluster mode is set.
+    pub fn surplus_database(&self) -> Option<DatabaseIndex> {
+        let surplus = self.0.stored_databases_count()..self.0.allocated_databases_count();
+        let mut surplus = surplus.map(DatabaseIndex);
+        surplus.find(|database| self.0.len(*database) > 0)
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)

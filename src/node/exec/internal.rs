@@ -43,7 +43,7 @@ pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(
     for (name, rules) in source.users.iter() {
         acl::record_user(core, name, rules)?;
     }
-    for number in 0..source.databases_count() {
+    for number in 0..source.served_databases_count() {
         let database = DatabaseIndex(number);
         for entry in source.iter(database) {
             restore(core, database, entry)?;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_config::ExportTarget;
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, STAGING};
 use holdfast_engine::saved::{self, Beyond, ValueBuilder};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
@@ -236,13 +236,21 @@ impl<'a> Converter<'a> {
     ) -> Result<Written, ExportError> {
         let write = || failed("write", path);
         let mut write_error = None;
-        let read = reader::read_all(snapshot, size, encodings, |database, record, value, _| {
-            self.key(database, record, value).map_err(|error| {
-                let copy = io::Error::from(error.kind());
-                write_error = Some(error);
-                InstallError::Io(copy)
-            })
-        });
+        let read = reader::read_all(
+            snapshot,
+            size,
+            encodings,
+            |database, record, value, head| {
+                if head.is_staging && database == u64::from(STAGING.0) {
+                    return Ok(());
+                }
+                self.key(database, record, value).map_err(|error| {
+                    let copy = io::Error::from(error.kind());
+                    write_error = Some(error);
+                    InstallError::Io(copy)
+                })
+            },
+        );
         if let Some(error) = write_error {
             return Err(write()(error));
         }

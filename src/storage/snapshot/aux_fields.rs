@@ -149,14 +149,21 @@ impl AuxFields {
         Ok(())
     }
 
-    /// Moves the contents into a replacement keyspace.
-    pub(crate) fn put(self, into: &mut Replacement) {
+    /// Moves the contents into a replacement keyspace that has all its keys.
+    ///
+    /// # Errors
+    /// Some of the keys are in a database that this node does not have.
+    pub(crate) fn put(self, into: &mut Replacement) -> Result<(), InstallError> {
         into.put_last_purge(self.last_purge_ms);
         into.put_scripts(self.scripts);
         into.put_users(self.users);
         into.put_settings(self.settings);
         into.put_source(self.source);
         into.put_slots(self.slots);
+        match into.surplus_database() {
+            Some(database) => Err(InstallError::Database(database.0.into())),
+            None => Ok(()),
+        }
     }
 }
 

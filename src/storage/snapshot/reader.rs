@@ -14,6 +14,7 @@ use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{ArrivingKey, DatabaseIndex, Replacement};
 use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::slots::SlotMap;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, RdbReader, Record};
@@ -90,16 +91,11 @@ pub fn load(
     };
     let mut access = into.keyspace().access.clone();
     let read = |put: &mut PutKey<'_>| {
-        read_all(
-            stream,
-            size,
-            encodings,
-            |database, record, value, time_ms| {
-                // Idle times count from the snapshot's time, where the log continues.
-                access.set_now_ms(time_ms);
-                put(super::decode_key(&access, database, record, value)?)
-            },
-        )
+        read_all(stream, size, encodings, |database, record, value, head| {
+            // Idle times count from the snapshot's time, where the log continues.
+            access.set_now_ms(head.time_ms);
+            put(super::decode_key(&access, database, record, value)?)
+        })
     };
     let (read, mut into) =
         insert_in_parallel(into, progress, read).map_err(|error| locate_damage(path, error))?;
@@ -110,7 +106,7 @@ pub fn load(
         return Err(InstallError::Field("hf-hash-seed"));
     }
     into.put_format_level(read.aux.format_level);
-    read.aux.put(&mut into);
+    read.aux.put(&mut into)?;
     Ok((into, read.position))
 }
 
@@ -254,8 +250,16 @@ pub(crate) struct Metadata {
     pub(crate) aux: AuxFields,
 }
 
-/// Reads a whole snapshot. `each` receives every key's database, record and value, and the log's
-/// time in milliseconds.
+/// What the fields before the first key say about the keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Head {
+    /// The log's time in milliseconds.
+    time_ms: i64,
+    /// Whether the staging database holds the keys of an incoming slot move.
+    pub(crate) is_staging: bool,
+}
+
+/// Reads a whole snapshot. `each` receives every key's database, record and value.
 ///
 /// # Errors
 /// The snapshot is corrupt or incomplete, or `each` fails.
@@ -263,7 +267,7 @@ pub(crate) fn read_all<R: Read>(
     stream: R,
     size: u64,
     encodings: &Encodings,
-    mut each: impl FnMut(u64, &KeyRecord, Value, i64) -> Result<(), InstallError>,
+    mut each: impl FnMut(u64, &KeyRecord, Value, Head) -> Result<(), InstallError>,
 ) -> Result<Metadata, InstallError> {
     let mut reader = RdbReader::new(stream, Some(size))?;
     let mut fields = Fields::default();
@@ -271,7 +275,7 @@ pub(crate) fn read_all<R: Read>(
     let mut aux = AuxFields::default();
     let mut deadlines = ArrivingDeadlines::default();
     let mut encodings = *encodings;
-    let (mut database, mut keys_count, mut time_ms) = (0, 0, 0);
+    let (mut database, mut keys_count, mut head) = (0, 0, Head::default());
     loop {
         let before = reader.position();
         let Some(record) = reader.next_record()? else {
@@ -301,10 +305,11 @@ pub(crate) fn read_all<R: Read>(
                 let given = deadlines.give(&mut value, encodings.seed);
                 given.map_err(|_| name())?;
                 if keys_count == 0 {
-                    time_ms = fields.log_time_ms()?;
+                    head.time_ms = fields.log_time_ms()?;
+                    head.is_staging = aux.slots.as_ref().is_some_and(SlotMap::is_staging);
                 }
                 keys_count += 1;
-                each(database, &record, value, time_ms)?;
+                each(database, &record, value, head)?;
             }
             Record::Function(_)
             | Record::SlotInfo { .. }

@@ -1,0 +1,112 @@
+//! What a slot move does to the keys. Incoming keys wait in the staging database, which clients of
+//! a shard cannot select, until they move to database 0 in one step.
+//!
+//! Nothing here sends notifications or wakes blocked clients: the keys have not changed.
+
+use std::ops::RangeInclusive;
+
+use super::database::Database;
+use super::{DatabaseIndex, Discarded, Keyspace, Mode};
+use crate::slots::SlotMap;
+
+/// The database that holds the keys of an incoming move. It exists even with `databases 1`.
+pub const STAGING: DatabaseIndex = DatabaseIndex(1);
+
+const SERVED: DatabaseIndex = DatabaseIndex(0);
+
+impl Keyspace {
+    /// Whether [`STAGING`] holds the keys of an incoming move.
+    pub fn is_staging(&self) -> bool {
+        self.slots.as_ref().is_some_and(SlotMap::is_staging)
+    }
+
+    /// The number of databases that hold clients' keys. Expiry, eviction and statistics cover these.
+    pub fn served_databases_count(&self) -> u32 {
+        match self.is_staging() {
+            true => STAGING.0,
+            false => self.databases_count,
+        }
+    }
+
+    /// The number of databases that may hold keys. Snapshots, digests and replay cover these.
+    pub fn stored_databases_count(&self) -> u32 {
+        match self.is_staging() {
+            true => self.allocated_databases_count(),
+            false => self.databases_count,
+        }
+    }
+
+    pub(super) fn allocated_databases_count(&self) -> u32 {
+        self.databases_count.max(STAGING.0 + 1)
+    }
+
+    /// Discards the staged keys.
+    pub(crate) fn clear_staging(&mut self) {
+        if self.len(STAGING) > 0 {
+            let empty = Database::new(self.seed);
+            let old = std::mem::replace(self.database_mut(STAGING), empty);
+            self.changes_count += 1;
+            self.let_go(STAGING, old);
+        }
+    }
+
+    /// Removes the keys of `slots` from database 0.
+    pub(crate) fn remove_slots(&mut self, slots: RangeInclusive<u16>) {
+        let mut tables = Vec::new();
+        for slot in slots {
+            if self.slot_len(SERVED, slot) == 0 {
+                continue;
+            }
+            self.before_slot_changes(SERVED, slot, &[SERVED]);
+            let table = self.database_mut(SERVED).take_slot(slot);
+            self.changes_count += table.len() as u64;
+            if self.mode == Mode::Execute {
+                table.iter().for_each(|it| self.changed.note(it.key()));
+            }
+            tables.push(table);
+        }
+        if !tables.is_empty() {
+            self.discarded.push(Discarded::slots(tables));
+        }
+    }
+
+    /// Replaces the keys of `slots` in database 0 by the staged ones.
+    pub(crate) fn adopt_staged(&mut self, slots: RangeInclusive<u16>) {
+        self.remove_slots(slots.clone());
+        for slot in slots {
+            if self.slot_len(STAGING, slot) == 0 {
+                continue;
+            }
+            self.before_slot_changes(STAGING, slot, &[STAGING, SERVED]);
+            let table = self.database_mut(STAGING).take_slot(slot);
+            self.changes_count += table.len() as u64;
+            self.database_mut(SERVED).put_slot(slot, table);
+        }
+        self.clear_staging();
+        if self.mode == Mode::Execute {
+            // Even the absence of a key in these slots is known only once this commits.
+            self.dirty.mark_all();
+        }
+    }
+
+    /// Tells a running snapshot that the keys of a slot of `holder` are about to change in each of
+    /// `databases`.
+    fn before_slot_changes(
+        &mut self,
+        holder: DatabaseIndex,
+        slot: u16,
+        databases: &[DatabaseIndex],
+    ) {
+        if self.capture.is_none() {
+            return;
+        }
+        let entries = self.iter_slot(holder, slot);
+        let names: Vec<Box<[u8]>> = entries.map(|entry| entry.key().into()).collect();
+        for name in &names {
+            let key = self.key(name);
+            for &database in databases {
+                self.before_change(database, key);
+            }
+        }
+    }
+}
