@@ -4,6 +4,7 @@
     python3 tests/compat/tcl --all --jobs 2                    everything
     python3 tests/compat/tcl --units unit/type/zset --verbose  some units, with the failures' texts
     python3 tests/compat/tcl --units fast --follower           at a node that follows, in a cluster of three
+    python3 tests/compat/tcl --all --cluster-mode              on one shard in strict mode; CI runs `--units slots`
     python3 tests/compat/tcl --server /usr/bin/redis-server --all --record-reference
 
 By default each unit meets a fresh server of its own, so that one crash costs one unit only; with
@@ -24,6 +25,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
 import expected  # noqa: E402
+import one_shard  # noqa: E402
 import suite  # noqa: E402
 import three  # noqa: E402
 import unit as unit_run  # noqa: E402
@@ -81,12 +83,12 @@ def main():
     units = chosen(options, suite.units(place))
     began = time.monotonic()
     results = run_all(options, place, units)
-    reference = expected.read_reference()
+    reference_path = expected.REFERENCE_CLUSTER_MODE if options.cluster_mode else expected.REFERENCE
     if options.record_reference:
-        expected.record_reference(results)
-        reference = expected.read_reference()
+        expected.record_reference(results, reference_path)
+    reference = expected.read_reference(reference_path)
     if options.record:
-        expected.record_expected(results, reference)
+        expected.record_expected(results, reference, expected_path(options))
     worse = report(results, reference, options)
     print(f"{time.monotonic() - began:.0f} s")
     return 1 if worse and not (options.record or options.record_reference) else 0
@@ -98,8 +100,10 @@ def arguments():
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to start")
     parser.add_argument("--host", default="127.0.0.1")
     parser.add_argument("--port", type=int, help="use the server on this port instead of starting one per unit")
-    parser.add_argument("--follower", action="store_true", help="three nodes per unit, and the suite asks one that follows")
-    parser.add_argument("--units", nargs="+", default=["fast"], help="unit names, or `fast`")
+    setup = parser.add_mutually_exclusive_group()
+    setup.add_argument("--cluster-mode", action="store_true", help="the suite's cluster mode, on one shard in strict mode")
+    setup.add_argument("--follower", action="store_true", help="three nodes per unit, and the suite asks one that follows")
+    parser.add_argument("--units", nargs="+", default=["fast"], help="unit names, `fast` or `slots`")
     parser.add_argument("--all", action="store_true", help="every unit of the suite")
     parser.add_argument("--limit", type=int, default=240, help="seconds a unit may take")
     parser.add_argument("--jobs", type=int, default=2, help="servers side by side")
@@ -117,7 +121,7 @@ def chosen(options, known):
         return known
     units = []
     for name in options.units:
-        units += FAST if name == "fast" else [name]
+        units += {"fast": FAST, "slots": one_shard.SLOT_UNITS}.get(name, [name])
     unknown = [name for name in units if name not in known]
     if unknown:
         raise SystemExit(f"no such unit: {unknown}")
@@ -153,13 +157,14 @@ def run_unit(options, name, copy, port):
     began = time.monotonic()
     is_reference = flavour_of(options.server).name != "holdfast" and not options.port
     apart = () if is_reference else expectations(options).get(name, expected.Expected()).apart
+    flags = ["--cluster-mode"] if options.cluster_mode else []
     if options.port:
-        result = unit_run.run(name, copy, options.host, port, options.limit, options.tags, apart)
+        result = unit_run.run(name, copy, options.host, port, options.limit, options.tags, apart, flags)
     else:
         started = follower_of_three if options.follower else alone
         try:
             with started(options, port, copy) as (server, all_servers):
-                result = unit_run.run(name, copy, "127.0.0.1", server.port, options.limit, options.tags, apart)
+                result = unit_run.run(name, copy, "127.0.0.1", server.port, options.limit, options.tags, apart, flags)
                 for dead in (one for one in all_servers if not one.alive()):
                     result.ended = f"the server died ({dead.process.returncode})"
                     result.messages["(server)"] = dead.log_tail()
@@ -172,7 +177,12 @@ def run_unit(options, name, copy, port):
 
 def expectations(options):
     """What is known to fail, by unit."""
-    return expected.read_expected(expected.EXPECTED, *([expected.IN_CLUSTER] if options.follower else []))
+    return expected.read_expected(expected_path(options), *([expected.IN_CLUSTER] if options.follower else []))
+
+
+def expected_path(options):
+    """The main list of expected failures."""
+    return expected.EXPECTED_CLUSTER_MODE if options.cluster_mode else expected.EXPECTED
 
 
 def directory(options):
@@ -183,7 +193,8 @@ def directory(options):
 @contextlib.contextmanager
 def alone(options, port, _copy):
     """One server, which is also all of them."""
-    server = Server(flavour_of(options.server), port=port, directory=directory(options), owned=True)
+    kind = one_shard.OneShard if options.cluster_mode else Server
+    server = kind(flavour_of(options.server), port=port, directory=directory(options), owned=True)
     try:
         yield server.start(), [server]
     finally:

@@ -5,6 +5,7 @@
   A `missing` row's name is `N tests`: so many of the reference's tests do not run at all.
   The list is the same at a node that follows.
 - `reference.tsv`  unit, tests that redis-server 7.0.15 passes, fails and skips. Numbers only.
+- `expected-cluster-mode.tsv`, `reference-cluster-mode.tsv`  the same for the suite's `--cluster-mode`.
 
 Caller: `__main__.py`. What always holds: no text of the suite is stored but names of failing tests.
 """
@@ -17,6 +18,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 EXPECTED = HERE / "expected.tsv"
 IN_CLUSTER = HERE / "expected-in-cluster.tsv"
 REFERENCE = HERE / "reference.tsv"
+EXPECTED_CLUSTER_MODE = HERE / "expected-cluster-mode.tsv"
+REFERENCE_CLUSTER_MODE = HERE / "reference-cluster-mode.tsv"
 NO_REASON = "not looked at yet"
 
 

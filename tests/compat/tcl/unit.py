@@ -38,20 +38,20 @@ class UnitResult:
         return sum(1 for state in self.tests.values() if state == what)
 
 
-def run(unit, copy, host, port, limit_seconds, tags="", apart=()):
+def run(unit, copy, host, port, limit_seconds, tags="", apart=(), flags=()):
     """Runs `unit` from the working copy against host:port, without the tests that are apart."""
     for _ in range(5):
-        result = _run(unit, copy, host, port, limit_seconds, tags, apart)
+        result = _run(unit, copy, host, port, limit_seconds, tags, apart, flags)
         if "address already in use" not in result.messages.get("(outside)", ""):
             break
     return result
 
 
-def _run(unit, copy, host, port, limit_seconds, tags, apart):
+def _run(unit, copy, host, port, limit_seconds, tags, apart, flags):
     # The suite's own control socket: its search for a free port does not see everybody's.
     base_port = random.randrange(12_000, 20_000, 40)
     command = ["tclsh", "tests/test_helper.tcl", "--host", host, "--port", str(port), "--durable"]
-    command += ["--timeout", str(limit_seconds), "--baseport", str(base_port), "--single", unit]
+    command += ["--timeout", str(limit_seconds), "--baseport", str(base_port), "--single", unit, *flags]
     for name in (*SKIPPED, *apart):
         command += ["--skiptest", name]
     if tags:
