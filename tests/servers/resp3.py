@@ -1,4 +1,4 @@
-"""A RESP3 client whose replies are JSON values, for the programs that record fixtures.
+"""A RESP3 client whose replies are JSON values, for the programs that record fixtures or operate shards.
 
 Bytes become the characters U+0000 to U+00FF, maps become objects, sets become sorted arrays, and
 doubles stay text. `tests/release/client.rs` reads replies in the same way.
@@ -17,10 +17,17 @@ class ReplyError(RuntimeError):
 class Client:
     """One connection to a server on this machine."""
 
-    def __init__(self, port, host="127.0.0.1"):
-        self.socket = socket.create_connection((host, port), timeout=60)
+    def __init__(self, port, host="127.0.0.1", timeout=60):
+        self.socket = socket.create_connection((host, port), timeout=timeout)
         self.stream = self.socket.makefile("rb")
         self("HELLO", 3)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stream.close()
+        self.socket.close()
 
     def __call__(self, *arguments):
         """Sends one command and returns its reply."""

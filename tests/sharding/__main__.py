@@ -1,125 +1,198 @@
-"""Unmodified cluster clients on one shard of three nodes, in open and in strict mode.
+"""Unmodified cluster clients at default settings: on one shard, while slots move, and with a shard down.
 
-    python3 tests/sharding [--server PATH]
+    python3 tests/sharding [--server PATH] [--part one-shard|moves|tls]
 
-redis-py, ioredis and node-redis each count while the leader is killed. No acknowledged increment may be lost, and
-each client must find the next leader by itself. `redis-cli -c` and `redis-cli --cluster check` must work as well.
+redis-py, ioredis, node-redis and valkey-glide each increment counters all the while. No acknowledged increment may be
+lost, and each client must find a new leader or owner by itself. redis-cli and redis-benchmark must work as well.
 
 Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
 """
 
 import argparse
-import contextlib
-import os
+import itertools
 import pathlib
 import shutil
-import subprocess
 import sys
+import tempfile
+import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster"), str(TESTS / "failover")]
+sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "skipped")]
 
-from nodes import Cluster, eventually
-from packages import install
+from libraries import TAGS, Libraries, check_undisturbed
+from redis_tools import await_cli, await_cluster_check, benchmark
+from secured import Certificates
 from servers import target_directory
+from servers.shards import SLOTS_COUNT, WAIT_SECONDS_MAX, Deployment, slot_of_tag
 
-PROGRAMS = TESTS / "sharding" / "programs"
-CLIENTS = {
-    "redis-py-resp2": [sys.executable, PROGRAMS / "count.py", "2"],
-    "redis-py-resp3": [sys.executable, PROGRAMS / "count.py", "3"],
-    "ioredis": ["node", PROGRAMS / "count.js", "ioredis"],
-    "node-redis": ["node", PROGRAMS / "count.js", "node-redis"],
-}
-WAIT_SECONDS_MAX = 60
+SMALL_LOG = ("--wal-segment-bytes", "4mb")
+CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 
 def main():
-    """Runs all checks in both modes."""
+    """Runs the parts that were asked for."""
+    parts = {"one-shard": one_shard, "moves": several_shards, "tls": host_names_and_tls}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
+    parser.add_argument("--part", choices=parts)
     options = parser.parse_args()
-    if not all(map(shutil.which, ("node", "npm", "redis-cli"))):
-        print("!!! MISSING: node 20, npm or redis-cli (Debian packages: nodejs npm redis-tools)", file=sys.stderr)
+    if missing := [it for it in ("node", "npm", "redis-cli", "redis-benchmark", "openssl") if not shutil.which(it)]:
+        print(f"!!! MISSING: {missing} (Debian packages: nodejs npm redis-tools openssl)", file=sys.stderr)
         return 2
-    packages = install()
-    with Cluster(options.server, options=("--cluster-enabled", "yes")) as cluster:
-        for mode in ("open", "strict"):
-            set_mode(cluster, mode)
-            check_redis_cli(cluster, mode)
-            count_through_a_kill(cluster, packages, mode)
+    for name in [options.part] if options.part else parts:
+        began = time.monotonic()
+        parts[name](options.server)
+        print(f"{name}: passed in {time.monotonic() - began:.0f} s", flush=True)
     return 0
 
 
-def set_mode(cluster, mode):
-    """Returns once every node is in this mode, and knows that the others are up."""
-    cluster.all_follow()
-    cluster.client(cluster.leader()).execute_command("SHARD", "MODE", mode)
-
-    def is_ready(node):
-        return f"shard_mode:{mode}" in cli(cluster, node, "INFO") and "fail" not in cli(cluster, node, "CLUSTER", "NODES")
-
-    eventually(lambda: all(map(is_ready, cluster.ports)), WAIT_SECONDS_MAX)
-
-
-def cli(cluster, node, *arguments):
-    """The output of redis-cli."""
-    command = ["redis-cli", "-h", "127.0.0.1", "-p", str(cluster.ports[node]), *arguments]
-    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=WAIT_SECONDS_MAX).stdout.strip()
-
-
-def check_redis_cli(cluster, mode):
-    """A follower redirects only in strict mode, and the cluster check passes."""
-    follower = cluster.follower()
-    assert cli(cluster, follower, "-c", "SET", "a", mode) == "OK"
-    moved = f"MOVED 15495 127.0.0.1:{cluster.ports[cluster.leader()]}"
-    assert cli(cluster, follower, "GET", "a") == (moved if mode == "strict" else mode)
-    report = cli(cluster, follower, "--cluster", "check", f"127.0.0.1:{cluster.ports[follower]}")
-    for line in ("All nodes agree about slots configuration", "All 16384 slots covered", "2 additional replica(s)"):
-        assert line in report, report
-    print(f"{mode}: redis-cli works", flush=True)
+def one_shard(binary):
+    """In both modes, every client counts before and after the leader is killed."""
+    with Deployment(binary, 1, options=(*SMALL_LOG, "--cluster-enabled", "yes")) as deployment:
+        group = deployment.groups[0]
+        for mode in ("open", "strict"):
+            deployment.set_mode(mode)
+            leader = group.leader()
+            follower = next(node for node in group.nodes if node is not leader)
+            await_cli(follower, ("-c", "SET", "a", mode), "OK")
+            await_cli(follower, ("GET", "a"), f"MOVED 15495 {leader.address}" if mode == "strict" else mode)
+            await_cluster_check(follower, 1)
+            with Libraries(deployment, mode) as libraries:
+                libraries.await_progress()
+                group.leader().kill()
+                libraries.await_progress()
+                libraries.finish()
+            group.start()
 
 
-def count_through_a_kill(cluster, packages, mode):
-    """Every client counts before and after the leader is killed."""
-    keys = {name: f"{mode}:{name}" for name in CLIENTS}
-    with contextlib.ExitStack() as stack:
-        processes = {name: stack.enter_context(started(cluster, packages, name, key)) for name, key in keys.items()}
-        await_progress(cluster, processes, keys)
-        leader = cluster.leader()
-        cluster.kill(leader)
-        await_progress(cluster, processes, keys)
-        for name, process in processes.items():
-            output, _ = process.communicate(timeout=WAIT_SECONDS_MAX)
-            assert process.returncode == 0, f"{name} failed"
-            acknowledged, failed = map(int, output.split())
-            # A library may repeat an increment whose reply was lost.
-            assert int(cluster.client(cluster.leader()).get(keys[name])) >= acknowledged, f"{name} lost a write"
-            print(f"{mode}: {name} had {acknowledged} increments acknowledged, and {failed} errors", flush=True)
-    cluster.start(leader)
+def several_shards(binary):
+    """One shard grows to three, loses one for a while, and shrinks to two."""
+    with Deployment(binary, 3, options=(*SMALL_LOG, "--holdfast-move-keys-target", "200")) as deployment:
+        deployment.set_mode("strict")
+        deployment.call_by_key("DEBUG", "POPULATE", 5000)
+        ids = [1, *grow(deployment)]
+        use_redis_tools(deployment, ids)
+        lose_a_shard(deployment, deployment.groups[1], ids[1])
+        shrink(deployment, ids[2])
 
 
-@contextlib.contextmanager
-def started(cluster, packages, name, key):
-    """A program that increments `key` until its input ends, and then prints its numbers of replies and of errors."""
-    environment = {**os.environ, "PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
-    command = [*CLIENTS[name], key, *map(str, cluster.ports.values())]
-    with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
+def terms(deployment):
+    """Changes with every election."""
+    return [group.leader().info()["raft_term"] for group in deployment.groups]
 
 
-def await_progress(cluster, processes, keys):
-    """Waits until every client has made ten more increments."""
-    client = cluster.client(cluster.leader())
-    wanted = {name: int(client.get(key) or 0) + 10 for name, key in keys.items()}
+def owners(deployment):
+    """The shard of each hash tag."""
+    ranges = deployment.await_plans()["slots"]
+    return {tag: next(it["shard"] for it in ranges if it["first"] <= slot_of_tag(tag) <= it["last"]) for tag in TAGS}
 
-    def has_progressed(name):
-        assert processes[name].poll() is None, f"{name} has exited"
-        return int(client.get(keys[name]) or 0) >= wanted[name]
 
-    eventually(lambda: all(map(has_progressed, keys)), WAIT_SECONDS_MAX)
+def finish_without_faults(deployment, libraries, terms_before):
+    reports = libraries.finish()
+    if terms(deployment) == terms_before:
+        check_undisturbed(reports)
+    else:
+        print("a leader has changed by itself, so errors and retries are legal", flush=True)
+
+
+def check_messages(deployment, libraries, groups, stage):
+    """Subscribers hear what is published at any shard, and on their shard channel."""
+    for number, group in enumerate(groups):
+        message = f"{stage} from group {number}"
+        libraries.await_heard(message, lambda *words, group=group: group.nodes[-1].call("PUBLISH", *words))
+    libraries.await_heard(f"{stage} in the shard", lambda *words: deployment.call_by_key("SPUBLISH", *words))
+
+
+def grow(deployment):
+    """Clients that know one shard follow their keys to two new ones, and then to each shard in turn."""
+    before = terms(deployment)
+    with Libraries(deployment, "growing", CHANNEL) as libraries:
+        libraries.await_progress()
+        check_messages(deployment, libraries, deployment.groups[:1], "before")
+        ids = deployment.add(deployment.groups[1:])
+        assert set(owners(deployment).values()) == {1, *ids}
+        libraries.await_progress()
+        check_messages(deployment, libraries, deployment.groups, "after")
+        for target in (*ids, 1):
+            for slot in map(slot_of_tag, TAGS[1::2]):
+                deployment.shard("MOVE", slot, slot, target)
+                deployment.await_plans()
+            assert {owners(deployment)[tag] for tag in TAGS[1::2]} == {target}
+            libraries.await_progress()
+        check_messages(deployment, libraries, deployment.groups, "back")
+        finish_without_faults(deployment, libraries, before)
+    return ids
+
+
+def use_redis_tools(deployment, ids):
+    """redis-cli works from every node, and redis-benchmark runs to its end while a tenth of the slots keeps moving."""
+    deployment.await_no_failed_node(deployment.groups)
+    for node, tag in zip(deployment.nodes, itertools.cycle(TAGS)):
+        await_cli(node, ("-c", "SET", tag, node.address), "OK")
+        await_cli(deployment.nodes[0], ("-c", "GET", tag), node.address)
+    await_cluster_check(deployment.nodes[-1], 3)
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    with benchmark(deployment.nodes[0], 3) as is_running:
+        for moves_count, target in enumerate(itertools.cycle(reversed(ids)), 1):
+            deployment.shard("MOVE", 0, SLOTS_COUNT // 10, target)
+            deployment.await_plans()
+            if target == 1 and (not is_running() or time.monotonic() > deadline):
+                print(f"redis-benchmark ran during {moves_count} moves", flush=True)
+                break
+
+
+def lose_a_shard(deployment, group, shard):
+    """The other shards go on, for running clients. The lost one returns with all its data."""
+    surviving = [tag for tag, owner in owners(deployment).items() if owner != shard]
+    assert 0 < len(surviving) < len(TAGS)
+    with Libraries(deployment, "a shard lost") as libraries:
+        libraries.await_progress()
+        for node in group.nodes:
+            node.kill()
+        await_cli(deployment.nodes[0], ("CLUSTER", "NODES"), "master,fail")
+        await_cli(deployment.nodes[0], ("CLUSTER", "INFO"), "cluster_state:ok")
+        libraries.await_progress(surviving)
+        group.start()
+        libraries.await_progress()
+        libraries.finish()
+
+
+def shrink(deployment, shard):
+    """The last shard is removed under the clients. Afterwards, its nodes are not needed."""
+    deployment.await_no_failed_node(deployment.groups)
+    assert shard in owners(deployment).values()
+    before = terms(deployment)
+    with Libraries(deployment, "shrinking") as libraries:
+        libraries.await_progress()
+        deployment.shard("REMOVE", shard)
+        deployment.await_no_failed_node(deployment.groups[:-1])
+        assert shard not in owners(deployment).values()
+        libraries.await_progress()
+        finish_without_faults(deployment, libraries, before)
+    for node in deployment.groups[-1].nodes:
+        node.kill()
+    await_cluster_check(deployment.nodes[0], 2)
+    with Libraries(deployment, "two shards") as libraries:
+        libraries.await_progress()
+        libraries.finish()
+
+
+def host_names_and_tls(binary):
+    """The certificate covers only the host name, so a client can follow its keys only by name and TLS port."""
+    names = ("--cluster-announce-hostname", "localhost", "--cluster-preferred-endpoint-type", "hostname")
+    with tempfile.TemporaryDirectory() as directory:
+        certificates = Certificates(directory)
+        tls = (*certificates.options(), "--tls-cluster", "yes", "--tls-auth-clients", "no")
+        with Deployment(binary, 2, options=(*SMALL_LOG, *names), tls=tls) as deployment:
+            deployment.set_mode("strict")
+            before = terms(deployment)
+            with Libraries(deployment, "TLS", CHANNEL, certificates.authority) as libraries:
+                libraries.await_progress()
+                ids = deployment.add(deployment.groups[1:])
+                assert set(owners(deployment).values()) == {1, *ids}
+                libraries.await_progress()
+                check_messages(deployment, libraries, deployment.groups, "after")
+                finish_without_faults(deployment, libraries, before)
 
 
 if __name__ == "__main__":
