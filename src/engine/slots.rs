@@ -8,9 +8,13 @@
 //! - `ranges`: looking up and changing owners
 //! - `members`: the shards and their nodes
 //! - `moves`, `transfer`: the open move and its effects; the data that it sends
+//! - `plan`: the slots that this shard has been asked to rearrange
+//! - `backup`: whether the snapshots of several shards belong together
 
+pub mod backup;
 pub mod members;
 pub mod moves;
+pub mod plan;
 mod ranges;
 pub mod transfer;
 
@@ -21,6 +25,7 @@ use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use members::Shards;
 use moves::OpenMove;
+use plan::Plan;
 use ranges::Owned;
 
 /// The snapshot field that holds the state.
@@ -45,6 +50,8 @@ pub struct SlotMap {
     /// The shards and their nodes.
     pub shards: Shards,
     open_move: Option<OpenMove>,
+    /// The latest plan that this shard has logged.
+    pub plan: Option<Plan>,
 }
 
 /// Which rules clients must follow.
@@ -98,6 +105,7 @@ impl SlotMap {
             ranges,
             shards: Shards::default(),
             open_move: None,
+            plan: None,
         }
     }
 
@@ -129,6 +137,7 @@ impl SlotMap {
             match tag {
                 members::TAG => map.shards.parse_line(rest)?,
                 moves::TAG => map.open_move = Some(OpenMove::parse(rest.as_bytes())?),
+                plan::TAG => map.plan = Some(Plan::parse(rest)?),
                 _ => return None,
             }
         }
@@ -190,6 +199,9 @@ impl fmt::Display for SlotMap {
         write!(formatter, "{}", self.shards)?;
         if let Some(open) = &self.open_move {
             write!(formatter, "\n{} {open}", moves::TAG)?;
+        }
+        if let Some(plan) = &self.plan {
+            write!(formatter, "\n{} {plan}", plan::TAG)?;
         }
         Ok(())
     }

@@ -5,12 +5,14 @@
 //! |---|---|
 //! | `scan` | lists the data sets in a directory |
 //! | `locate` | chooses one of them, or refuses with the candidates |
+//! | `dumps` | directories with one RDB file for each shard |
 //! | `parts` | the files of a multi-part AOF, by its manifest and by their names |
 //! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
 //! | `cause` | names what happened to a file that no server can load |
 //! | `tail` | what follows the end of RDB data |
 
 mod cause;
+mod dumps;
 mod error;
 mod locate;
 mod open;
@@ -19,6 +21,7 @@ mod scan;
 mod tail;
 
 pub use cause::Cause;
+pub use dumps::{dumps_in, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;
 pub use locate::{Located, locate};
 pub use open::{Decoding, Opened, has_valid_checksum, open};

@@ -95,6 +95,8 @@ pub struct Snapshots {
     /// A snapshot starts at the next batch boundary.
     is_requested: bool,
     capture: Option<Capture>,
+    /// The backup of all shards that the requested snapshot is for.
+    backup: Option<Vec<u8>>,
     /// What to do once `ended_count` has reached each number.
     waiting: Vec<(u64, AfterSave)>,
     /// The snapshots that this process has verified or loaded, oldest first.
@@ -133,6 +135,7 @@ impl Default for Snapshots {
             },
             is_requested: false,
             capture: None,
+            backup: None,
             waiting: Vec::new(),
             generations: VecDeque::new(),
             loaded_log_id: None,
@@ -164,6 +167,11 @@ impl Snapshots {
     /// Whether a snapshot waits for a batch boundary.
     pub(crate) const fn is_requested(&self) -> bool {
         self.is_requested
+    }
+
+    /// Names the backup of all shards that the next snapshot to start is for.
+    pub(crate) fn set_backup(&mut self, cut: Option<Vec<u8>>) {
+        self.backup = cut;
     }
 
     /// Notified when a capture has started.

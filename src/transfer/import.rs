@@ -7,6 +7,7 @@
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
+//! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `dry_run`: checks the input before the node's data is erased for it.
 //!
 //! A marker file records an unfinished `--import`, and the directory is not served until an import
@@ -23,6 +24,7 @@ pub(crate) mod modules;
 pub(crate) mod online;
 pub(crate) mod primary;
 mod scripts;
+mod shards;
 pub(crate) mod source;
 
 use std::io;

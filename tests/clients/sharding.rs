@@ -207,10 +207,6 @@ fn strict_mode_waits_for_data_that_fits_and_binds_older_connections() {
             ("SHARD MODE sometimes", "ERR syntax error"),
             ("SHARD MODE STRICT", "OK"),
             (
-                "HOLDFAST IMPORT dump.rdb",
-                "ERR HOLDFAST IMPORT is not allowed in cluster mode",
-            ),
-            (
                 &format!("REPLICAOF 127.0.0.1 {port}"),
                 "ERR REPLICAOF is not allowed in cluster mode",
             ),

@@ -1,5 +1,6 @@
 //! The INFO sections `persistence`, `stats` and `cpu`.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::leader_counts::LeaderCounts;
@@ -206,6 +207,8 @@ fn imported(jobs: &Jobs, text: &mut Text) {
             text.line("import_last_commands", done.counts.commands);
             text.line("import_last_expired", done.counts.expired);
             text.line("import_last_skipped", done.counts.skipped);
+            let foreign_count = jobs.foreign_count.load(Ordering::Relaxed);
+            text.line("import_last_other_shards", foreign_count);
             text.line("import_last_digest", done.counts.digest);
         }
     }

@@ -212,7 +212,6 @@ fn check_options(command: &Registered, line: &[&[u8]]) -> Result<(), ClusterErro
         ("replicaof" | "slaveof", [_, _, port]) if !port.eq_ignore_ascii_case(b"one") => {
             "REPLICAOF"
         }
-        ("holdfast|import", _) => "HOLDFAST IMPORT",
         _ => return Ok(()),
     };
     Err(ClusterError::NotAllowed(refused))

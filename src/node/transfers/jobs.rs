@@ -1,6 +1,8 @@
 //! The imports and exports that clients request: one at a time, and the results that INFO shows.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use holdfast_config::ExportOptions;
@@ -41,6 +43,8 @@ pub struct Jobs {
     pub last_import: Option<Result<Imported, String>>,
     /// The keys and commands that the running or last import has executed.
     pub items_count: u64,
+    /// The keys of other shards that it has skipped.
+    pub(crate) foreign_count: Arc<AtomicU64>,
     requests: Mailbox<Job>,
 }
 

@@ -119,7 +119,10 @@ pub(crate) fn start(
             Compression::None
         },
         encodings: shard.keyspace.encodings,
-        aux: AuxFields::of(&shard.keyspace),
+        aux: AuxFields {
+            backup: shard.snapshots.backup.take(),
+            ..AuxFields::of(&shard.keyspace)
+        },
         sizes,
         progress: Arc::clone(&progress),
         written,

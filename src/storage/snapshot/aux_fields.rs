@@ -32,6 +32,8 @@ pub(crate) struct AuxFields {
     pub(crate) settings: SettingStore,
     pub(crate) source: Option<Source>,
     pub(crate) slots: Option<SlotMap>,
+    /// The backup of all shards that the snapshot is taken for. It is written, but not loaded.
+    pub(crate) backup: Option<Vec<u8>>,
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
     pub(crate) last_purge_ms: i64,
@@ -46,6 +48,7 @@ impl AuxFields {
             settings: keyspace.settings.clone(),
             source: keyspace.source.clone(),
             slots: keyspace.slots.clone(),
+            backup: None,
             format_level: keyspace.format_level(),
             last_purge_ms: keyspace.last_purge_ms,
         }
@@ -79,6 +82,9 @@ impl AuxFields {
         }
         if let Some(map) = &self.slots {
             writer.aux(slots::FIELD, map.to_string().as_bytes())?;
+        }
+        if let Some(cut) = &self.backup {
+            writer.aux(slots::backup::FIELD, cut)?;
         }
         Ok(())
     }

@@ -3,6 +3,8 @@
 //! The result goes to INFO and the server log. After an error, what was already executed stays;
 //! each key is imported atomically.
 
+use std::sync::Arc;
+
 use holdfast_engine::keyspace::DatabaseIndex;
 use tracing::{error, info, warn};
 
@@ -75,7 +77,9 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         }
         // Nothing expires during the import. The next leader starts without this setting.
         core.shard.keyspace_mut().hides_only = options.present != Present::Replaced;
-        settings(&core, options)
+        let settings = settings(&core, options);
+        core.transfers.jobs_mut().foreign_count = Arc::clone(&settings.foreign_count);
+        settings
     };
     let executed = read_and_execute(shared, settings, options.present).await;
     shared.borrow_mut().shard.keyspace_mut().hides_only = false;

@@ -9,8 +9,11 @@ mod rdb;
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use holdfast_engine::digest::Digest;
+use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
     Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum,
@@ -23,6 +26,7 @@ use tracing::{info, warn};
 
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
+use super::shards;
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Counts;
 
@@ -44,11 +48,17 @@ pub(super) struct Settings {
     pub(super) wall_ms: i64,
     pub(super) commands: Commands,
     pub(super) modules: ModulePolicy,
+    /// In strict mode, the slots. Keys of other shards are skipped.
+    pub(super) slots: Option<SlotMap>,
+    /// Counts those keys.
+    pub(super) foreign_count: Arc<AtomicU64>,
 }
 
 impl Settings {
     /// The settings for this node at the current time.
     pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
+        let slots = core.shard.keyspace().slots.clone();
+        let slots = slots.filter(|map| map.mode == SlotMode::Strict);
         Self {
             path: path.to_owned(),
             names: files::names(&core.config),
@@ -56,8 +66,17 @@ impl Settings {
             encodings: core.shard.keyspace().encodings,
             databases_count: core.shard.keyspace().databases_count(),
             now_ms: core.shard.keyspace().now_ms(),
-            commands,
+            commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(&core.config),
+            slots,
+            foreign_count: Arc::default(),
+        }
+    }
+
+    fn has_commands(&self, path: &Path) -> SourceError {
+        match self.slots {
+            Some(_) => shards::has_commands(path),
+            None => SourceError::HasCommands(path.to_owned()),
         }
     }
 }
@@ -183,6 +202,14 @@ pub enum SourceError {
     /// A cluster member wrote this snapshot in the middle of an import or a full sync.
     #[error("{} was saved during an import or a full sync, and has only a part of the data", .0.display())]
     Partial(PathBuf),
+    /// The input does not suit a shard, or is an incomplete backup of shards.
+    #[error("{}: {problem}", path.display())]
+    Shards {
+        /// The file or directory.
+        path: PathBuf,
+        /// What is wrong.
+        problem: String,
+    },
     /// A manifest is damaged.
     #[error("{}: {source}; `holdfast-doctor repair` can write a new manifest", path.display())]
     Manifest {
@@ -260,8 +287,11 @@ pub(super) fn read_into(
     settings: &Settings,
     batches: &mut dyn FnMut(Vec<Item>) -> Result<(), SourceError>,
 ) -> Result<Counts, SourceError> {
-    let files = files_of(&settings.path, &settings.names)?;
-    let count = files.len();
+    let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
+    // Dumps are independent of each other, so each is a last file.
+    let are_parts = dumps.is_none();
+    let files = dumps.map_or_else(|| files_of(&settings.path, &settings.names), Ok)?;
+    let count = if are_parts { files.len() } else { 1 };
     // A part of a multi-part AOF is empty until something is written to it.
     let is_unused = |path: &Path| count > 1 && path.metadata().is_ok_and(|found| found.len() == 0);
     let files = files
@@ -271,7 +301,7 @@ pub(super) fn read_into(
     if settings.commands == Commands::Refused {
         files
             .clone()
-            .try_for_each(|(_, path)| refuse_commands(path))?;
+            .try_for_each(|(_, path)| refuse_commands(settings, path))?;
     }
     let mut reader = Reader {
         settings,
@@ -284,7 +314,7 @@ pub(super) fn read_into(
     };
     for (number, path) in files {
         info!(path = %path.display(), "reading import file");
-        let position = if number + 1 == count {
+        let position = if number + 1 >= count {
             Position::Last
         } else {
             Position::NotLast
@@ -301,14 +331,14 @@ pub(super) fn read_into(
 
 /// Fails early if a file starts with a command. Commands after an RDB preamble are detected when
 /// they are reached.
-fn refuse_commands(path: &Path) -> Result<(), SourceError> {
+fn refuse_commands(settings: &Settings, path: &Path) -> Result<(), SourceError> {
     let mut first = Vec::new();
     let file = holdfast_files::open(path)?;
     file.take(1)
         .read_to_end(&mut first)
         .map_err(io_error(path))?;
     match first.first().copied().is_some_and(Tail::starts_commands) {
-        true => Err(SourceError::HasCommands(path.to_owned())),
+        true => Err(settings.has_commands(path)),
         false => Ok(()),
     }
 }
@@ -450,7 +480,7 @@ impl Reader<'_> {
                             }
                         }
                         Some(_) if self.settings.commands == Commands::Refused => {
-                            return Err(SourceError::HasCommands(path.to_owned()));
+                            return Err(self.settings.has_commands(path));
                         }
                         Some(_) => {
                             self.counts.commands += 1;

@@ -1,12 +1,15 @@
 //! Turns RDB data into items.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use holdfast_engine::digest;
+use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
@@ -16,6 +19,7 @@ use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbRead
 use super::{Item, Reader, SourceError, format_error};
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 use crate::transfer::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
+use crate::transfer::import::shards;
 
 /// After a key, KeyDB writes these two fields for each of its members that has a TTL.
 const KEYDB_MEMBER: &[u8] = b"keydb-subexpire-key";
@@ -41,6 +45,8 @@ impl Reader<'_> {
         let mut database = 0;
         let mut deadlines = ArrivingDeadlines::default();
         let mut last: Option<LastKey> = None;
+        // In a shard's snapshot, other databases hold only the copies of an unfinished slot move.
+        let mut is_of_shard = false;
         loop {
             let at = rdb.position();
             let unsupported = |what| SourceError::NotKept {
@@ -58,8 +64,8 @@ impl Reader<'_> {
                     continue;
                 }
             }
-            if let Some(last) = last.take() {
-                self.add_key(last, now_ms)?;
+            if let Some(last) = last.take().filter(|it| it.database == 0 || !is_of_shard) {
+                self.add_key(path, last, now_ms)?;
             }
             match record {
                 None => return Ok(()),
@@ -92,6 +98,7 @@ impl Reader<'_> {
                     source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
                         return Err(SourceError::Partial(path.to_owned()));
                     }
+                    slots::FIELD => is_of_shard = is_strict(&value),
                     b"repl-stream-db" => {
                         self.counts.stream_database = parse_i64(&value).unwrap_or(0);
                     }
@@ -173,7 +180,7 @@ impl Reader<'_> {
         self.omit(path, ModulePolicy::Skipped, &last.record.key, omitted)
     }
 
-    fn add_key(&mut self, key: LastKey, now_ms: i64) -> Result<(), SourceError> {
+    fn add_key(&mut self, path: &Path, key: LastKey, now_ms: i64) -> Result<(), SourceError> {
         let LastKey {
             database,
             record,
@@ -191,6 +198,13 @@ impl Reader<'_> {
         if is_left_empty || expires_at_ms.is_some_and(|at| at <= now_ms) {
             self.counts.expired += 1;
             return Ok(());
+        }
+        if let Some(map) = &self.settings.slots {
+            shards::check_key(path, database, &record.key, value.as_ref())?;
+            if !map.owns(hash_slot(&record.key)) {
+                self.settings.foreign_count.fetch_add(1, Ordering::Relaxed);
+                return Ok(());
+            }
         }
         let of_value = digest::of_value(value.as_ref());
         let index = DatabaseIndex(database);
@@ -214,6 +228,10 @@ impl Reader<'_> {
             digest: of_key,
         })
     }
+}
+
+fn is_strict(map: &[u8]) -> bool {
+    SlotMap::parse(map).is_some_and(|map| map.mode == SlotMode::Strict)
 }
 
 fn refuse_newer_level(path: &Path, level: &[u8]) -> Result<(), SourceError> {

@@ -1,0 +1,83 @@
+//! What sharding changes in an import: a source may be a directory with a dump of each shard, and a
+//! shard takes only the keys of its own slots.
+
+use std::path::{Path, PathBuf};
+
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::slots::backup::{self, Part};
+use holdfast_engine::slots::{self, SlotMap};
+use holdfast_engine::value::Collection;
+use holdfast_engine::value::ValueRef;
+use holdfast_engine::values::time_series::TimeSeries;
+use holdfast_files::{dumps_in, is_shard_file, leading_fields};
+
+use super::source::SourceError;
+
+/// The files of a directory with one dump for each shard, or `None` if the path is something else.
+/// Any directory of RDB files counts for a node in strict mode, and elsewhere only a backup.
+///
+/// # Errors
+/// The files are snapshots of Holdfast's shards, but not one complete backup.
+pub(super) fn dumps(
+    path: &Path,
+    own: Option<&SlotMap>,
+) -> Result<Option<Vec<PathBuf>>, SourceError> {
+    let files = dumps_in(path).unwrap_or_default();
+    let is_of_shard = |file: &PathBuf| is_shard_file(file) && part_of(file).is_some();
+    if !files.iter().any(is_of_shard) {
+        let is_data_directory = path.join("identity").exists();
+        return Ok((own.is_some() && files.len() > 1 && !is_data_directory).then_some(files));
+    }
+    let refused = |found: String| SourceError::Shards {
+        path: path.to_owned(),
+        problem: format!("this is not one complete backup: found {found}"),
+    };
+    let parts = files.iter().map(|file| {
+        part_of(file).ok_or_else(|| refused(format!("{}, which names no slots", file.display())))
+    });
+    match backup::defects(&parts.collect::<Result<Vec<_>, _>>()?).first() {
+        Some(defect) => Err(refused(defect.to_string())),
+        None => Ok(Some(files)),
+    }
+}
+
+fn part_of(file: &Path) -> Option<Part> {
+    let [map, cut] = leading_fields(file, [slots::FIELD, backup::FIELD]);
+    Some(Part {
+        name: file.file_name()?.to_string_lossy().into_owned(),
+        map: SlotMap::parse(&map?)?,
+        cut,
+    })
+}
+
+/// Checks that strict mode can hold a key.
+pub(super) fn check_key(
+    path: &Path,
+    database: u32,
+    key: &[u8],
+    value: ValueRef<'_>,
+) -> Result<(), SourceError> {
+    let mut rules = TimeSeries::of(value)
+        .into_iter()
+        .flat_map(TimeSeries::rules);
+    let problem = if database != 0 {
+        format!(
+            "database {database} holds keys, but strict mode has only database 0; `holdfast-doctor filter --db 0` drops the others"
+        )
+    } else if rules.any(|rule| hash_slot(&rule.destination) != hash_slot(key)) {
+        let key = key.escape_ascii();
+        format!("a compaction rule of '{key}' crosses slots, which strict mode does not allow")
+    } else {
+        return Ok(());
+    };
+    let path = path.to_owned();
+    Err(SourceError::Shards { path, problem })
+}
+
+/// The error for an append-only file. Its commands may depend on keys that are skipped.
+pub(super) fn has_commands(path: &Path) -> SourceError {
+    SourceError::Shards {
+        path: path.to_owned(),
+        problem: "shards import only RDB data, and this has commands; `holdfast-doctor convert` makes an RDB file of it".to_owned(),
+    }
+}
