@@ -4,9 +4,11 @@ use super::options::{self, Changes, Definition, Meaning};
 
 /// Descriptions are wrapped to this width.
 const WIDTH: usize = 100;
-const INDENT: &str = "            ";
+/// The indentation of descriptions.
+pub(super) const INDENT: &str = "            ";
 
-const USAGE: &str = "\
+/// The part before the options. The manual page and the completion scripts are made from it too.
+pub(super) const USAGE: &str = "\
 holdfast: a Redis-compatible database that fsyncs every write on a quorum before it replies
 
 Usage:
@@ -50,6 +52,10 @@ Commands:
             Make a command available to this node's clients and scripts only as NEW. An empty NEW
             disables it.
 
+Files for an installation:
+    --generate config|man|bash|zsh|fish
+            Print a commented configuration file, the manual page or a completion script, and exit.
+
 The options follow with their defaults. Each can be set in the file or on the command line, and
 with CONFIG SET unless it is marked *. In a cluster, CONFIG SET replicates those marked +.
 Sizes accept the units k, kb, m, mb, g and gb.
@@ -84,13 +90,19 @@ fn write_option(text: &mut String, definition: &Definition) {
     let shown = if default.is_empty() { "\"\"" } else { &default };
     let name = definition.names().collect::<Vec<_>>().join(", --");
     *text += &format!("    --{name} {shown}{mark}\n");
-    let mut line = INDENT.to_owned();
-    for word in definition.summary.split(' ') {
+    *text += &wrapped(definition.summary, INDENT);
+}
+
+/// The sentences as lines that start with `prefix`.
+pub(super) fn wrapped(sentences: &str, prefix: &str) -> String {
+    let mut text = String::new();
+    let mut line = prefix.to_owned();
+    for word in sentences.split(' ') {
         if line.len() + word.len() > WIDTH {
-            *text += &format!("{}\n", line.trim_end());
-            line = INDENT.to_owned();
+            text += &format!("{}\n", line.trim_end());
+            line = prefix.to_owned();
         }
         line += &format!("{word} ");
     }
-    *text += &format!("{}\n", line.trim_end());
+    text + line.trim_end() + "\n"
 }

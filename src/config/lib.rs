@@ -12,6 +12,8 @@
 //! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
+//! - `hostname`           finds the node id by the host name
+//! - `generate`           the sample configuration, the manual page and completion scripts
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
 pub mod descriptors;
@@ -19,8 +21,10 @@ mod directives;
 mod environment;
 mod export;
 pub mod file;
+mod generate;
 mod groups;
 mod help;
+mod hostname;
 pub mod kind;
 pub mod layers;
 mod limits;
@@ -247,6 +251,8 @@ pub struct Config {
     pub replica_format: ReplicaFormat,
     /// `node-id`; `None` uses the id in the data directory.
     pub node_id: Option<u64>,
+    /// `node-id-from-hostname`.
+    has_id_from_hostname: bool,
     /// The node ids in `cluster`; empty for a single node.
     pub cluster: Vec<u64>,
     /// `cluster-secret`.
@@ -357,6 +363,7 @@ impl Config {
             redis_replication: RedisReplication::default(),
             replica_format: ReplicaFormat::Native,
             node_id: None,
+            has_id_from_hostname: false,
             cluster: Vec::new(),
             cluster_secret: String::new(),
             peer_port: 0,

@@ -12,7 +12,7 @@ use super::directives::Source;
 use super::environment::Environment;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
-use super::{Config, SetError, directives, help};
+use super::{Config, SetError, directives, generate, help, hostname};
 use crate::ExportTarget;
 
 /// What the parser needs to know about the server.
@@ -92,6 +92,7 @@ pub fn start_with_environment(
     match arguments.first().map(Vec::as_slice) {
         Some(b"--version" | b"-v") => return Ok(Start::Print(program.version.clone())),
         Some(b"--help" | b"-h") => return Ok(Start::Print(help::text())),
+        Some(b"--generate") => return generated(&arguments[1..], program),
         _ => {}
     }
     let (file, rest) = match arguments.split_first() {
@@ -137,6 +138,7 @@ pub fn start_with_environment(
 
 /// Applies what depends on several options.
 fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
+    hostname::set_node_id(&mut config).map_err(StartError::Arguments)?;
     if let Some(export) = &config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(
@@ -156,6 +158,18 @@ fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
     }
     config.is_running = true;
     Ok(Box::new(config))
+}
+
+/// What `--generate` prints.
+fn generated(arguments: &[Vec<u8>], program: &Program) -> Result<Start, StartError> {
+    let text = match arguments {
+        [kind] => generate::text(kind, &program.version),
+        _ => None,
+    };
+    text.map(Start::Print).ok_or_else(|| {
+        let kinds = generate::KINDS.join(", ");
+        StartError::Arguments(format!("--generate takes exactly one of: {kinds}"))
+    })
 }
 
 /// The only error, or a list with one error per line.

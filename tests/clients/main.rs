@@ -7,6 +7,7 @@ mod ends;
 mod expired_fields;
 mod host;
 mod import;
+mod installation;
 mod key_permissions;
 mod node;
 mod once;

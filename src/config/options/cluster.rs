@@ -17,6 +17,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    yes_no("node-id-from-hostname", "no").at_start_unlike_redis().sets(
+        "Unless `node-id` is set, take the id of the entry in `cluster` that has this machine's host name, with or without a domain.",
+        |config, value| {
+            config.has_id_from_hostname = value.is_yes();
+            Ok(())
+        },
+    ),
     words("cluster", parsers::plain, "").at_start_unlike_redis().sets(
         "All nodes, including this one, each as `id=host:port[:peer-port][/tls-port]`. Three or more nodes bootstrap \
          automatically; fewer need RAFT INIT. Empty runs a single node.",
