@@ -1,4 +1,4 @@
-//! Repository checks, run as `cargo xtask …`. `docs/contributing.md` explains the rules.
+//! Repository checks and packaging, run as `cargo xtask …`. `docs/contributing.md` explains the rules.
 //!
 //! | Module | Job |
 //! |---|---|
@@ -7,12 +7,14 @@
 //! | `checks` | the text rules, one per file, each a function from files to findings |
 //! | `steps` | runs rustfmt and clippy |
 //! | `fuzz` | builds and runs fuzz targets |
+//! | `package` | makes the tarball and the Debian package |
 //!
 //! `verify` changes nothing. Only `fix` rewrites source files.
 
 mod checks;
 mod finding;
 mod fuzz;
+mod package;
 mod paths;
 mod source;
 mod steps;
@@ -27,7 +29,10 @@ cargo xtask verify --quick    the same without the lints
 cargo xtask verify --text     the text rules alone; compiles nothing else
 cargo xtask fix               format, and apply what the lints suggest
 cargo xtask fuzz <crate> <target> [seconds]
-                              run a fuzz target, as in: cargo xtask fuzz src/resp commands 60";
+                              run a fuzz target, as in: cargo xtask fuzz src/resp commands 60
+cargo xtask package [--binaries <server> <doctor>] [--output <directory>] [--no-deb]
+                              make a tarball and a Debian package in target/packages, from the
+                              dist profile or from binaries that are already built";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -42,6 +47,10 @@ fn main() -> ExitCode {
         ["fuzz", package, target, seconds] => match seconds.parse() {
             Ok(seconds) => fuzz::run(&root.join(package), target, seconds),
             Err(_) => usage(),
+        },
+        ["package", ref rest @ ..] => match package::Options::parse(rest) {
+            Some(options) => package::run(&root, options),
+            None => usage(),
         },
         _ => usage(),
     };

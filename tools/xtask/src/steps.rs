@@ -71,11 +71,15 @@ fn outside_the_workspace(root: &Path) -> Vec<PathBuf> {
 }
 
 fn cargo<S: AsRef<OsStr>>(root: &Path, arguments: impl IntoIterator<Item = S>) -> bool {
-    // Use the cargo that started this program: the one on `PATH` may be another version.
+    run(cargo_command(root).args(arguments))
+}
+
+/// The cargo that started this program: the one on `PATH` may be another version.
+pub(crate) fn cargo_command(root: &Path) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(program);
-    command.args(arguments).current_dir(root);
-    run(&mut command)
+    command.current_dir(root);
+    command
 }
 
 /// Runs a command with inherited output. Returns true if it succeeded.

@@ -1,0 +1,199 @@
+//! `cargo xtask package`: builds a tarball and a Debian package of the server and the doctor.
+//!
+//! Both hold the same files (`contents`), below different prefixes. Their fixed parts are in
+//! `tools/package`. The binaries are run to generate the rest, so they must be for this machine.
+
+mod contents;
+mod debian;
+mod programs;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::SystemTime;
+
+use crate::steps;
+use programs::{at, output};
+
+const PROFILE: &str = "dist";
+
+/// What goes into the packages.
+struct Release {
+    /// The root of the workspace.
+    root: PathBuf,
+    server: PathBuf,
+    doctor: PathBuf,
+    /// The date of every packaged file, in Unix seconds.
+    time_seconds: u64,
+}
+
+/// The command line of `package`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Options {
+    /// The server and the doctor, if they are already built.
+    binaries: Option<(PathBuf, PathBuf)>,
+    output: Option<PathBuf>,
+    is_tarball_only: bool,
+}
+
+impl Options {
+    /// `None` if the arguments are wrong.
+    pub(crate) fn parse(mut arguments: &[&str]) -> Option<Self> {
+        let mut options = Self::default();
+        loop {
+            arguments = match arguments {
+                [] => return Some(options),
+                ["--binaries", server, doctor, rest @ ..] => {
+                    let absolute = |path: &str| std::path::absolute(path).ok();
+                    options.binaries = Some((absolute(server)?, absolute(doctor)?));
+                    rest
+                }
+                ["--output", directory, rest @ ..] => {
+                    options.output = Some(directory.into());
+                    rest
+                }
+                ["--no-deb", rest @ ..] => {
+                    options.is_tarball_only = true;
+                    rest
+                }
+                _ => return None,
+            };
+        }
+    }
+}
+
+/// Makes the packages and prints their paths. Returns true if that succeeded.
+pub(crate) fn run(root: &Path, options: Options) -> bool {
+    let made = make(root, options);
+    made.inspect_err(|error| eprintln!("cannot package: {error}"))
+        .is_ok()
+}
+
+fn make(root: &Path, options: Options) -> io::Result<()> {
+    let target = root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+    let (server, doctor) = match options.binaries {
+        Some(binaries) => binaries,
+        None => build(root, &target)?,
+    };
+    let release = Release {
+        root: root.to_owned(),
+        server,
+        doctor,
+        time_seconds: time_seconds(root)?,
+    };
+    release.check_binaries()?;
+    let directory = std::path::absolute(options.output.unwrap_or_else(|| target.join("packages")))?;
+    // Inside the output directory, so that a finished package appears there by a rename.
+    let scratch = directory.join(format!(".staging-{}", std::process::id()));
+    fs::create_dir_all(&scratch).map_err(at(&scratch))?;
+    let deliver = |made: PathBuf| {
+        let path = directory.join(made.file_name().unwrap_or_default());
+        fs::rename(&made, &path).map_err(at(&path))?;
+        println!("{}", path.display());
+        Ok(())
+    };
+    let mut made: io::Result<()> = tarball(&release, &scratch).and_then(deliver);
+    if made.is_ok() && !options.is_tarball_only {
+        made = debian::package(&release, &scratch).and_then(deliver);
+    }
+    made.and(fs::remove_dir_all(&scratch).map_err(at(&scratch)))
+}
+
+fn build(root: &Path, target: &Path) -> io::Result<(PathBuf, PathBuf)> {
+    let mut build = steps::cargo_command(root);
+    build
+        .args(["build", "--locked", "--profile", PROFILE])
+        .args(["-p", "holdfast", "-p", "holdfast-doctor", "--target-dir"])
+        .arg(target);
+    if !steps::run(&mut build) {
+        return Err(io::Error::other("the build failed"));
+    }
+    let built = target.join(PROFILE);
+    Ok((built.join("holdfast"), built.join("holdfast-doctor")))
+}
+
+/// `SOURCE_DATE_EPOCH`, or the time of the last commit, so that the same binaries give the same
+/// packages. Outside a git repository it is the current time.
+fn time_seconds(root: &Path) -> io::Result<u64> {
+    let mut git = Command::new("git");
+    git.args(["log", "-1", "--format=%ct"]).current_dir(root);
+    match std::env::var("SOURCE_DATE_EPOCH").or_else(|_| output(&mut git)) {
+        Ok(text) => text.trim().parse().map_err(|_| {
+            io::Error::other(format!("SOURCE_DATE_EPOCH is not in seconds: {text:?}"))
+        }),
+        Err(_) => Ok(SystemTime::UNIX_EPOCH
+            .elapsed()
+            .map_or(0, |it| it.as_secs())),
+    }
+}
+
+impl Release {
+    /// Every crate of the workspace has this version.
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+    /// Refuses binaries that are swapped, or of another version than the sources.
+    fn check_binaries(&self) -> io::Result<()> {
+        for (name, path) in self.binaries() {
+            let found = output(Command::new(path).arg("--version"))?;
+            if !found.split_whitespace().take(2).eq([name, Self::VERSION]) {
+                let (path, version, found) = (path.display(), Self::VERSION, found.trim());
+                let reason = format!("{path} should be {name} {version}, but is {found:?}");
+                return Err(io::Error::other(reason));
+            }
+        }
+        Ok(())
+    }
+
+    fn binaries(&self) -> [(&'static str, &Path); 2] {
+        [
+            ("holdfast", &self.server),
+            ("holdfast-doctor", &self.doctor),
+        ]
+    }
+
+    /// The text of a file of the repository.
+    fn source(&self, path: &str) -> io::Result<String> {
+        let path = self.root.join(path);
+        fs::read_to_string(&path).map_err(at(&path))
+    }
+}
+
+/// Makes an archive with one directory, whose contents belong in `/usr/local`.
+fn tarball(release: &Release, scratch: &Path) -> io::Result<PathBuf> {
+    let (version, machine) = (Release::VERSION, std::env::consts::ARCH);
+    let name = format!("holdfast-{version}-linux-{machine}");
+    let top = scratch.join(&name);
+    contents::write(release, &top, "/usr/local")?;
+    let sample = top.join("share/doc/holdfast/holdfast.conf");
+    programs::put(&sample, contents::configuration(release)?)?;
+    programs::normalize(&top, release.time_seconds)?;
+    let archive = scratch.join(format!("{name}.tar.gz"));
+    let mut tar = Command::new("tar");
+    tar.args(["--sort=name", "--owner=root:0", "--group=root:0", "-czf"])
+        .arg(&archive)
+        .arg(&name)
+        .current_dir(scratch);
+    output(&mut tar)?;
+    Ok(archive)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn incomplete_and_unknown_arguments_are_refused() {
+        assert_eq!(Options::parse(&[]), Some(Options::default()));
+        let all = ["--no-deb", "--binaries", "/a", "/b", "--output", "c"];
+        let expected = Options {
+            binaries: Some(("/a".into(), "/b".into())),
+            output: Some("c".into()),
+            is_tarball_only: true,
+        };
+        assert_eq!(Options::parse(&all), Some(expected));
+        for wrong in [&["--binaries", "/a"][..], &["--output"], &["deb"]] {
+            assert_eq!(Options::parse(wrong), None, "{wrong:?}");
+        }
+    }
+}

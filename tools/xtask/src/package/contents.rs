@@ -1,0 +1,118 @@
+//! The files that the tarball and the Debian package share, laid out as below `/usr`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+
+use super::Release;
+use super::programs::{at, compress, output, put, set_mode, walk};
+use crate::steps;
+
+/// The line of the sample configuration that the service needs changed, and its replacement.
+const DIR_LINES: (&str, &str) = ("\n#dir data\n", "\ndir /var/lib/holdfast\n");
+
+/// Writes the files into `top`. `prefix` is where they will be installed.
+pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<()> {
+    for (name, built) in release.binaries() {
+        let path = top.join("bin").join(name);
+        put(&path, fs::read(built).map_err(at(built))?)?;
+        output(
+            Command::new("strip")
+                .arg("--remove-section=.comment")
+                .arg(&path),
+        )?;
+        set_mode(&path, 0o755)?;
+    }
+    let unit = release.source("tools/package/holdfast.service")?;
+    let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
+    put(&top.join("lib/systemd/system/holdfast.service"), unit)?;
+    let user = release.source("tools/package/holdfast.sysusers")?;
+    put(&top.join("lib/sysusers.d/holdfast.conf"), user)?;
+    man_pages(release, &top.join("share/man/man1"))?;
+    completions(release, &top.join("share"), prefix)?;
+    documents(release, &top.join("share/doc/holdfast"))
+}
+
+/// The sample configuration, with the service's data directory.
+pub(super) fn configuration(release: &Release) -> io::Result<String> {
+    let sample = generated(release, "config")?;
+    let (default, packaged) = DIR_LINES;
+    if !sample.contains(default) {
+        let reason = format!("the sample configuration lacks the line {default:?}");
+        return Err(io::Error::other(reason));
+    }
+    Ok(sample.replace(default, packaged))
+}
+
+fn generated(release: &Release, kind: &str) -> io::Result<String> {
+    output(Command::new(&release.server).args(["--generate", kind]))
+}
+
+fn man_pages(release: &Release, directory: &Path) -> io::Result<()> {
+    put(&directory.join("holdfast.1"), generated(release, "man")?)?;
+    output(Command::new(&release.doctor).arg("man").arg(directory))?;
+    let paths = walk(directory)?;
+    let mut pages = paths.iter().filter(|path| path.is_file());
+    pages.try_for_each(|page| compress(page))
+}
+
+fn completions(release: &Release, share: &Path, prefix: &str) -> io::Result<()> {
+    // Debian's zsh reads `site-functions` only below `/usr/local`.
+    let zsh = match prefix {
+        "/usr" => "zsh/vendor-completions/_{}",
+        _ => "zsh/site-functions/_{}",
+    };
+    for (shell, place) in [
+        ("bash", "bash-completion/completions/{}"),
+        ("zsh", zsh),
+        ("fish", "fish/vendor_completions.d/{}.fish"),
+    ] {
+        let path = |name: &str| share.join(place.replace("{}", name));
+        put(&path("holdfast"), generated(release, shell)?)?;
+        let script = output(Command::new(&release.doctor).args(["completions", shell]))?;
+        put(&path("holdfast-doctor"), script)?;
+    }
+    Ok(())
+}
+
+fn documents(release: &Release, directory: &Path) -> io::Result<()> {
+    for name in ["README.md", "docs"] {
+        let paths = walk(&release.root.join(name))?;
+        for path in paths.iter().filter(|path| path.is_file()) {
+            let relative = path.strip_prefix(&release.root).map_err(io::Error::other)?;
+            put(&directory.join(relative), fs::read(path).map_err(at(path))?)?;
+        }
+    }
+    for name in ["LICENSE-MIT", "LICENSE-APACHE"] {
+        put(&directory.join(name), release.source(name)?)?;
+    }
+    put(
+        &directory.join("linked-crates.txt"),
+        linked_crates(release)?,
+    )
+}
+
+/// The crates of other projects that are linked into the binaries, each with its licence.
+fn linked_crates(release: &Release) -> io::Result<String> {
+    let mut tree = steps::cargo_command(&release.root);
+    tree.args([
+        "tree",
+        "--locked",
+        "-p",
+        "holdfast",
+        "-p",
+        "holdfast-doctor",
+    ])
+    .args(["--edges", "normal,no-proc-macro", "--prefix", "none"])
+    .args(["--format", "{p}: {l}"]);
+    let tree = output(&mut tree)?;
+    // A crate of the workspace is shown with its path, and a repeated one with a star.
+    let crates: BTreeSet<&str> = tree
+        .lines()
+        .filter(|line| !line.is_empty() && !line.contains(" (/"))
+        .map(|line| line.trim_end_matches(" (*)"))
+        .collect();
+    Ok(Vec::from_iter(crates).join("\n") + "\n")
+}
