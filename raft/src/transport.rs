@@ -17,6 +17,7 @@
 //! | `refusal_log` | rate-limited logging of refusals |
 //! | `snapshot` | snapshot transfer |
 //! | `forwarding` | connections that carry a client's commands |
+//! | `shards` | connections to the nodes of other Raft groups |
 
 use std::time::Duration;
 
@@ -41,6 +42,7 @@ pub(crate) mod probe;
 pub(crate) mod refusal_log;
 pub(crate) mod secrets;
 pub(crate) mod server;
+pub(crate) mod shards;
 mod snapshot;
 mod socket;
 pub(crate) mod vote_gate;
@@ -79,4 +81,6 @@ pub(crate) enum Purpose {
     Client,
     /// Only the handshake, to identify the other node.
     Probe,
+    /// The requests of another shard. The caller is no member of this cluster.
+    Shard,
 }

@@ -13,6 +13,9 @@ pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
     if at == 0 {
         return false;
     }
+    if is(0, b"shard") && is(1, b"each") {
+        return at >= 2 && is_secret(&arguments[2..], at - 2);
+    }
     if is(0, b"auth") {
         return true;
     }
@@ -73,6 +76,7 @@ mod tests {
             ),
             ("sentinel set m auth-pass p", "sentinel set m auth-pass ?"),
             ("acl list", "acl list"),
+            ("shard each acl setuser a >b", "shard each acl setuser ? ?"),
             ("migrate h 1 k 0 5 AUTH p", "migrate h 1 k 0 5 AUTH ?"),
             ("migrate h 1 k 0 5 AUTH2 u p", "migrate h 1 k 0 5 AUTH2 ? ?"),
             ("migrate h 1 auth 0 5", "migrate h 1 auth 0 5"),

@@ -50,6 +50,8 @@ pub struct Registered {
     pub subcommands: Vec<Registered>,
     /// The counters for `INFO commandstats`.
     pub calls: Calls,
+    /// Whether the slot of its first argument is all that strict mode has to check.
+    pub(crate) has_one_key: bool,
 }
 
 /// Counters of one command.
@@ -128,6 +130,7 @@ impl Registered {
                 .map(|subcommand| Self::of(subcommand, Some(name), run, ids))
                 .collect(),
             calls: Calls::default(),
+            has_one_key: command.spec.has_one_key() && name != "move",
         }
     }
 }

@@ -26,7 +26,7 @@ use crate::platform::rates::Traffic;
 pub use parts::{
     Blocked, Closing, Reads, ReplyMode, Requirements, Subscriptions, Transaction, Watched,
 };
-pub(crate) use parts::{BlockedCall, OutputActivity, WriterMark};
+pub(crate) use parts::{BlockedCall, OutputActivity, ShardLink, WriterMark};
 
 /// Identifies a session. A process never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -67,6 +67,8 @@ pub struct Session {
     pub is_script: bool,
     /// Whether the server itself sends the commands, so that `rename-command` does not apply.
     pub(crate) is_internal: bool,
+    /// Set if the client is a node of another shard.
+    pub(crate) link: Option<Box<ShardLink>>,
     /// Whether the client is in MONITOR mode.
     pub is_monitor: bool,
     /// Set if the client is a Redis replica.
@@ -157,6 +159,7 @@ impl Session {
             no_touch: false,
             is_script: false,
             is_internal: false,
+            link: None,
             is_monitor: false,
             replica: None,
             replica_options: None,

@@ -13,6 +13,7 @@ use crate::client::session::{Session, SessionId};
 use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::forward::reply;
+use crate::node::sharding::relay;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -365,6 +366,10 @@ fn publish(
 ) -> Result<(), CommandError> {
     let (channel, payload) = (args.next()?, args.next()?);
     let deliveries = core.clients.pubsub().deliveries(channel, payload);
+    if relay::is_needed(core) {
+        reply::before_publishing(&mut core.shard, session);
+        relay::publish(core, channel, payload);
+    }
     deliver(core, session, deliveries);
     core.clients
         .replicas_mut()

@@ -1,4 +1,15 @@
 //! SHARD: turns cluster mode on, and switches it between open and strict.
+//!
+//! - `add`, `join`: new shards
+//! - `each`: one command on all shards
+//! - `loss`: shards and slots that are lost
+//! - `peer`: the requests of other shards
+
+mod add;
+mod each;
+mod join;
+mod loss;
+mod peer;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -22,7 +33,17 @@ pub(super) const COMMANDS: &[Command<ServerHandler>] = &[SHARD];
 
 const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
     .arity(AtLeast(2))
-    .subcommands(&[INIT, MODE, STATUS, HELP])
+    .subcommands(&[
+        INIT,
+        MODE,
+        add::ADD,
+        each::EACH,
+        loss::FORGET,
+        loss::CLAIM,
+        peer::PEER,
+        STATUS,
+        HELP,
+    ])
     .doc(
         "0.1.0",
         "Depends on the subcommand",
@@ -36,6 +57,10 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 
 const ADMIN: Flags = Flags::ADMIN.with(Flags::NO_SCRIPT);
 const CHANGE: Flags = ADMIN.with(Flags::NO_MULTI).with(Flags::MAY_REPLICATE);
+/// The flags of subcommands that wait for other shards.
+const ASKS_OTHERS: Flags = CHANGE
+    .with(Flags::ACTS_OUTSIDE_LOG)
+    .with(Flags::OUTLASTS_LEADERSHIP);
 
 const INIT: Command<ServerHandler> = command("init", init).arity(Exactly(2)).flags(CHANGE).doc(
     "0.1.0",
@@ -89,6 +114,9 @@ fn mode(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     check_may_log(core)?;
     if (map.mode, mode) == (SlotMode::Open, SlotMode::Strict) {
         check_data_fits(core.shard.keyspace())?;
+    }
+    if mode == SlotMode::Open && (!sharding::is_alone(&map) || sharding::is_retired(&map)) {
+        return Err(ClusterError::ManyShards.into());
     }
     map.mode = mode;
     log(core, session, map);
@@ -175,6 +203,14 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
         "MODE (OPEN|STRICT)",
         "    OPEN serves plain and cluster clients. STRICT enforces the rules of Redis Cluster.",
+        "ADD <host:port[:peer-port]> [...] [NOREBALANCE]",
+        "    Makes empty groups shards of this deployment. Name one node of each.",
+        "EACH <command> [<argument> ...]",
+        "    Runs an ACL, FUNCTION, SCRIPT or CONFIG command on every shard.",
+        "FORGET <shard> [...] DATALOSS",
+        "    Gives up shards that are gone for good, and takes their slots without their keys.",
+        "CLAIM <first> <last> DATALOSS",
+        "    Takes the slots of a range that no shard owns.",
         "STATUS",
         "    Returns this node's view of the mode and the slots.",
     ];

@@ -196,6 +196,12 @@ pub struct ShardingOptions {
     pub client_tls_port: u16,
     /// `cluster-preferred-endpoint-type`.
     pub endpoint_type: EndpointType,
+    /// `holdfast-shard-link-timeout-ms`.
+    pub link_timeout: Duration,
+    /// `holdfast-shard-poll-period-ms`.
+    pub poll_period: Duration,
+    /// `holdfast-shard-publish-bytes-max`.
+    pub relay_bytes_max: usize,
     /// The `holdfast-move-*` options.
     pub moves: MoveLimits,
 }

@@ -1,4 +1,4 @@
-//! [`Core`]: the state of the command thread, as five parts and the configuration.
+//! [`Core`]: the state of the command thread, as six parts and the configuration.
 //!
 //! Each part keeps its fields private. A function that needs one part takes that part; only work
 //! that spans parts takes the whole `Core`. The methods here answer questions that span parts.
@@ -14,6 +14,7 @@ use crate::client::acl::users::Users;
 use crate::client::session::Session;
 use crate::node::execution::Execution;
 use crate::node::process::Process;
+use crate::node::sharding::Sharding;
 use crate::node::transfers::Transfers;
 use crate::node::transfers::primary::LinkState;
 use crate::platform::latency::Event;
@@ -37,6 +38,8 @@ pub struct Core {
     pub(crate) process: Process,
     /// Imports, exports, REPLICAOF and MIGRATE.
     pub(crate) transfers: Transfers,
+    /// The links to other shards, and what is known about them.
+    pub(crate) sharding: Sharding,
 }
 
 impl Core {
@@ -45,6 +48,7 @@ impl Core {
         Self {
             clients: Clients::new(Users::new(execution.registry(), &config)),
             transfers: Transfers::default(),
+            sharding: Sharding::default(),
             // Last, because it measures the memory of an empty node.
             process: Process::start(&config),
             config,

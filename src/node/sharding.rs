@@ -1,21 +1,74 @@
-//! Cluster mode: this Raft group as the one shard that owns all hash slots.
+//! Cluster mode: this Raft group as one shard of a deployment.
 //!
 //! - here: whether the mode is on, and changes of the replicated [`SlotMap`]
 //! - `members`: the nodes and their addresses, as cluster clients see them
 //! - `strict`: what strict mode refuses, and open mode counts
+//! - `link`: requests to other shards
+//! - `peers`: what is known about other shards, and how it spreads
+//! - `relay`: PUBLISH across shards
+//! - `claims`: outdated claims to slots, and slots without an owner
 
+pub(crate) mod claims;
+pub(crate) mod deferred;
+pub(crate) mod link;
 pub(crate) mod members;
+pub(crate) mod peers;
+pub(crate) mod relay;
 pub(crate) mod strict;
 
 use std::borrow::Cow;
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
 
+use holdfast_engine::Keyspace;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
-use tracing::info;
+use sha2::{Digest as _, Sha256};
+use tokio::task::LocalSet;
+use tracing::{error, info};
 
-use crate::node::core::Core;
+use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::source;
 use crate::shard::Shard;
+pub(crate) use members::redirect;
+
+/// The state of cluster mode that is not replicated.
+#[derive(Debug, Default)]
+pub(crate) struct Sharding {
+    pub(crate) links: link::Links,
+    pub(crate) relay: relay::Relay,
+    peers: peers::Peers,
+    /// See [`is_fenced`].
+    pub(crate) is_fenced: bool,
+    /// Lets a command start a task.
+    core: Weak<RefCell<Core>>,
+}
+
+/// Spawns the tasks that talk to other shards.
+pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
+    shared.borrow_mut().sharding.core = Rc::downgrade(shared);
+    local.spawn_local(relay::run(Rc::clone(shared)));
+    if !shared.borrow().config.cluster.is_empty() {
+        local.spawn_local(peers::run(Rc::clone(shared)));
+        local.spawn_local(peers::maps::run(Rc::clone(shared)));
+    }
+}
+
+/// Called when this node starts to lead, before it serves.
+pub(crate) fn start_leading(core: &mut Core) {
+    claims::check(core);
+    // A primary could fill other databases and the slots of other shards.
+    if core.config.cluster.is_empty() && core.has_primary() && is_strict(core) {
+        error!(
+            "`replicaof` is not allowed in strict mode; start without it, and run SHARD MODE OPEN first"
+        );
+        source::use_primary(core, None);
+        core.process
+            .request_shutdown(1, "`replicaof` in strict mode");
+    }
+}
 
 /// Whether cluster mode is on.
 #[inline]
@@ -45,7 +98,52 @@ pub(crate) fn slot_map(core: &Core) -> Option<Cow<'_, SlotMap>> {
 
 /// The state with which this group starts a deployment.
 pub(crate) fn first_map(shard: &Shard) -> SlotMap {
-    SlotMap::first(u128::from_be_bytes(shard.replication().owner().name()))
+    SlotMap::first(group_id(shard))
+}
+
+/// The cluster id of this Raft group.
+pub(crate) fn group_id(shard: &Shard) -> u128 {
+    u128::from_be_bytes(shard.replication().owner().name())
+}
+
+/// The other shards that have joined and have not retired, in ascending order.
+pub(crate) fn other_shards(map: &SlotMap) -> impl Iterator<Item = u32> + '_ {
+    let ids = map.shards.live().map(|(id, _)| id);
+    ids.filter(|id| *id != map.shard)
+}
+
+/// Whether no other shard exists or is joining.
+pub(crate) fn is_alone(map: &SlotMap) -> bool {
+    let mut records = map.shards.iter();
+    records.all(|(id, record)| id == map.shard || record.state == ShardState::Retired)
+}
+
+/// Whether this shard has left its deployment.
+pub(crate) fn is_retired(map: &SlotMap) -> bool {
+    let own = map.shards.get(map.shard);
+    own.is_some_and(|record| record.state == ShardState::Retired)
+}
+
+/// Whether this leader's claims to its slots may be out of date. It then serves and moves no keys.
+pub(crate) const fn is_fenced(core: &Core) -> bool {
+    core.sharding.is_fenced
+}
+
+/// The digest of the users and the function libraries, which should be the same on all shards.
+pub(crate) fn definitions_digest(keyspace: &Keyspace) -> u64 {
+    let users = keyspace.users.iter();
+    let users = users.flat_map(|(name, rules)| [name, &**rules]);
+    digest(users.chain(keyspace.scripts.libraries().map(|library| &*library.code)))
+}
+
+fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
+    let mut hash = Sha256::new();
+    for part in parts {
+        hash.update((part.len() as u64).to_le_bytes());
+        hash.update(part);
+    }
+    let bytes = hash.finalize().into_iter().take(size_of::<u64>());
+    bytes.fold(0, |sum, byte| (sum << 8) | u64::from(byte))
 }
 
 /// The shard's id in CLUSTER replies: 40 hex digits.
@@ -66,17 +164,26 @@ pub(crate) fn log(shard: &mut Shard, map: SlotMap) {
     }
 }
 
+/// Whether a background task may log a state now.
+pub(crate) fn may_log(core: &Core) -> bool {
+    core.may_write_in_background() && !core.shard.replication().is_log_full()
+}
+
+/// Like [`log`], for a background task.
+pub(crate) fn log_and_propagate(core: &mut Core, map: SlotMap) {
+    log(&mut core.shard, map);
+    completion::propagate(core);
+}
+
 /// Logs the state that `cluster-enabled` asks for, as soon as this node may. Called by the cron task.
 pub(crate) fn log_if_due(core: &mut Core) {
     let keyspace = core.shard.keyspace();
     if core.config.sharding.is_enabled
         && keyspace.slots.is_none()
         && keyspace.format_level() >= FormatLevel::TWO
-        && core.may_write_in_background()
-        && !core.shard.replication().is_log_full()
+        && may_log(core)
     {
         let map = first_map(&core.shard);
-        log(&mut core.shard, map);
-        completion::propagate(core);
+        log_and_propagate(core, map);
     }
 }

@@ -11,8 +11,8 @@ use super::{cron, timed};
 use crate::node::clients::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
-use crate::node::forward;
 use crate::node::tasks::{admin, commit, events, eviction, expiry, history, snapshot, wait};
+use crate::node::{forward, sharding};
 use crate::storage::snapshot::files::Generation;
 use crate::transfer::import::{self, primary};
 use crate::transfer::{export, jobs, migration};
@@ -29,6 +29,7 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(forward::trunk::follower::run(Rc::clone(shared)));
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
+    sharding::spawn_tasks(local, shared);
 }
 
 /// Spawns the tasks that load, commit, expire, import and save data. Returns the task that loads

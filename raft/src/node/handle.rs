@@ -368,6 +368,19 @@ impl Raft {
         self.connect(request, done);
     }
 
+    /// Like [`Raft::connect_client`], for whichever node of any Raft group has its peer port at
+    /// `address`. That node needs the same secret.
+    pub fn connect_shard(
+        &self,
+        address: String,
+        introduction: Bytes,
+        done: impl FnOnce(std::io::Result<Box<dyn crate::PeerStream>>) + Send + 'static,
+    ) {
+        let request = Control::ConnectShard(address, introduction, Box::new(done));
+        // A stopped node drops `done`.
+        drop(self.shared.control.send(request));
+    }
+
     fn connect(
         &self,
         request: forwarding::Request,

@@ -35,6 +35,7 @@ use crate::transport::forwarding::{self, Connected};
 use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::probe::{self, Probed, SentinelPorts};
 use crate::transport::server::Service;
+use crate::transport::shards;
 use crate::types::error::{fatal, log_failed};
 use crate::types::{ElectionTimeout, LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
@@ -46,6 +47,8 @@ pub(crate) enum Control {
     Change(Change, Done),
     /// Open a forwarding connection to a node.
     Connect(forwarding::Request, Connected),
+    /// Open a connection to another shard at this address, with this introduction.
+    ConnectShard(String, bytes::Bytes, shards::Connected),
     /// Check whether a member is running.
     Probe(u64, Probed),
     /// Name these ports in every later handshake.
@@ -129,14 +132,13 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
         match control {
             Control::Change(change, done) => start_change(&raft, &parts, change, done),
             Control::Connect(request, done) => {
-                let (raft, local) = (raft.clone(), parts.local.clone());
-                tokio::spawn(async move {
-                    let connecting = match membership::member(&raft, request.to) {
-                        Ok(node) => forwarding::call(local, &node, request).await,
-                        Err(error) => Err(io::Error::other(error)),
-                    };
-                    done(connecting);
-                });
+                tokio::spawn(connect(raft.clone(), parts.local.clone(), request, done));
+            }
+            Control::ConnectShard(address, introduction, done) => {
+                let local = parts.local.clone();
+                tokio::spawn(
+                    async move { done(shards::call(local, &address, &introduction).await) },
+                );
             }
             Control::Probe(to, done) => {
                 tokio::spawn(probe_member(raft.clone(), parts.local.clone(), to, done));
@@ -176,6 +178,20 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
         tracing::error!("openraft did not shut down cleanly: {error}");
     }
     watching.abort();
+}
+
+/// Opens a forwarding connection to a member.
+async fn connect(
+    raft: OpenRaft,
+    local: Option<LocalNode>,
+    request: forwarding::Request,
+    done: Connected,
+) {
+    let connected = match membership::member(&raft, request.to) {
+        Ok(node) => forwarding::call(local, &node, request).await,
+        Err(error) => Err(io::Error::other(error)),
+    };
+    done(connected);
 }
 
 /// Starts a cluster change. Early appends pause until it has ended.

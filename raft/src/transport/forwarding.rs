@@ -15,7 +15,7 @@ use crate::transport::{LocalNode, Purpose};
 /// A forwarding connection from an authenticated peer.
 #[derive(Debug)]
 pub struct ClientLink {
-    /// The node that the client is connected to.
+    /// The node that the client is connected to, or [`Self::OTHER_SHARD`].
     pub from: u64,
     /// The introduction, as passed to
     /// [`Raft::connect_client`](crate::Raft::connect_client).
@@ -25,6 +25,12 @@ pub struct ClientLink {
     /// The stream that [`Accept`](crate::Accept) returned. It is registered with the raft thread's
     /// runtime, and the server moves it to its own.
     pub stream: Box<dyn PeerStream>,
+}
+
+impl ClientLink {
+    /// Stands for a node of another Raft group, which has called
+    /// [`Raft::connect_shard`](crate::Raft::connect_shard). No member has this id.
+    pub const OTHER_SHARD: u64 = 0;
 }
 
 /// The first format level whose nodes accept multiplexed connections.
@@ -52,15 +58,23 @@ pub(crate) async fn call(
 ) -> io::Result<Option<Box<dyn PeerStream>>> {
     let local = local.ok_or(io::ErrorKind::Unsupported)?;
     let connecting = local.connect_member(request.to, node, Purpose::Client);
-    let (mut link, _) = connecting.await?;
+    let (link, _) = connecting.await?;
     if link.announced().level < request.level_min {
         return Ok(None);
     }
-    link.push(kind::CLIENT, 0, |out| out.put_slice(&request.introduction))?;
+    introduce(link, &request.introduction).await.map(Some)
+}
+
+/// Says what a connection is for, and returns its stream.
+pub(super) async fn introduce(
+    mut link: Link,
+    introduction: &[u8],
+) -> io::Result<Box<dyn PeerStream>> {
+    link.push(kind::CLIENT, 0, |out| out.put_slice(introduction))?;
     link.flush().await?;
     let (stream, early) = link.into_stream();
     if early.is_empty() {
-        Ok(Some(stream))
+        Ok(stream)
     } else {
         Err(malformed("received a reply before the first command"))
     }

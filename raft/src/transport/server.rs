@@ -114,6 +114,7 @@ impl Service {
             }
             Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
+            Purpose::Shard => self.take_client(link, ClientLink::OTHER_SHARD).await,
             Purpose::Probe => super::probe::answer(&self.local, link).await,
         }
     }
@@ -131,6 +132,11 @@ impl Service {
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let (caller, answer) =
             handshake::answer(link, self.local.secrets(), self.local.announced()).await?;
+        if caller.purpose == Purpose::Shard {
+            // Nothing that it says about itself may change this node's identity or membership.
+            answer.welcome(link, self.local.info(None)).await?;
+            return Ok(Some(caller));
+        }
         let announced = link.announced();
         let supported = self
             .local

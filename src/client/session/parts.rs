@@ -75,6 +75,13 @@ pub(crate) struct BlockedCall {
     pub(crate) nanos: u64,
 }
 
+/// What another shard has said when it connected.
+#[derive(Debug)]
+pub(crate) struct ShardLink {
+    /// The deployment and the shard that it wants to reach, or `None` if it wants to add this group.
+    pub(crate) to: Option<(u128, u32)>,
+}
+
 /// The commands between MULTI and EXEC.
 #[derive(Debug, Default)]
 pub struct Transaction {

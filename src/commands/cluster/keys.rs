@@ -74,7 +74,9 @@ pub(super) fn stats(
         if first > last {
             return Err(ClusterError::SlotOrder(first, last).into());
         }
-        (first..=last).collect()
+        (first..=last)
+            .filter(|slot| is_own(keyspace, *slot))
+            .collect()
     } else if args.accept("ORDERBY") {
         ordered_slots(keyspace, args)?
     } else {
@@ -96,7 +98,7 @@ fn ordered_slots(keyspace: &Keyspace, args: &mut Args<'_>) -> Result<Vec<u16>, C
     if !args.accept("KEY-COUNT") {
         return Err(ClusterError::Metric.into());
     }
-    let mut slots: Vec<u16> = (0..=LAST_SLOT).collect();
+    let mut slots: Vec<u16> = (0..=LAST_SLOT).filter(|it| is_own(keyspace, *it)).collect();
     let (mut limit, mut sign) = (None, None);
     while !args.is_done() {
         let is_repeated = if args.remaining() > 1 && args.accept("LIMIT") {
@@ -104,7 +106,7 @@ fn ordered_slots(keyspace: &Keyspace, args: &mut Args<'_>) -> Result<Vec<u16>, C
                 .next_i64()
                 .ok()
                 .and_then(|count| usize::try_from(count).ok());
-            let count = count.filter(|count| (1..=slots.len()).contains(count));
+            let count = count.filter(|count| (1..=usize::from(LAST_SLOT) + 1).contains(count));
             limit.replace(count.ok_or(ClusterError::Limit)?).is_some()
         } else if args.accept("ASC") {
             sign.replace(1).is_some()
@@ -131,6 +133,10 @@ fn observe(core: &Core) -> Result<&Keyspace, CommandError> {
         keyspace.observe_all();
     }
     Ok(keyspace)
+}
+
+fn is_own(keyspace: &Keyspace, slot: u16) -> bool {
+    keyspace.slots.as_ref().is_none_or(|map| map.owns(slot))
 }
 
 fn as_slot(number: i64) -> Option<u16> {

@@ -1,11 +1,13 @@
-//! The CLUSTER subcommands that describe the shard and its nodes, in the formats of Redis 8.
+//! The CLUSTER subcommands that describe the shards and their nodes, in the formats of Redis 8.
 //!
-//! The leader is the master, all other members are its replicas, and the Raft term is the
+//! A shard's leader is its master, all other members are its replicas, and the Raft term is the
 //! configuration epoch.
+
+use std::collections::BTreeSet;
 
 use holdfast_config::EndpointType;
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::slots::{LAST_SLOT, SlotMap};
+use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
@@ -20,22 +22,30 @@ pub(super) fn info(
     session: &mut Session,
     _: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    slot_map(core)?;
-    let members = Members::new(core, &session.stream);
-    let slots_count = u32::from(LAST_SLOT) + 1;
-    let (state, failed_count) = match probes::lacks_quorum(core) {
-        true => ("fail", slots_count),
-        false => ("ok", 0),
+    let map = slot_map(core)?;
+    let shards = Members::of_all(core, &session.stream, &map);
+    let slots_count = usize::from(LAST_SLOT) + 1;
+    let is_down = probes::lacks_quorum(core) || sharding::is_fenced(core);
+    // Clients stop using a cluster whose state is `fail`, so only this shard decides it.
+    let state = if is_down { "fail" } else { "ok" };
+    let has_failed = |range: &&SlotRange| match range.owner == map.shard {
+        true => is_down,
+        false => shards.get(&range.owner).is_none_or(|it| it.master.is_down),
     };
+    let failed = map.ranges().iter().filter(has_failed);
+    let failed_count: usize = failed.map(|it| usize::from(it.last - it.first) + 1).sum();
+    let owners: BTreeSet<_> = map.ranges().iter().map(|range| range.owner).collect();
     let term = core.shard.raft().status().term;
     let text = format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{slots_count}\r\ncluster_slots_ok:{}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:{failed_count}\r\ncluster_known_nodes:{}\r\n\
-         cluster_size:1\r\ncluster_current_epoch:{term}\r\ncluster_my_epoch:{term}\r\n\
+         cluster_size:{}\r\ncluster_current_epoch:{}\r\ncluster_my_epoch:{term}\r\n\
          cluster_stats_messages_sent:0\r\ncluster_stats_messages_received:0\r\n\
          total_cluster_links_buffer_limit_exceeded:0\r\n",
         slots_count - failed_count,
-        members.iter().count(),
+        shards.values().flat_map(Members::iter).count(),
+        owners.len(),
+        shards.values().map(|it| it.term).fold(term, u64::max),
     );
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
@@ -47,20 +57,36 @@ pub(super) fn slots(
     _: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let map = slot_map(core)?;
-    let members = Members::new(core, &session.stream);
-    // Clients send reads to the replicas that are listed.
-    let replicas = || members.replicas.iter().filter(|member| !member.is_down);
-    let reply = &mut session.out.reply;
-    reply.array(map.own_ranges().count());
-    for range in map.own_ranges() {
-        reply.array(3 + replicas().count());
-        reply.integer(range.first.into());
-        reply.integer(range.last.into());
-        for member in std::iter::once(&members.master).chain(replicas()) {
-            write_slots_node(reply, member, core.config.sharding.endpoint_type);
+    let shards = Members::of_all(core, &session.stream, &map);
+    session.out.reply.array_of(|reply| {
+        let mut count = 0;
+        for range in joined_ranges(&map) {
+            let Some(members) = shards.get(&range.owner) else {
+                continue;
+            };
+            // Clients send reads to the replicas that are listed.
+            let replicas = || members.replicas.iter().filter(|member| !member.is_down);
+            reply.array(3 + replicas().count());
+            reply.integer(range.first.into());
+            reply.integer(range.last.into());
+            for member in std::iter::once(&members.master).chain(replicas()) {
+                write_slots_node(reply, member, core.config.sharding.endpoint_type);
+            }
+            count += 1;
         }
-    }
+        count
+    });
     Ok(())
+}
+
+/// All ranges, with neighbours of one owner joined whatever their epochs.
+fn joined_ranges(map: &SlotMap) -> Vec<SlotRange> {
+    let runs = map.ranges().chunk_by(|one, next| one.owner == next.owner);
+    let joined = |run: &[SlotRange]| {
+        let last = run.last()?.last;
+        run.first().map(|first| SlotRange { last, ..*first })
+    };
+    runs.filter_map(joined).collect()
 }
 
 fn write_slots_node(reply: &mut Reply, member: &Member, kind: EndpointType) {
@@ -86,22 +112,28 @@ pub(super) fn shards(
     _: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let map = slot_map(core)?;
-    let members = Members::new(core, &session.stream);
+    let (shards, ranges) = (
+        Members::of_all(core, &session.stream, &map),
+        joined_ranges(&map),
+    );
     let kind = core.config.sharding.endpoint_type;
     let reply = &mut session.out.reply;
-    reply.array(1);
-    reply.map(2);
-    reply.bulk(b"slots");
-    reply.array(2 * map.own_ranges().count());
-    for range in map.own_ranges() {
-        reply.integer(range.first.into());
-        reply.integer(range.last.into());
-    }
-    reply.bulk(b"nodes");
-    reply.array(members.iter().count());
-    reply.map_of(|reply| write_shards_node(reply, &members.master, "master", kind));
-    for member in &members.replicas {
-        reply.map_of(|reply| write_shards_node(reply, member, "replica", kind));
+    reply.array(shards.len());
+    for (shard, members) in &shards {
+        let own = || ranges.iter().filter(|range| range.owner == *shard);
+        reply.map(2);
+        reply.bulk(b"slots");
+        reply.array(2 * own().count());
+        for range in own() {
+            reply.integer(range.first.into());
+            reply.integer(range.last.into());
+        }
+        reply.bulk(b"nodes");
+        reply.array(members.iter().count());
+        reply.map_of(|reply| write_shards_node(reply, &members.master, "master", kind));
+        for member in &members.replicas {
+            reply.map_of(|reply| write_shards_node(reply, member, "replica", kind));
+        }
     }
     Ok(())
 }
@@ -150,9 +182,21 @@ pub(super) fn nodes(
     _: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let map = slot_map(core)?;
-    let members = Members::new(core, &session.stream);
-    let line = |member| node_line(core, &map, &members, member) + "\n";
-    let text: String = members.iter().map(line).collect();
+    let (ranges, mut text) = (joined_ranges(&map), String::new());
+    for (shard, members) in Members::of_all(core, &session.stream, &map) {
+        text += &node_line(&members, &members.master);
+        for range in ranges.iter().filter(|range| range.owner == shard) {
+            text += &match (range.first, range.last) {
+                (first, last) if first == last => format!(" {first}"),
+                (first, last) => format!(" {first}-{last}"),
+            };
+        }
+        text.push('\n');
+        for member in &members.replicas {
+            text += &node_line(&members, member);
+            text.push('\n');
+        }
+    }
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
 }
@@ -163,23 +207,26 @@ pub(super) fn replicas(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let map = slot_map(core)?;
-    let members = Members::new(core, &session.stream);
+    let shards = Members::of_all(core, &session.stream, &map);
     let name = String::from_utf8_lossy(args.next()?);
-    if members.replicas.iter().any(|member| member.name == name) {
-        return Err(ClusterError::NotMaster.into());
-    } else if members.master.name != name {
+    let has_node = |members: &&Members| members.iter().any(|member| member.name == name);
+    let Some(members) = shards.values().find(has_node) else {
         return Err(ClusterError::UnknownNode(name.into()).into());
+    };
+    if members.master.name != name {
+        return Err(ClusterError::NotMaster.into());
     }
     session.out.reply.array(members.replicas.len());
     for member in &members.replicas {
-        let line = node_line(core, &map, &members, member);
+        let line = node_line(members, member);
         session.out.reply.bulk(line.as_bytes());
     }
     Ok(())
 }
 
-/// A line of CLUSTER NODES. Its ping and pong times are 0, because there is no cluster bus.
-fn node_line(core: &Core, map: &SlotMap, members: &Members, member: &Member) -> String {
+/// A line of CLUSTER NODES, up to the slots. Its ping and pong times are 0, because there is no
+/// cluster bus.
+fn node_line(members: &Members, member: &Member) -> String {
     let description = &member.description;
     let mut address = format!(
         "{}:{}@{}",
@@ -188,21 +235,17 @@ fn node_line(core: &Core, map: &SlotMap, members: &Members, member: &Member) -> 
     if !description.hostname.is_empty() {
         address = format!("{address},{}", description.hostname);
     }
-    let (role, master, slots) = if member.name == members.master.name {
-        let ranges = map
-            .own_ranges()
-            .map(|range| format!(" {}-{}", range.first, range.last));
-        ("master", "-", ranges.collect())
-    } else {
-        ("slave", members.master.name.as_str(), String::new())
+    let (role, master) = match member.name == members.master.name {
+        true => ("master", "-"),
+        false => ("slave", members.master.name.as_str()),
     };
     let myself = if member.is_myself { "myself," } else { "" };
     let (failed, link) = match member.is_down {
         true => (",fail", "disconnected"),
         false => ("", "connected"),
     };
-    let (name, term) = (&member.name, core.shard.raft().status().term);
-    format!("{name} {address} {myself}{role}{failed} {master} 0 0 {term} {link}{slots}")
+    let (name, term) = (&member.name, members.term);
+    format!("{name} {address} {myself}{role}{failed} {master} 0 0 {term} {link}")
 }
 
 pub(super) fn my_id(

@@ -201,6 +201,20 @@ pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
     if let Some(map) = map {
         let violations = core.process.stats().strict_violations;
         text.line("shard_mode", map.mode.name());
+        let is_down = |id: &u32| sharding::peers::view(core, *id).is_some_and(|it| it.is_down);
+        let others = || sharding::other_shards(&map);
+        text.line("shard_id", map.shard);
+        text.line("shard_fenced", u8::from(sharding::is_fenced(core)));
+        text.line(
+            "shards_known",
+            others().count() + usize::from(!sharding::is_retired(&map)),
+        );
+        text.line("shards_down", others().filter(is_down).count());
+        text.line(
+            "shards_with_other_definitions",
+            sharding::peers::differing_count(core),
+        );
+        text.line("shard_messages_dropped", core.sharding.relay.dropped_count);
         text.line("strict_would_refuse_cross_slot", violations.cross_slot);
         text.line("strict_would_refuse_other", violations.other);
         text.line("strict_would_redirect", violations.redirects);

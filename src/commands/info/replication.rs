@@ -126,6 +126,9 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         .remaining()
         .map_or(-1, |left| i128::try_from(left.as_millis()).unwrap_or(-1));
     raft_role(core, &status, text);
+    if let Some(port) = crate::shard::cluster::peer_port_of(&core.config, status.id) {
+        text.line("raft_peer_port", port);
+    }
     text.line("raft_last_log_index", index(status.last_log_index));
     text.line("raft_committed_index", index(status.committed_index));
     text.line("raft_applied_index", index(status.applied_index));

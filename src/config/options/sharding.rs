@@ -117,7 +117,28 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("cluster-require-full-coverage", "yes").ignored("One shard owns all slots, and serves them whenever it has a quorum."),
+    integer("holdfast-shard-link-timeout-ms", 100, 3_600_000, "5000").sets(
+        "How long a request to another shard waits for its leader, or for any progress. It grows with the election timeout.",
+        |config, value| {
+            config.sharding.link_timeout = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("holdfast-shard-poll-period-ms", 10, 10_000, "200").sets(
+        "Milliseconds between two polls of another shard for its leader and its slots.",
+        |config, value| {
+            config.sharding.poll_period = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    memory("holdfast-shard-publish-bytes-max", 0, LONG_MAX, "32mb").sets(
+        "The most PUBLISH messages that wait to be relayed to one other shard. Further ones do not reach that shard.",
+        |config, value| {
+            config.sharding.relay_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    yes_no("cluster-require-full-coverage", "yes").ignored("As if it were `no`: each shard serves its slots whenever it has a quorum."),
     text("cluster-config-file", "nodes.conf")
         .at_start()
         .ignored("The members and the slots are stored in the Raft log."),

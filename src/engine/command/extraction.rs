@@ -5,6 +5,7 @@
 //! whether the other end of a compaction rule still exists. `commands/key_access_tests.rs` checks
 //! this for every command.
 
+use super::{Flags, KeySpec};
 use super::{KeyAccess, Spec};
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
@@ -41,6 +42,17 @@ pub enum UnnamedKeys {
 }
 
 impl Spec {
+    /// Whether its first argument is a key, and it names no other.
+    #[must_use]
+    pub fn has_one_key(&self) -> bool {
+        let is_first = |keys: &KeySpec| {
+            (keys.begin, keys.find) == (KeySpec::READ.begin, KeySpec::READ.find)
+                && !keys.not_key
+                && !keys.incomplete
+        };
+        matches!(self.keys, [keys] if is_first(keys)) && !self.flags.has(Flags::WRAPS_COMMAND)
+    }
+
     /// The position of each key in a command line (0 is the command name), with its access.
     /// The line need not be well-formed.
     #[must_use]

@@ -27,6 +27,55 @@ pub enum ClusterError {
         "ERR Command '{0}' in script attempted to access keys that don't hash to the same slot"
     )]
     ScriptCommandCrossSlot(&'static str),
+    #[error("ERR Script attempted to access a non local key in a cluster node")]
+    ScriptForeignKey,
+    #[error("CLUSTERDOWN Hash slot not served")]
+    NotServed,
+    #[error(
+        "CLUSTERDOWN this shard was recovered, and serves no keys until all other shards have answered"
+    )]
+    Fenced,
+
+    // Links between shards, and the commands that add and forget shards.
+    #[error("NOTLEADER this node does not lead its shard")]
+    NotLeader,
+    #[error("ERR this node belongs to another shard or deployment")]
+    OtherShard,
+    #[error("ERR only other shards can send SHARD PEER")]
+    PeerOnly,
+    #[error(
+        "ERR this node has no peer port; restart it with `cluster`, which may list only this node"
+    )]
+    NoPeerPort,
+    #[error("ERR '{0}' is not host:port[:peer-port]")]
+    Address(Box<str>),
+    #[error("ERR this group holds keys; switch to cluster clients, and run {0} first")]
+    AddNeeds(&'static str),
+    #[error("ERR the group must be empty, but holds {0} keys")]
+    GroupNotEmpty(u64),
+    #[error("ERR the group is a shard of another deployment")]
+    OtherDeployment,
+    #[error("ERR shard {0} has not finished joining; repeat its SHARD ADD, or use SHARD FORGET")]
+    StillJoining(u32),
+    #[error("TRYAGAIN the set of shards has just changed")]
+    ShardsChanged,
+    #[error("ERR this shard is being removed, or has been; send the command to another shard")]
+    Retired,
+    #[error("ERR open mode needs a single shard; remove the others with SHARD REMOVE")]
+    ManyShards,
+    #[error("ERR there is no shard {0}")]
+    NoSuchShard(i64),
+    #[error("ERR shard {0} is not down; SHARD REMOVE removes it without a loss")]
+    NotGone(u32),
+    #[error("ERR the keys of these slots would be lost; add DATALOSS to accept that")]
+    NeedsConsent,
+    #[error(
+        "ERR SHARD EACH runs only the ACL, FUNCTION, SCRIPT and CONFIG subcommands that list or change definitions"
+    )]
+    NotForEach,
+    /// Why the command that SHARD EACH wraps was not admitted.
+    #[error("{0}")]
+    Refused(Box<str>),
 
     // Slot moves.
     #[error("{0}")]

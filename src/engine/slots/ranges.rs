@@ -1,12 +1,16 @@
 //! Who owns each slot: looking it up, and changing it.
 
 use super::{LAST_SLOT, SlotMap, SlotRange};
+use crate::hashing::hash_slot;
 
 const WORDS: usize = (LAST_SLOT as usize + 1) / 64;
 
 /// One bit for each slot, set if this shard owns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Owned(Box<[u64; WORDS]>);
+pub(super) struct Owned {
+    words: Box<[u64; WORDS]>,
+    is_all: bool,
+}
 
 impl Owned {
     pub(super) fn new(shard: u32, ranges: &[SlotRange]) -> Self {
@@ -15,7 +19,8 @@ impl Owned {
         for slot in own.flat_map(|range| range.first..=range.last) {
             words[usize::from(slot / 64)] |= 1 << (slot % 64);
         }
-        Self(words)
+        let is_all = ranges.iter().all(|range| range.owner == shard);
+        Self { words, is_all }
     }
 }
 
@@ -23,7 +28,13 @@ impl SlotMap {
     /// Whether this shard owns a slot, in constant time.
     #[inline]
     pub fn owns(&self, slot: u16) -> bool {
-        self.owned.0[usize::from(slot / 64) % WORDS] >> (slot % 64) & 1 == 1
+        (self.owned.words[usize::from(slot / 64) % WORDS] >> (slot % 64)) & 1 == 1
+    }
+
+    /// Whether this shard owns a key's slot. A shard that owns all slots does not hash the key.
+    #[inline]
+    pub fn owns_key(&self, key: &[u8]) -> bool {
+        self.owned.is_all || self.owns(hash_slot(key))
     }
 
     /// The range that holds a slot.

@@ -274,7 +274,7 @@ impl Connection {
         // disconnected client must not pop an element.
         let waits = has_enough && self.input.len() >= READ_BYTES && !session.waits_for_keys();
         waits
-            || self.input.len() >= core.config.query_buffer_bytes_max
+            || self.input.len() >= core.config.query_buffer_bytes_max && session.link.is_none()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }
 

@@ -44,7 +44,10 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
 
 /// Whether the client is waiting for the server. A client that leaves replies unread is not.
 fn waits_for_server(session: &Session) -> bool {
-    let listens = !session.subscriptions.is_empty() || session.is_monitor || session.is_replica();
+    let listens = session.link.is_some()
+        || !session.subscriptions.is_empty()
+        || session.is_monitor
+        || session.is_replica();
     let expects_reply = session.has_backlog
         || session.out.is_holding()
         || session

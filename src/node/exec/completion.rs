@@ -80,6 +80,7 @@ pub(crate) fn release_committed(core: &mut Core) {
     if !replication.may_serve() {
         return;
     }
+    core.sharding.links.note_commit();
     let traffic = &mut core.process.stats_mut().traffic;
     core.clients
         .release_replies(replication.committed(), core.config.held_bytes_max, traffic);

@@ -76,7 +76,10 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
     match admitted {
-        Ok(command) if sharding::is_on(core) => {
+        Ok(command)
+            if sharding::is_on(core)
+                && !strict::is_plainly_local(core, session, command, arguments) =>
+        {
             run_in_cluster_mode(core, session, command, arguments)
         }
         Ok(command) => run_admitted(core, session, command, arguments),

@@ -21,6 +21,7 @@ use crate::client::session::{Session, SessionId};
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::clients::connection::Connection;
 use crate::node::core::{Core, Shared};
+use crate::node::sharding;
 use crate::shard::replication::Phase;
 
 /// The leader only displays a client's name and library, so it gets no more of each than this.
@@ -81,6 +82,9 @@ pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>
 }
 
 fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
+    if link.from == ClientLink::OTHER_SHARD {
+        return sharding::link::accept::start(shared, link);
+    }
     let stream = Stream::of_peer(link.stream)?;
     match serde_json::from_slice(&link.introduction)? {
         Introduction::Trunk { trunk } => {

@@ -4,6 +4,7 @@
 
 use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
+use holdfast_engine::error::ClusterError;
 
 use super::admission::{ping, queue, select};
 use super::counts;
@@ -66,6 +67,11 @@ pub(crate) fn route(
     }
     if core.shard.phase() == Phase::Leading {
         return route_on_leader(core, session);
+    }
+    if session.link.is_some() {
+        // Another shard looks for the leader itself.
+        let refusal = Refusal::Cluster(ClusterError::NotLeader.into());
+        return Some(dispatch::refuse(core, session, &refusal));
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);

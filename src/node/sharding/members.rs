@@ -1,15 +1,21 @@
-//! The members of the shard, as cluster clients see them.
+//! The members of each shard, as cluster clients see them.
 //!
 //! Each node knows its own `cluster-announce-*` options, and the others learn them by probing it.
-//! Until a member has answered, its address is the one in the membership.
+//! Until a member has answered, its address is the one in the membership. The members of other
+//! shards come from polls, or until one is answered from the log.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use holdfast_config::EndpointType;
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::slots::members::ShardNode;
 use holdfast_net::{Address, Port, Stream};
 use holdfast_raft::Node;
 use serde::{Deserialize, Serialize};
 
+use super::peers::{self, report::NodeReport};
 use crate::node::core::Core;
 use crate::node::topology;
 use crate::shard::replication::Phase;
@@ -45,6 +51,8 @@ pub(crate) struct Member {
 /// All members, for one client.
 #[derive(Debug)]
 pub(crate) struct Members {
+    /// The Raft term of their group.
+    pub(crate) term: u64,
     /// The leader. While there is none it is the last one, because clients need an owner for
     /// every slot.
     pub(crate) master: Member,
@@ -88,10 +96,19 @@ impl Description {
         }
     }
 
-    /// What the membership says about a node.
-    fn listed(node: &Node) -> Self {
+    /// The description of a member of this group.
+    pub(crate) fn of_member(core: &Core, id: u64, node: &Node) -> Self {
+        match core.process.topology().probes.description(id) {
+            _ if id == core.shard.raft().id() => Self::own(core),
+            Some(description) => description.clone(),
+            None => Self::listed(&node.client_address),
+        }
+    }
+
+    /// What a membership says about a node.
+    fn listed(client_address: &str) -> Self {
         let [plain, tls] =
-            [Port::Plain, Port::Tls].map(|kind| Address::parse(&node.client_address, kind));
+            [Port::Plain, Port::Tls].map(|kind| Address::parse(client_address, kind));
         Self {
             ip: plain.host,
             port: plain.port,
@@ -104,15 +121,24 @@ impl Description {
 impl Member {
     /// Member `id`, for the client on `stream`. It counts as up.
     pub(crate) fn new(core: &Core, stream: &Stream, id: u64, node: &Node) -> Self {
-        let is_myself = id == core.shard.raft().id();
-        let probed = core.process.topology().probes.description(id);
-        let mut description = match probed {
-            _ if is_myself => Description::own(core),
-            Some(description) => description.clone(),
-            None => Description::listed(node),
+        let report = NodeReport {
+            id,
+            dir_id: u128::from_be_bytes(node.dir_id),
+            peer_address: node.address.clone(),
+            description: Description::of_member(core, id, node),
+            is_down: false,
         };
+        Self {
+            is_myself: id == core.shard.raft().id(),
+            ..Self::reported(core, stream, &report)
+        }
+    }
+
+    /// A member of any shard, for the client on `stream`.
+    fn reported(core: &Core, stream: &Stream, node: &NodeReport) -> Self {
+        let mut description = node.description.clone();
         if description.bus_port == 0 {
-            description.bus_port = Address::parse(&node.address, Port::Plain).port;
+            description.bus_port = Address::parse(&node.peer_address, Port::Plain).port;
         }
         let local = stream.local().map(|address| address.ip().to_canonical());
         if let Some(ip) = ip_for_client(core, &description, local) {
@@ -124,16 +150,19 @@ impl Member {
             (port, _) => port,
         };
         Self {
-            name: format!(
-                "{:032x}{:08x}",
-                u128::from_be_bytes(node.dir_id),
-                id & 0xffff_ffff
-            ),
+            name: format!("{:032x}{:08x}", node.dir_id, node.id & 0xffff_ffff),
             description,
             port,
-            is_myself,
-            is_down: false,
+            is_myself: false,
+            is_down: node.is_down,
         }
+    }
+
+    /// The error that sends a client here.
+    pub(crate) fn moved(&self, core: &Core, slot: u16) -> ClusterError {
+        let host = self.endpoint(core.config.sharding.endpoint_type);
+        let address = format!("{}:{}", host.unwrap_or_default(), self.port).into();
+        ClusterError::Moved { slot, address }
     }
 
     /// The host that clients should connect to; `None` for the one that they already use.
@@ -194,13 +223,74 @@ impl Members {
         // The offsets were sampled at different times, and the master has had every replica's.
         let offsets = replicas.iter().map(|replica| replica.description.offset);
         master.description.offset = offsets.fold(master.description.offset, u64::max);
-        Self { master, replicas }
+        Self {
+            term: status.term,
+            master,
+            replicas,
+        }
+    }
+
+    /// The members of another shard, if any is known.
+    fn of_other(core: &Core, stream: &Stream, map: &SlotMap, shard: u32) -> Option<Self> {
+        let view = peers::view(core, shard);
+        let logged: Vec<_>;
+        let nodes = match view {
+            Some(view) if !view.nodes.is_empty() && !view.is_down => &view.nodes,
+            // The log may have newer members than a shard that no longer answers has reported.
+            _ => {
+                let nodes = map.shards.get(shard)?.nodes.iter();
+                logged = nodes.map(|node| last_known(view, node)).collect();
+                &logged
+            }
+        };
+        let leader = view.and_then(|view| view.leader);
+        let at = nodes.iter().position(|node| Some(node.id) == leader);
+        let members = nodes.iter().map(|it| Member::reported(core, stream, it));
+        let mut replicas: Vec<_> = members.collect();
+        let mut master = (!replicas.is_empty()).then(|| replicas.remove(at.unwrap_or(0)))?;
+        master.is_down = view.is_some_and(|view| view.is_down);
+        Some(Self {
+            term: view.map_or(0, |view| view.term),
+            master,
+            replicas,
+        })
+    }
+
+    /// The members of every shard that is live or owns a slot, and of this one, by shard.
+    pub(crate) fn of_all(core: &Core, stream: &Stream, map: &SlotMap) -> BTreeMap<u32, Self> {
+        let owners = map.ranges().iter().map(|range| range.owner);
+        let others: BTreeSet<_> = owners.chain(super::other_shards(map)).collect();
+        let others = others.into_iter().filter(|shard| *shard != map.shard);
+        others
+            .filter_map(|shard| Some((shard, Self::of_other(core, stream, map, shard)?)))
+            .chain([(map.shard, Self::new(core, stream))])
+            .collect()
     }
 
     /// All of them, the master first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
         std::iter::once(&self.master).chain(&self.replicas)
     }
+}
+
+/// A logged node of another shard, with what it has last announced.
+fn last_known(view: Option<&peers::View>, node: &ShardNode) -> NodeReport {
+    let mut reported = view.iter().flat_map(|view| &view.nodes);
+    let same = reported.find(|it| it.dir_id == node.dir_id && it.peer_address == node.peer_address);
+    same.cloned().unwrap_or_else(|| NodeReport {
+        id: node.id,
+        dir_id: node.dir_id,
+        peer_address: node.peer_address.clone(),
+        description: Description::listed(&node.client_address),
+        is_down: false,
+    })
+}
+
+/// The error that sends the client on `stream` to the shard that owns a slot.
+pub(crate) fn redirect(core: &Core, stream: &Stream, slot: u16) -> ClusterError {
+    let map = core.shard.keyspace().slots.as_ref();
+    let owner = map.and_then(|map| Members::of_other(core, stream, map, map.owner_of(slot)));
+    owner.map_or(ClusterError::NotServed, |it| it.master.moved(core, slot))
 }
 
 /// The leader, which may be this node.

@@ -1,5 +1,5 @@
-//! The rules of Redis Cluster: one slot per command, database 0 only, and keys only at the leader.
-//! Strict mode refuses what breaks them, and open mode counts it.
+//! The rules of Redis Cluster: one slot per command, database 0 only, and keys only at the leader of
+//! their shard. Strict mode refuses what breaks them, and open mode counts it.
 //!
 //! The leader checks forwarded commands again, because their follower may not know the mode yet.
 
@@ -66,6 +66,26 @@ impl Placement {
     }
 }
 
+/// Whether this is a command with one key that this leader serves, so that [`check`] would pass.
+#[inline]
+pub(crate) fn is_plainly_local(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> bool {
+    let owns = |key: &[u8]| {
+        let map = core.shard.keyspace().slots.as_ref();
+        map.is_none_or(|map| map.owns_key(key))
+    };
+    command.has_one_key
+        && session.transaction.is_none()
+        && session.database == DatabaseIndex(0)
+        && core.shard.phase() == Phase::Leading
+        && !super::is_fenced(core)
+        && matches!(line, [_, key, ..] if owns(key))
+}
+
 /// Checks an admitted command line of a client. For EXEC, that is the whole transaction.
 ///
 /// # Errors
@@ -109,9 +129,20 @@ pub(crate) fn check(
         return Err(ClusterError::OtherDatabase);
     }
     match placement.slot {
+        Some(slot) if is_foreign(core, slot) => Err(super::redirect(core, &session.stream, slot)),
+        Some(_) if is_fenced_leader(core) => Err(ClusterError::Fenced),
         Some(slot) if placement.has_keys => check_node(core, session, command, line, slot),
         _ => Ok(()),
     }
+}
+
+fn is_foreign(core: &Core, slot: u16) -> bool {
+    let map = core.shard.keyspace().slots.as_ref();
+    map.is_some_and(|map| !map.owns(slot))
+}
+
+fn is_fenced_leader(core: &Core) -> bool {
+    super::is_fenced(core) && core.shard.phase() == Phase::Leading
 }
 
 /// Checks that this node serves a command with keys in `slot`. Without a leader the command waits
@@ -137,10 +168,7 @@ fn check_node(
     if session.reads != Reads::Leader && !command.has(Flags::WRAPS_COMMAND) && !writes() {
         return Ok(());
     }
-    let leader = Member::new(core, &session.stream, *id, node);
-    let host = leader.endpoint(core.config.sharding.endpoint_type);
-    let address = format!("{}:{}", host.unwrap_or_default(), leader.port).into();
-    Err(ClusterError::Moved { slot, address })
+    Err(Member::new(core, &session.stream, *id, node).moved(core, slot))
 }
 
 /// Checks a command that a script calls. `script` is the placement of the script's keys so far, or
@@ -149,6 +177,7 @@ fn check_node(
 /// # Errors
 /// What strict mode answers instead of running it.
 pub(crate) fn check_in_script(
+    core: &Core,
     script: Option<&mut Placement>,
     command: &Registered,
     line: &[&[u8]],
@@ -160,6 +189,8 @@ pub(crate) fn check_in_script(
             other => other,
         })?;
     match (script, own.slot) {
+        (_, Some(slot)) if is_foreign(core, slot) => Err(ClusterError::ScriptForeignKey),
+        (_, Some(_)) if is_fenced_leader(core) => Err(ClusterError::Fenced),
         (Some(script), Some(slot)) => script
             .add_slot(slot)
             .map_err(|_| ClusterError::ScriptCrossSlot),

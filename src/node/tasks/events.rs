@@ -15,7 +15,7 @@ use crate::node::exec::scripts::suspended;
 use crate::node::forward::step_down;
 use crate::node::forward::trunk::resolve;
 use crate::node::process::Process;
-use crate::node::{settings, source};
+use crate::node::{settings, sharding, source};
 use crate::shard::leadership::TransferStage;
 use crate::shard::replication::{Change, ReplicationError};
 use crate::shard::snapshots::capture;
@@ -139,6 +139,7 @@ fn on_leader_known(core: &mut Core) {
 fn start_leading(core: &mut Core) {
     settings::sync(core);
     source::sync(core);
+    sharding::start_leading(core);
     core.shard.keyspace_mut().hides_only = core.has_primary();
     sentinel::announce_leader(core);
     core.clients.wake_parked_and_forwarding();

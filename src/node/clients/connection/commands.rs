@@ -230,7 +230,11 @@ impl TimeSlice {
 
 fn limits_of(core: &Core, session: &Session) -> Limits {
     Limits {
-        bulk_bytes_max: core.config.bulk_bytes_max,
+        bulk_bytes_max: match session.link {
+            None => core.config.bulk_bytes_max,
+            // Another shard sends whole values, which may have grown to any size.
+            Some(_) => isize::MAX.unsigned_abs(),
+        },
         stage: if session.may_run_commands() {
             Stage::Authenticated
         } else {
@@ -241,7 +245,7 @@ fn limits_of(core: &Core, session: &Session) -> Limits {
 
 /// Closes the connection if its unexecuted input has reached `client-query-buffer-limit`.
 pub(super) fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) {
-    if waiting_bytes >= core.config.query_buffer_bytes_max {
+    if waiting_bytes >= core.config.query_buffer_bytes_max && session.link.is_none() {
         warn!(
             id = session.id.0,
             "connection closed: client-query-buffer-limit reached"

@@ -318,7 +318,7 @@ impl Running {
             .check_command(core, command, arguments)
             .map_err(Cow::from);
         if checked.is_ok() && sharding::is_on(core) {
-            let placed = strict::check_in_script(self.placement.as_mut(), command, arguments);
+            let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
         }
         if checked.is_err() {

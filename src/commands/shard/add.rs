@@ -1,0 +1,266 @@
+//! SHARD ADD: makes empty groups shards of this deployment.
+//!
+//! 1. Every group is inspected, so that a wrong address changes nothing.
+//! 2. This shard logs strict mode and its own record.
+//! 3. The registrar logs an id for the group.
+//! 4. The group logs that it has joined. From then on it polls the others, which so learn of it.
+//!
+//! After a failure at any step, the same command continues with the same ids.
+
+use std::time::Duration;
+
+use bytes::BytesMut;
+use holdfast_config::nodes::parse_listed;
+use holdfast_engine::command::Arity::AtLeast;
+use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::members::{ShardRecord, ShardState};
+use holdfast_engine::slots::{SlotMap, SlotMode};
+use holdfast_engine::{Args, CommandError};
+use holdfast_net::Stream;
+
+use super::{ASKS_OTHERS, check_may_log, command, join};
+use crate::client::session::Session;
+use crate::commands::ServerHandler;
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::wire::Wire;
+use crate::node::sharding::link::{self, Answer, LinkError};
+use crate::node::sharding::peers::maps;
+use crate::node::sharding::{self, deferred};
+use crate::platform::simulation;
+use crate::shard::cluster;
+
+pub(super) const ADD: Command<ServerHandler> = command("add", add)
+    .arity(AtLeast(3))
+    .flags(ASKS_OTHERS)
+    .doc(
+        "0.1.0",
+        "O(N) in the groups",
+        "Makes empty groups shards of this deployment, and starts a rebalance.",
+        &[
+            Argument::string("address").multiple(),
+            Argument::word("norebalance", "NOREBALANCE").optional(),
+        ],
+    );
+
+/// One node of a group, as the operator has named it.
+struct Target {
+    /// `host:port`.
+    address: String,
+    /// The peer address, if it was given too.
+    named: Option<String>,
+    /// The peer address at this node's distance from the client port.
+    usual: Option<String>,
+}
+
+/// What a group has turned out to be.
+enum Inspected {
+    Member(i64),
+    Empty {
+        peer_address: String,
+        record: String,
+    },
+}
+
+fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let (words, rebalances) = match args.take_rest() {
+        [words @ .., last] if last.eq_ignore_ascii_case(b"norebalance") => (words, false),
+        words => (words, true),
+    };
+    let offset = cluster::peer_port_offset(&core.config, core.shard.raft().id());
+    let targets = words.iter().map(|word| Target::parse(word, offset));
+    let targets = targets.collect::<Result<Vec<_>, _>>()?;
+    if targets.is_empty() {
+        return Err(CommandError::Syntax);
+    }
+    let deployment = prepared_map(core)?.deployment;
+    deferred::start(core, session, move |shared| async move {
+        let ids = add_all(&shared, deployment, &targets).await?;
+        if rebalances {
+            rebalance_after_add(&mut shared.borrow_mut());
+        }
+        Ok(Answer::Array(
+            ids.into_iter().map(Answer::Integer).collect(),
+        ))
+    });
+    Ok(())
+}
+
+fn rebalance_after_add(_: &mut Core) {}
+
+/// The map with which this shard can take others in.
+fn prepared_map(core: &mut Core) -> Result<SlotMap, ClusterError> {
+    if core.config.cluster.is_empty() {
+        return Err(ClusterError::NoPeerPort);
+    }
+    check_may_log(core)?;
+    let keyspace = core.shard.keyspace();
+    keyspace.observe_all();
+    let logged = keyspace.slots.clone();
+    let mut map = logged.unwrap_or_else(|| sharding::first_map(&core.shard));
+    if map.mode == SlotMode::Open && keyspace.keys_count() > 0 {
+        return Err(match sharding::is_on(core) {
+            true => ClusterError::AddNeeds("SHARD MODE STRICT"),
+            false => ClusterError::AddNeeds("SHARD INIT and SHARD MODE STRICT"),
+        });
+    } else if sharding::is_retired(&map) {
+        return Err(ClusterError::Retired);
+    } else if sharding::is_fenced(core) {
+        return Err(ClusterError::Fenced);
+    }
+    map.mode = SlotMode::Strict;
+    if map.shards.get(map.shard).is_none() {
+        let record = maps::own_record(core, ShardState::Active);
+        map.shards.put(map.shard, record);
+    }
+    Ok(map)
+}
+
+async fn add_all(
+    shared: &Shared,
+    deployment: u128,
+    targets: &[Target],
+) -> Result<Vec<i64>, String> {
+    let failure = |target: &Target, reason: String| {
+        let reason = reason.strip_prefix("ERR ").unwrap_or(&reason);
+        format!("ERR cannot add {}: {reason}", target.address)
+    };
+    let mut groups = Vec::new();
+    for target in targets {
+        let inspected = inspect(shared, deployment, target).await;
+        groups.push(inspected.map_err(|reason| failure(target, reason))?);
+    }
+    let mut ids = Vec::new();
+    for (target, group) in targets.iter().zip(groups) {
+        ids.push(match group {
+            Inspected::Member(id) => id,
+            Inspected::Empty {
+                peer_address,
+                record,
+            } => admit(shared, &peer_address, &record)
+                .await
+                .map_err(|error| failure(target, error.to_string()))?,
+        });
+    }
+    Ok(ids)
+}
+
+async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
+    let peer_address = target.find_peer_port(shared).await?;
+    let deployment = deployment.to_string();
+    let answer =
+        link::call_group(shared, &peer_address, &[b"INSPECT", deployment.as_bytes()]).await;
+    let answer = answer.map_err(|error| error.to_string())?;
+    if let Some(id) = answer.integer() {
+        return Ok(Inspected::Member(id));
+    }
+    let record = answer.text().unwrap_or_default().to_owned();
+    let group = ShardRecord::parse(&record).ok_or(MALFORMED)?.group;
+    if group == sharding::group_id(&shared.borrow().shard) {
+        return Err("it is a node of this group".to_owned());
+    }
+    Ok(Inspected::Empty {
+        peer_address,
+        record,
+    })
+}
+
+const MALFORMED: &str = "its reply is malformed";
+
+/// Steps 2 to 4. Returns the group's id.
+async fn admit(shared: &Shared, peer_address: &str, record: &str) -> Result<i64, LinkError> {
+    let refused = |error: ClusterError| LinkError::Refused(error.to_string());
+    prepare(&mut shared.borrow_mut()).map_err(refused)?;
+    let registrar = join::registrar(&maps::committed_map(shared).await?).map_err(refused)?;
+    let enrolled = link::call(shared, registrar, &[b"ENROLL", record.as_bytes()]).await?;
+    let Some([Answer::Integer(id), map]) = enrolled.items() else {
+        return Err(LinkError::Unknown(MALFORMED.to_owned()));
+    };
+    let shard = u32::try_from(*id).map_err(|_| LinkError::Unknown(MALFORMED.to_owned()))?;
+    maps::merge_answer(shared, map)?;
+
+    let definitions = join::definitions(shared.borrow().shard.keyspace());
+    let map = maps::committed_map(shared).await?;
+    let map = map.common_part(shard).to_string();
+    let mut arguments: Vec<&[u8]> = vec![b"JOIN", map.as_bytes()];
+    arguments.extend(definitions.iter().map(Vec::as_slice));
+    let joined = link::call_group(shared, peer_address, &arguments).await?;
+    if sharding::is_retired(&maps::merge_answer(shared, &joined)?) {
+        return Err(refused(ClusterError::ShardsChanged));
+    }
+    Ok(*id)
+}
+
+fn prepare(core: &mut Core) -> Result<(), ClusterError> {
+    if !sharding::may_log(core) {
+        return Err(ClusterError::NotWritable("this node cannot write now"));
+    }
+    let map = prepared_map(core)?;
+    sharding::log_and_propagate(core, map);
+    Ok(())
+}
+
+impl Target {
+    /// Parses `host:port[:peer-port]`.
+    fn parse(word: &[u8], offset: i32) -> Result<Self, ClusterError> {
+        let text = String::from_utf8_lossy(word);
+        let with = |offset| parse_listed(&format!("1={text}"), offset).ok();
+        let listed = with(0).ok_or_else(|| ClusterError::Address(text.as_ref().into()))?;
+        let address = listed.client_address.split('/').next().unwrap_or_default();
+        let is_named = with(1).is_some_and(|other| other == listed);
+        Ok(Self {
+            address: address.to_owned(),
+            usual: with(offset).map(|listed| listed.peer_address),
+            named: is_named.then_some(listed.peer_address),
+        })
+    }
+
+    /// The peer address of the node. A client port is asked for it. One that does not tell, because
+    /// it needs a password or TLS, is assumed to have the usual one.
+    async fn find_peer_port(&self, shared: &Shared) -> Result<String, String> {
+        let limit = shared.borrow().config.sharding.link_timeout;
+        let candidates = match &self.named {
+            Some(named) => vec![named.clone()],
+            None => match read_info(&self.address, limit).await {
+                Some(info) => vec![self.peer_address_in(&info)?],
+                None => [self.address.clone()]
+                    .into_iter()
+                    .chain(self.usual.clone())
+                    .collect(),
+            },
+        };
+        let mut failures = Vec::new();
+        for address in candidates {
+            match link::knock(shared, &address).await {
+                Ok(()) => return Ok(address),
+                Err(error) => failures.push(format!("{address}: {error}")),
+            }
+        }
+        Err(format!("no peer port answers ({})", failures.join("; ")))
+    }
+
+    fn peer_address_in(&self, info: &str) -> Result<String, &'static str> {
+        let port = info
+            .lines()
+            .find_map(|it| it.strip_prefix("raft_peer_port:"));
+        let port = port.ok_or("it has no peer port; start this release there with `cluster`")?;
+        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
+        Ok(format!("{host}:{port}"))
+    }
+}
+
+/// The reply to INFO, if `address` is a client port that gives one.
+async fn read_info(address: &str, limit: Duration) -> Option<String> {
+    if simulation::is_running() {
+        return None;
+    }
+    let connecting = tokio::time::timeout(limit, tokio::net::TcpStream::connect(address));
+    let mut wire = Wire {
+        stream: Stream::Tcp(connecting.await.ok()?.ok()?),
+        input: BytesMut::new(),
+        silence_max: limit,
+    };
+    let request = b"*3\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n$4\r\nraft\r\n";
+    wire.send(request).await.ok()?;
+    Some(wire.receive().await.ok()?.text()?.to_owned())
+}

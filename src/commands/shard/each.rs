@@ -1,0 +1,139 @@
+//! SHARD EACH: runs a command about users, libraries, scripts or settings on every shard.
+
+use std::rc::Rc;
+
+use holdfast_engine::command::Arity::AtLeast;
+use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::{Args, Caller, CommandError};
+use holdfast_resp::Protocol;
+
+use super::{ASKS_OTHERS, command};
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered};
+use crate::client::session::{OwnedCommand, Session};
+use crate::commands::ServerHandler;
+use crate::node::clients::acl;
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{admission, call};
+use crate::node::sharding::link::{self, Answer};
+use crate::node::sharding::{self, deferred};
+
+pub(super) const EACH: Command<ServerHandler> = command("each", each)
+    .arity(AtLeast(4))
+    .flags(ASKS_OTHERS)
+    .doc(
+        "0.1.0",
+        "O(N) in the shards",
+        "Runs an ACL, FUNCTION, SCRIPT or CONFIG command on the leader of every shard.",
+        &[
+            Argument::string("command"),
+            Argument::string("argument").multiple(),
+        ],
+    );
+
+const ALLOWED: &[&str] = &[
+    "acl|deluser",
+    "acl|getuser",
+    "acl|list",
+    "acl|setuser",
+    "acl|users",
+    "config|get",
+    "config|set",
+    "function|delete",
+    "function|flush",
+    "function|list",
+    "function|load",
+    "function|restore",
+    "script|exists",
+    "script|flush",
+    "script|load",
+];
+
+fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
+    let (own, others): (_, Vec<_>) = (map.shard, sharding::other_shards(&map).collect());
+    let mut line = args.take_rest().to_vec();
+    let renames = &core.config.acl.renames;
+    let is_known = renames.is_empty() || renames.translate(&mut line).is_some();
+    let registry = Rc::clone(core.execution.registry());
+    let command = match registry.find(&line) {
+        Found::Command(command) if is_known && ALLOWED.contains(&command.full_name) => command,
+        _ => return Err(ClusterError::NotForEach.into()),
+    };
+    let admitted = admit(core, session, command, &line);
+    admitted.map_err(|refusal| ClusterError::Refused(refusal.to_string().into()))?;
+    let answers = vec![(own, run_here(core, session, command, &line))];
+    let line = line.iter().map(|&word| word.into()).collect();
+    deferred::start(core, session, |shared| {
+        run_elsewhere(shared, others, line, answers)
+    });
+    Ok(())
+}
+
+/// The other shards trust this one, so the user's permissions are checked here.
+fn admit(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> Result<(), Refusal> {
+    if !command.spec.arity.accepts(line.len()) {
+        return Err(Refusal::Arity(command.full_name));
+    }
+    if let Err(denied) = session.user.check(command, line) {
+        acl::log_denial(core, session, command, line, denied);
+        return Err(Refusal::Denied(denied.text(command)));
+    }
+    admission::check_node_state(core, session, command)
+}
+
+fn run_here(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> Answer {
+    let (start, protocol) = (session.out.reply.len(), session.out.reply.protocol());
+    session.out.reply.set_protocol(Protocol::Resp2);
+    call::execute(core, session, command, line, Caller::default());
+    let reply = &mut session.out.reply;
+    let parsed = Answer::parse(&mut &*reply.bytes_from(start));
+    reply.truncate(start);
+    reply.set_protocol(protocol);
+    let answer = parsed.ok().flatten();
+    answer.unwrap_or_else(|| Answer::Error("ERR the reply is too large".to_owned()))
+}
+
+async fn run_elsewhere(
+    shared: Shared,
+    shards: Vec<u32>,
+    line: OwnedCommand,
+    mut answers: Vec<(u32, Answer)>,
+) -> Result<Answer, String> {
+    if !link::committed(&shared).await {
+        return Err(
+            "UNKNOWN the leader has changed; no other shard has run the command".to_owned(),
+        );
+    }
+    let line: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+    for shard in shards {
+        let answer = link::call_command(&shared, shard, &line).await;
+        let answer = answer.unwrap_or_else(|error| Answer::Error(error.to_string()));
+        answers.push((shard, answer));
+    }
+    answers.sort_by_key(|(shard, _)| *shard);
+    let failures: Vec<_> = answers
+        .iter()
+        .filter_map(|(shard, answer)| match answer {
+            Answer::Error(text) => Some(format!("shard {shard}: {text}")),
+            _ => None,
+        })
+        .collect();
+    if !failures.is_empty() {
+        let (failed, all, reasons) = (failures.len(), answers.len(), failures.join("; "));
+        return Err(format!("ERR failed on {failed} of {all} shards: {reasons}"));
+    }
+    let pair = |(shard, answer): (u32, Answer)| (Answer::Integer(shard.into()), answer);
+    Ok(Answer::Map(answers.into_iter().map(pair).collect()))
+}

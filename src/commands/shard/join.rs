@@ -1,0 +1,171 @@
+//! The requests by which a group joins a deployment; `add` sends them. Each may be repeated.
+//!
+//! Ids come from one shard, the *registrar*: the lowest that has not retired. Maps spread as a
+//! whole, so a shard that knows of the registrar's retirement also knows every id that it gave out.
+
+use std::cmp::Ordering;
+
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::slots::members::{ShardRecord, ShardState};
+use holdfast_engine::{Args, CommandError, Keyspace};
+use tracing::info;
+
+use super::check_may_log;
+use super::peer::reply_with_map;
+use crate::client::session::Session;
+use crate::node::clients::acl;
+use crate::node::core::Core;
+use crate::node::exec::internal;
+use crate::node::sharding::{self, peers::maps};
+
+/// `INSPECT deployment`: replies with this group's id if it is a shard of that deployment, or else
+/// with its record if it could join.
+pub(super) fn inspect(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let deployment = args.next()?;
+    let is_member = |map: &&SlotMap| {
+        map.deployment.to_string().as_bytes() == deployment
+            && map.shards.live().any(|(id, _)| id == map.shard)
+    };
+    if let Some(map) = core.shard.keyspace().slots.as_ref().filter(is_member) {
+        session.out.reply.integer(map.shard.into());
+        return Ok(());
+    }
+    check_may_join(core)?;
+    let record = maps::own_record(core, ShardState::Joining).to_string();
+    session.out.reply.bulk(record.as_bytes());
+    Ok(())
+}
+
+fn check_may_join(core: &mut Core) -> Result<(), ClusterError> {
+    check_may_log(core)?;
+    let keyspace = core.shard.keyspace();
+    let is_bound = |map: &SlotMap| !sharding::is_retired(map) && !sharding::is_alone(map);
+    if keyspace.slots.as_ref().is_some_and(is_bound) {
+        return Err(ClusterError::OtherDeployment);
+    }
+    match keyspace.keys_count() {
+        0 => Ok(()),
+        count => Err(ClusterError::GroupNotEmpty(count)),
+    }
+}
+
+/// The shard that gives out ids.
+pub(super) fn registrar(map: &SlotMap) -> Result<u32, ClusterError> {
+    let mut records = map.shards.iter();
+    match records.find(|(_, record)| record.state != ShardState::Retired) {
+        Some((id, record)) if record.state == ShardState::Joining => {
+            Err(ClusterError::StillJoining(id))
+        }
+        Some((id, _)) => Ok(id),
+        None => Err(ClusterError::Retired),
+    }
+}
+
+/// `ENROLL record`: reserves an id for a group unless it has one. Replies with the id and the map.
+pub(super) fn enroll(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let text = std::str::from_utf8(args.next()?).ok();
+    let record = text.and_then(ShardRecord::parse);
+    let record = record.ok_or(CommandError::Syntax)?;
+    check_may_log(core)?;
+    let map = core.shard.keyspace().slots.clone();
+    let mut map = map.ok_or(ClusterError::NoShard)?;
+    if sharding::is_fenced(core) {
+        return Err(ClusterError::Fenced.into());
+    } else if registrar(&map)? != map.shard {
+        return Err(ClusterError::ShardsChanged.into());
+    }
+    let is_same = |(_, known): &(u32, &ShardRecord)| {
+        known.group == record.group && known.state != ShardState::Retired
+    };
+    let known = map.shards.iter().find(is_same).map(|(id, _)| id);
+    let highest = map.shards.iter().map(|(id, _)| id).max();
+    let id = known.unwrap_or(highest.unwrap_or(map.shard) + 1);
+    if known.is_none() {
+        map.shards.put(id, record);
+        sharding::log(&mut core.shard, map);
+    }
+    session.out.reply.array(2);
+    session.out.reply.integer(id.into());
+    reply_with_map(core, session)
+}
+
+/// `JOIN map [kind name text ...]`: makes this group the shard that the map is for, with the users,
+/// libraries and scripts of [`definitions`]. Replies with its map.
+pub(super) fn join(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let mut map = SlotMap::parse(args.next()?).ok_or(CommandError::Syntax)?;
+    let (definitions, []) = args.take_rest().as_chunks::<3>() else {
+        return Err(CommandError::Syntax);
+    };
+    let current = core.shard.keyspace().slots.as_ref();
+    let current = current.filter(|current| current.deployment == map.deployment);
+    match current.map(|current| current.shard.cmp(&map.shard)) {
+        Some(Ordering::Equal) => return reply_with_map(core, session),
+        // A late request must not bring a retired id back.
+        Some(Ordering::Greater) => return Err(ClusterError::ShardsChanged.into()),
+        Some(Ordering::Less) | None => check_may_join(core)?,
+    }
+    let mut record = maps::own_record(core, ShardState::Active);
+    let reserved = map.shards.get(map.shard);
+    let is_ours = |it: &&ShardRecord| it.group == record.group && it.state == ShardState::Joining;
+    let reserved = reserved
+        .filter(is_ours)
+        .ok_or(ClusterError::ShardsChanged)?;
+    record.version = reserved.version + 1;
+    map.shards.put(map.shard, record);
+    replace_definitions(core, definitions)?;
+    info!(shard = map.shard, "this group joins a deployment");
+    sharding::log(&mut core.shard, map);
+    core.sharding.is_fenced = false;
+    reply_with_map(core, session)
+}
+
+/// The users, libraries and scripts, as the arguments of JOIN.
+pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
+    let mut all = Vec::new();
+    let mut add = |kind: &[u8], name: &[u8], text: &[u8]| {
+        all.extend([kind, name, text].map(<[u8]>::to_vec));
+    };
+    for (name, rules) in keyspace.users.iter() {
+        add(b"user", name, rules);
+    }
+    for library in keyspace.scripts.libraries() {
+        add(b"library", &library.name, &library.code);
+    }
+    for (sha, body) in keyspace.scripts.scripts() {
+        add(b"script", sha.as_str().as_bytes(), body);
+    }
+    all
+}
+
+fn replace_definitions(core: &mut Core, definitions: &[[&[u8]; 3]]) -> Result<(), CommandError> {
+    let users = core.shard.keyspace().users.iter();
+    let former: Vec<Box<[u8]>> = users.map(|(name, _)| name.into()).collect();
+    for name in former {
+        acl::record_removal(core, &name)?;
+    }
+    internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
+    for &[kind, name, text] in definitions {
+        let shard = &mut core.shard;
+        match kind {
+            b"user" => acl::record_user(core, name, text)?,
+            b"library" => _ = internal::record(shard, &[b"FUNCTION", b"LOAD", b"REPLACE", text])?,
+            b"script" => _ = internal::record(shard, &[b"SCRIPT", b"LOAD", text])?,
+            _ => return Err(CommandError::Syntax),
+        }
+    }
+    acl::refresh_users(core, None);
+    Ok(())
+}

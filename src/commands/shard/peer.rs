@@ -1,0 +1,95 @@
+//! SHARD PEER: the requests that shards send to each other's leaders. Clients cannot run them.
+
+use holdfast_engine::command::Arity::AtLeast;
+use holdfast_engine::command::{Argument, Command, Flags};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::{Args, CommandError};
+
+use super::{CHANGE, command, join};
+use crate::client::session::Session;
+use crate::commands::ServerHandler;
+use crate::node::clients::push;
+use crate::node::core::Core;
+use crate::node::sharding::link::accept;
+use crate::node::sharding::link::wire::Destination;
+use crate::node::sharding::peers::maps;
+
+/// The requests of other shards of this deployment.
+const VERBS: &[(&str, ServerHandler)] = &[
+    ("enroll", join::enroll),
+    ("exchange", exchange),
+    ("publish", publish),
+];
+
+/// The requests of a deployment that wants to add this group.
+const JOIN_VERBS: &[(&str, ServerHandler)] = &[("inspect", join::inspect), ("join", join::join)];
+
+pub(super) const PEER: Command<ServerHandler> = command("peer", peer)
+    .arity(AtLeast(3))
+    .flags(CHANGE.with(Flags::SKIP_SLOWLOG))
+    .flags(Flags::OUTLASTS_LEADERSHIP)
+    .doc(
+        "0.1.0",
+        "Depends on the request",
+        "Carries a request from another shard. Clients cannot use it.",
+        &[
+            Argument::string("verb"),
+            Argument::string("argument").optional().multiple(),
+        ],
+    );
+
+fn peer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let verbs = match session.link.as_ref().ok_or(ClusterError::PeerOnly)?.to {
+        None => JOIN_VERBS,
+        Some((deployment, shard)) if accept::is_here(core, Destination { deployment, shard }) => {
+            VERBS
+        }
+        Some(_) => return Err(ClusterError::OtherShard.into()),
+    };
+    let verb = args.next()?;
+    let mut verbs = verbs.iter();
+    let found = verbs.find(|(name, _)| verb.eq_ignore_ascii_case(name.as_bytes()));
+    let (_, handler) = found.ok_or(CommandError::Syntax)?;
+    let result = handler(core, session, args);
+    // Nothing uncommitted may reach another shard, not even in an error.
+    core.shard.keyspace().observe_all();
+    result
+}
+
+/// `EXCHANGE map`: merges the caller's map, and replies with this shard's.
+fn exchange(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let theirs = SlotMap::parse(args.next()?).ok_or(CommandError::Syntax)?;
+    // If this node cannot write now, the reply shows that, and its own polls catch up later.
+    maps::merge(core, &theirs);
+    reply_with_map(core, session)
+}
+
+pub(super) fn reply_with_map(core: &Core, session: &mut Session) -> Result<(), CommandError> {
+    let map = core.shard.keyspace().slots.as_ref();
+    let text = map.ok_or(ClusterError::NoShard)?.to_string();
+    session.out.reply.bulk(text.as_bytes());
+    Ok(())
+}
+
+/// `PUBLISH channel message ...`: delivers the messages of another shard's clients.
+fn publish(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    while !args.is_done() {
+        let (channel, payload) = (args.next()?, args.next()?);
+        for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
+            push::deliver(core, id, message);
+        }
+        let replicas = core.clients.replicas_mut();
+        replicas.publish(&[b"PUBLISH", channel, payload]);
+    }
+    session.out.reply.ok();
+    Ok(())
+}

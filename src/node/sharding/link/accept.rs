@@ -1,0 +1,91 @@
+//! Accepts the connections of other shards. The caller has proved that it knows `cluster-secret`.
+//! It is greeted with OK, or with the reason why this is not the node that it wants.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_engine::error::ClusterError;
+use holdfast_net::Stream;
+use holdfast_raft::ClientLink;
+use tracing::debug;
+
+use super::wire::{Destination, Introduction, Purpose, Wire};
+use super::{Answer, NOT_LEADER};
+use crate::client::acl::User;
+use crate::client::session::{Session, ShardLink};
+use crate::node::clients::connection::Connection;
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::peers;
+use crate::shard::replication::Phase;
+
+/// A caller that neither polls nor reads for this long is gone.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// Starts serving a connection.
+pub(crate) fn start(shared: &Shared, link: ClientLink) -> io::Result<()> {
+    let introduction = serde_json::from_slice(&link.introduction)?;
+    let wire = Wire {
+        stream: Stream::of_peer(link.stream)?,
+        input: link.early,
+        silence_max: SILENCE_MAX,
+    };
+    let shared = Rc::clone(shared);
+    tokio::task::spawn_local(async move {
+        if let Err(error) = serve(&shared, wire, introduction).await {
+            debug!(%error, "a connection from another shard has ended");
+        }
+    });
+    Ok(())
+}
+
+async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::Result<()> {
+    let refusal = refusal(&shared.borrow(), introduction);
+    if let Some(text) = refusal {
+        return wire.send_answer(&Answer::Error(text)).await;
+    }
+    wire.send_answer(&Answer::ok()).await?;
+    match (introduction.purpose, introduction.to) {
+        (Purpose::Polls, Some(to)) => peers::report::serve(shared, wire, to).await,
+        (Purpose::Polls, None) => Err(io::ErrorKind::InvalidData.into()),
+        (Purpose::Commands, to) => {
+            start_session(shared, wire, to);
+            Ok(())
+        }
+    }
+}
+
+fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
+    if introduction.to.is_some_and(|to| !is_here(core, to)) {
+        return Some(ClusterError::OtherShard.to_string());
+    }
+    if introduction.purpose == Purpose::Polls || core.shard.phase() == Phase::Leading {
+        return None;
+    }
+    let leader = core.shard.replication().live_leader();
+    let address = leader.map_or("", |(_, node)| &node.address);
+    Some(format!("{NOT_LEADER} {address}"))
+}
+
+/// Whether this node belongs to that shard.
+pub(crate) fn is_here(core: &Core, to: Destination) -> bool {
+    let map = core.shard.keyspace().slots.as_ref();
+    map.is_some_and(|map| (map.deployment, map.shard) == (to.deployment, to.shard))
+}
+
+fn start_session(shared: &Shared, wire: Wire, to: Option<Destination>) {
+    let core = &mut *shared.borrow_mut();
+    let id = core.clients.sessions_mut().next_id();
+    let user = Rc::new(User::unrestricted(core.execution.registry()));
+    let stream = Rc::new(wire.stream);
+    let mut session = Session::new(id, Rc::clone(&stream), user);
+    session.name = b"shard-link".as_slice().into();
+    session.is_internal = true;
+    session.no_evict = true;
+    session.link = Some(Box::new(ShardLink {
+        to: to.map(|to| (to.deployment, to.shard)),
+    }));
+    core.clients.sessions_mut().add(session);
+    let connection = Connection::with_input(Rc::clone(shared), id, stream, wire.input);
+    tokio::task::spawn_local(connection);
+}

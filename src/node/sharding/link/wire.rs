@@ -1,0 +1,136 @@
+//! [`Wire`]: one connection to another shard, which carries RESP2.
+
+use std::future::poll_fn;
+use std::io;
+use std::time::Duration;
+
+use bytes::{Buf as _, BytesMut};
+use holdfast_net::Stream;
+use holdfast_resp::Reply;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::Answer;
+use crate::node::core::Shared;
+
+/// The least free capacity for one read.
+const READ_BYTES: usize = 4096;
+
+/// What a connection is for, sent as JSON when it opens.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    pub(crate) purpose: Purpose,
+    /// The shard that the caller wants to reach, or `None` for a group that it wants to add.
+    pub(crate) to: Option<Destination>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Purpose {
+    /// Commands, which only the leader accepts.
+    Commands,
+    /// Polls, which any node answers.
+    Polls,
+}
+
+/// A shard of a deployment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Destination {
+    pub(crate) deployment: u128,
+    pub(crate) shard: u32,
+}
+
+/// A connection with its unparsed input.
+#[derive(Debug)]
+pub(crate) struct Wire {
+    pub(crate) stream: Stream,
+    pub(crate) input: BytesMut,
+    /// How long the other side may make no progress.
+    pub(crate) silence_max: Duration,
+}
+
+impl Wire {
+    /// Connects to a peer port. Returns the connection and the node's greeting.
+    pub(crate) async fn open(
+        shared: &Shared,
+        address: &str,
+        introduction: Introduction,
+        silence_max: Duration,
+    ) -> io::Result<(Self, Answer)> {
+        let (done, connecting) = oneshot::channel();
+        let json = serde_json::to_vec(&introduction)?.into();
+        let raft = shared.borrow().shard.raft().clone();
+        raft.connect_shard(address.to_owned(), json, |result| drop(done.send(result)));
+        let stream = timeout(silence_max, connecting).await?;
+        let mut wire = Self {
+            stream: Stream::of_peer(stream.map_err(io::Error::other)??)?,
+            input: BytesMut::new(),
+            silence_max,
+        };
+        let greeting = wire.receive().await?;
+        Ok((wire, greeting))
+    }
+
+    /// Whether an unused connection is still open, as far as this node knows.
+    pub(crate) fn is_open(&mut self) -> bool {
+        self.input.reserve(1);
+        let read = self.stream.try_read(&mut self.input);
+        read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    }
+
+    pub(crate) async fn send(&self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match self.stream.try_write(bytes) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => bytes = &bytes[count..],
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let writable = poll_fn(|context| self.stream.poll_writable(context));
+                    timeout(self.silence_max, writable).await??;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn send_answer(&self, answer: &Answer) -> io::Result<()> {
+        let mut reply = Reply::default();
+        answer.write(&mut reply);
+        self.send(reply.joined()).await
+    }
+
+    pub(crate) async fn receive(&mut self) -> io::Result<Answer> {
+        loop {
+            let mut rest = &self.input[..];
+            if let Some(answer) = Answer::parse(&mut rest)? {
+                let consumed_bytes = self.input.len() - rest.len();
+                self.input.advance(consumed_bytes);
+                return Ok(answer);
+            }
+            let readable = poll_fn(|context| self.stream.poll_readable(context));
+            timeout(self.silence_max, readable).await??;
+            self.input.reserve(READ_BYTES.max(self.input.len()));
+            match self.stream.try_read(&mut self.input) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                _ => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_introduction_keeps_its_wire_format() {
+        for json in [
+            r#"{"purpose":"Commands","to":null}"#,
+            r#"{"purpose":"Polls","to":{"deployment":340282366920938463463374607431768211455,"shard":2}}"#,
+        ] {
+            let parsed: Introduction = serde_json::from_str(json).expect(json);
+            assert_eq!(serde_json::to_string(&parsed).expect("encoded"), json);
+        }
+    }
+}

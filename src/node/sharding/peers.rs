@@ -1,0 +1,138 @@
+//! What this node knows about the other shards beyond its log: who leads them, and which of their
+//! nodes are up. It is kept in memory, and only steers redirects and requests.
+//!
+//! - here: the views, and one polling task for each shard
+//! - `poll`, `report`: the two sides of a poll
+//! - `maps`: how leaders spread changed owners and members
+
+pub(crate) mod maps;
+mod poll;
+pub(crate) mod report;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use holdfast_engine::slots::SlotMap;
+use tokio::task::JoinHandle;
+
+use super::link::wire::Destination;
+use crate::node::core::{Core, Shared};
+use report::NodeReport;
+
+/// The views of the other shards, and what this node tells them.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    views: BTreeMap<u32, View>,
+    digests: Digests,
+}
+
+/// What the polls have shown of one shard.
+#[derive(Debug, Default)]
+pub(crate) struct View {
+    /// The last leader that any of its nodes has named.
+    pub(crate) leader: Option<u64>,
+    pub(crate) term: u64,
+    /// Whether no leader has answered for a while.
+    pub(crate) is_down: bool,
+    /// The digest of its users and libraries.
+    pub(crate) definitions: Option<u64>,
+    /// Empty until a node has answered.
+    pub(crate) nodes: Vec<NodeReport>,
+    /// The digest of its map.
+    map: Option<u64>,
+    /// That digest and this node's before the last exchange.
+    exchanged: Option<(u64, u64)>,
+}
+
+/// This node's digests, each with what it was computed from.
+#[derive(Debug, Default)]
+struct Digests {
+    map: u64,
+    of_map: Option<SlotMap>,
+    definitions: u64,
+    of_versions: Option<(u64, u64)>,
+}
+
+/// The view of another shard, once it has been polled.
+pub(crate) fn view(core: &Core, shard: u32) -> Option<&View> {
+    core.sharding.peers.views.get(&shard)
+}
+
+/// How many shards were last seen with other users or libraries than this node has.
+pub(crate) fn differing_count(core: &Core) -> usize {
+    let Peers { views, digests } = &core.sharding.peers;
+    let all = views.values().filter_map(|view| view.definitions);
+    all.filter(|theirs| *theirs != digests.definitions).count()
+}
+
+/// The peer addresses of a shard, the likeliest leader first. Some may occur twice.
+pub(crate) fn addresses(core: &Core, shard: u32) -> Vec<String> {
+    let view = view(core, shard);
+    let map = core.shard.keyspace().slots.as_ref();
+    let record = map.and_then(|map| map.shards.get(shard));
+    let reported = view.iter().flat_map(|view| &view.nodes);
+    let logged = record.iter().flat_map(|record| &record.nodes);
+    let mut nodes: Vec<_> = reported
+        .map(|node| (node.id, &node.peer_address))
+        .chain(logged.map(|node| (node.id, &node.peer_address)))
+        .collect();
+    let leader = view.and_then(|view| view.leader);
+    nodes.sort_by_key(|(id, _)| Some(*id) != leader);
+    nodes.into_iter().map(|(_, it)| it.clone()).collect()
+}
+
+/// Keeps one polling task running for each other shard, until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let mut tasks: BTreeMap<Destination, JoinHandle<()>> = BTreeMap::new();
+    loop {
+        let period = {
+            let core = &mut *shared.borrow_mut();
+            let wanted = others(core);
+            tasks.retain(|to, task| {
+                let is_wanted = wanted.binary_search(to).is_ok();
+                if !is_wanted {
+                    task.abort();
+                    core.sharding.peers.views.remove(&to.shard);
+                    core.sharding.links.close(*to);
+                }
+                is_wanted
+            });
+            for to in wanted {
+                let start = || tokio::task::spawn_local(poll::run(Rc::clone(&shared), to));
+                tasks.entry(to).or_insert_with(start);
+            }
+            update_digests(core);
+            core.config.sharding.poll_period
+        };
+        tokio::time::sleep(period).await;
+    }
+}
+
+/// The other shards, in ascending order.
+fn others(core: &Core) -> Vec<Destination> {
+    let Some(map) = &core.shard.keyspace().slots else {
+        return Vec::new();
+    };
+    let deployment = map.deployment;
+    super::other_shards(map)
+        .map(|shard| Destination { deployment, shard })
+        .collect()
+}
+
+fn update_digests(core: &mut Core) {
+    let (keyspace, digests) = (core.shard.keyspace(), &mut core.sharding.peers.digests);
+    let Some(map) = &keyspace.slots else {
+        return;
+    };
+    if digests.of_map.as_ref() != Some(map) {
+        digests.map = super::digest([map.common_part(0).to_string().as_bytes()]);
+        digests.of_map = Some(map.clone());
+    }
+    let versions = (
+        keyspace.users.version(),
+        keyspace.scripts.libraries_version(),
+    );
+    if digests.of_versions.replace(versions) != Some(versions) {
+        digests.definitions = super::definitions_digest(keyspace);
+    }
+}

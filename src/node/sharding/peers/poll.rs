@@ -1,0 +1,110 @@
+//! Polls one other shard, on one connection. It stays with the leader, which knows best which
+//! members are down.
+
+use std::io;
+use std::time::Duration;
+
+use tracing::{debug, info, warn};
+
+use super::report::Report;
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::Answer;
+use crate::node::sharding::link::wire::{Destination, Introduction, Purpose, Wire};
+use crate::platform::clock;
+
+/// One in this many polls also asks for the nodes.
+const NODES_EVERY: usize = 5;
+/// How long a node may take to answer, at the default election timeout.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+/// A shard counts as down after its leader has not answered for this long.
+const DOWN_AFTER: Duration = Duration::from_secs(3);
+
+/// Polls a shard until the task is aborted.
+pub(super) async fn run(shared: Shared, to: Destination) {
+    let mut heard_at = clock::now();
+    // The addresses that have not led since the last round.
+    let mut tried = Vec::new();
+    loop {
+        let addresses = super::addresses(&shared.borrow(), to.shard);
+        if addresses.iter().all(|address| tried.contains(address)) {
+            tried.clear();
+        }
+        if let Some(address) = addresses.into_iter().find(|it| !tried.contains(it)) {
+            let mut on_leader = || {
+                heard_at = clock::now();
+                tried.clear();
+            };
+            if let Err(error) = poll_node(&shared, to, &address, &mut on_leader).await {
+                debug!(shard = to.shard, address, %error, "cannot poll another shard");
+            }
+            tried.push(address);
+        }
+        let limit = shared.borrow().shard.raft().scale_timeout(DOWN_AFTER);
+        if clock::elapsed(heard_at) >= limit {
+            set_down(&mut shared.borrow_mut(), to.shard);
+        }
+        pause(&shared).await;
+    }
+}
+
+/// Polls a node for as long as it leads, but at least once.
+async fn poll_node(
+    shared: &Shared,
+    to: Destination,
+    address: &str,
+    on_leader: &mut impl FnMut(),
+) -> io::Result<()> {
+    let introduction = Introduction {
+        purpose: Purpose::Polls,
+        to: Some(to),
+    };
+    let limit = shared.borrow().shard.raft().scale_timeout(SILENCE_MAX);
+    let (mut wire, greeting) = Wire::open(shared, address, introduction, limit).await?;
+    if let Answer::Error(text) = greeting {
+        return Err(io::Error::other(text));
+    }
+    for count in (0..NODES_EVERY).cycle() {
+        let poll = Answer::Integer((count == 0).into());
+        wire.send_answer(&poll).await?;
+        let answer = wire.receive().await?;
+        let report: Report = serde_json::from_slice(answer.bytes().unwrap_or_default())?;
+        let is_leader = report.leader == Some(report.node);
+        take_report(&mut shared.borrow_mut(), to, report);
+        if !is_leader {
+            break;
+        }
+        on_leader();
+        pause(shared).await;
+    }
+    Ok(())
+}
+
+async fn pause(shared: &Shared) {
+    let period = shared.borrow().config.sharding.poll_period;
+    tokio::time::sleep(period).await;
+}
+
+fn take_report(core: &mut Core, to: Destination, report: Report) {
+    let view = core.sharding.peers.views.entry(to.shard).or_default();
+    if !report.nodes.is_empty() {
+        view.nodes = report.nodes;
+    }
+    if report.leader == Some(report.node) {
+        (view.term, view.map) = (report.term, Some(report.map));
+        view.definitions = Some(report.definitions);
+        if std::mem::take(&mut view.is_down) {
+            info!(shard = to.shard, "another shard is reachable again");
+        }
+    }
+    if report.leader.is_some() && report.leader != view.leader {
+        view.leader = report.leader;
+        core.sharding.links.close(to);
+    }
+}
+
+fn set_down(core: &mut Core, shard: u32) {
+    let view = core.sharding.peers.views.entry(shard).or_default();
+    if !std::mem::replace(&mut view.is_down, true) {
+        warn!(shard, "another shard has no reachable leader");
+    }
+}

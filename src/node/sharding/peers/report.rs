@@ -1,0 +1,99 @@
+//! The answer to a poll. Any node gives it, outside of any session: it is only a hint, so it waits
+//! for no commit, and no pause or script holds it up.
+//!
+//! A poll is the integer 1 if it asks for the nodes too, or else 0. The answer is JSON in a bulk
+//! string.
+
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::wire::{Destination, Wire};
+use crate::node::sharding::link::{Answer, accept};
+use crate::node::sharding::members::{self, Description};
+
+/// What a node says about its shard.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// The node that answers.
+    pub(crate) node: u64,
+    pub(crate) leader: Option<u64>,
+    pub(crate) term: u64,
+    /// The digest of its owners and members, which serves as their version.
+    pub(crate) map: u64,
+    /// The digest of its users and libraries.
+    pub(crate) definitions: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) nodes: Vec<NodeReport>,
+}
+
+/// One member of the shard.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct NodeReport {
+    pub(crate) id: u64,
+    pub(crate) dir_id: u128,
+    pub(crate) peer_address: String,
+    pub(crate) description: Description,
+    pub(crate) is_down: bool,
+}
+
+/// Answers polls until the connection ends, or this node belongs to another shard.
+pub(crate) async fn serve(shared: &Shared, mut wire: Wire, to: Destination) -> io::Result<()> {
+    loop {
+        let wants_nodes = wire.receive().await? == Answer::Integer(1);
+        let json = {
+            let core = shared.borrow();
+            if !accept::is_here(&core, to) {
+                return Ok(());
+            }
+            let mut report = summary(&core);
+            if wants_nodes {
+                report.nodes = nodes(&core);
+            }
+            serde_json::to_vec(&report)?
+        };
+        wire.send_answer(&Answer::Bulk(json)).await?;
+    }
+}
+
+fn summary(core: &Core) -> Report {
+    let digests = &core.sharding.peers.digests;
+    Report {
+        node: core.shard.raft().id(),
+        leader: members::leader_id(core),
+        term: core.shard.replication().term(),
+        map: digests.map,
+        definitions: digests.definitions,
+        nodes: Vec::new(),
+    }
+}
+
+fn nodes(core: &Core) -> Vec<NodeReport> {
+    let (raft, probes) = (core.shard.raft(), &core.process.topology().probes);
+    let status = raft.status();
+    let nodes = raft.membership().nodes.into_iter();
+    nodes
+        .map(|(id, node)| NodeReport {
+            id,
+            dir_id: u128::from_be_bytes(node.dir_id),
+            description: Description::of_member(core, id, &node),
+            is_down: id != raft.id() && probes.is_down(core, &status, id),
+            peer_address: node.address,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_keeps_its_wire_format() {
+        let json = r#"{"node":1,"leader":2,"term":3,"map":4,"definitions":5}"#;
+        let parsed: Report = serde_json::from_str(json).expect(json);
+        assert_eq!(serde_json::to_string(&parsed).expect("encoded"), json);
+    }
+}

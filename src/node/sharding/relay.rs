@@ -1,0 +1,142 @@
+//! Relays PUBLISH to the leaders of the other shards: after its commit, in order, and at most once.
+//! Each shard has its own bounded queue, so one that is down delays no other. A message that does
+//! not fit, or cannot be sent, is dropped and counted.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tracing::debug;
+
+use super::link;
+use crate::node::core::{Core, Shared};
+
+/// What a queued message costs beyond its channel and its payload.
+const OVERHEAD_BYTES: usize = 64;
+/// How often the relay checks whether a suspended script has ended.
+const SCRIPT_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A channel and a payload.
+type Message = Rc<[Box<[u8]>; 2]>;
+
+/// The messages that have not been sent.
+#[derive(Debug, Default)]
+pub(crate) struct Relay {
+    /// Those that may be uncommitted, and the term in which they were published.
+    fresh: Queue,
+    term: Option<u64>,
+    published: Rc<Notify>,
+    /// A shard has an entry while a task sends to it.
+    outgoing: BTreeMap<u32, Queue>,
+    pub(crate) dropped_count: u64,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    messages: Vec<Message>,
+    bytes: usize,
+}
+
+impl Queue {
+    /// Adds a message if it fits. An empty queue takes one of any size.
+    fn push(&mut self, message: Message, bytes_max: usize) -> bool {
+        let bytes = self.bytes + message[0].len() + message[1].len() + OVERHEAD_BYTES;
+        let fits = bytes <= bytes_max || self.messages.is_empty();
+        if fits {
+            self.messages.push(message);
+            self.bytes = bytes;
+        }
+        fits
+    }
+}
+
+/// Whether there is another shard to relay to.
+pub(crate) fn is_needed(core: &Core) -> bool {
+    let map = core.shard.keyspace().slots.as_ref();
+    map.is_some_and(|map| super::other_shards(map).next().is_some())
+}
+
+/// On the leader, queues a message that a client has published.
+pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) {
+    let (relay, term) = (&mut core.sharding.relay, core.shard.leading_term());
+    if std::mem::replace(&mut relay.term, term) != term {
+        relay.dropped_count += std::mem::take(&mut relay.fresh).messages.len() as u64;
+    }
+    let message = Rc::new([channel.into(), payload.into()]);
+    if !relay
+        .fresh
+        .push(message, core.config.sharding.relay_bytes_max)
+    {
+        relay.dropped_count += 1;
+    }
+    relay.published.notify_one();
+}
+
+/// Passes committed messages on to the queue of each shard, until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let published = Rc::clone(&shared.borrow().sharding.relay.published);
+    loop {
+        published.notified().await;
+        // The script may still write, and its messages wait for those writes too.
+        while shared.borrow().execution.scripts().is_busy() {
+            tokio::time::sleep(SCRIPT_CHECK_INTERVAL).await;
+        }
+        let (fresh, is_of_this_term) = {
+            let core = &mut *shared.borrow_mut();
+            let relay = &mut core.sharding.relay;
+            let is_of_this_term = relay.term == core.shard.leading_term();
+            (std::mem::take(&mut relay.fresh), is_of_this_term)
+        };
+        if is_of_this_term && link::committed(&shared).await {
+            distribute(&shared, &fresh.messages);
+        } else {
+            shared.borrow_mut().sharding.relay.dropped_count += fresh.messages.len() as u64;
+        }
+    }
+}
+
+fn distribute(shared: &Shared, messages: &[Message]) {
+    let core = &mut *shared.borrow_mut();
+    let (relay, bytes_max) = (
+        &mut core.sharding.relay,
+        core.config.sharding.relay_bytes_max,
+    );
+    for shard in core
+        .shard
+        .keyspace()
+        .slots
+        .iter()
+        .flat_map(super::other_shards)
+    {
+        let queue = relay.outgoing.entry(shard).or_insert_with(|| {
+            tokio::task::spawn_local(send(Rc::clone(shared), shard));
+            Queue::default()
+        });
+        for message in messages {
+            relay.dropped_count += u64::from(!queue.push(Rc::clone(message), bytes_max));
+        }
+    }
+}
+
+/// Sends a shard's queue until it is empty.
+async fn send(shared: Shared, shard: u32) {
+    loop {
+        let messages = {
+            let outgoing = &mut shared.borrow_mut().sharding.relay.outgoing;
+            let queue = outgoing.get_mut(&shard).map(std::mem::take);
+            let messages = queue.unwrap_or_default().messages;
+            if messages.is_empty() {
+                outgoing.remove(&shard);
+                return;
+            }
+            messages
+        };
+        let mut arguments: Vec<&[u8]> = vec![b"PUBLISH"];
+        arguments.extend(messages.iter().flat_map(|it| [&*it[0], &*it[1]]));
+        if let Err(error) = link::call(&shared, shard, &arguments).await {
+            debug!(shard, %error, "cannot relay messages");
+            shared.borrow_mut().sharding.relay.dropped_count += messages.len() as u64;
+        }
+    }
+}
