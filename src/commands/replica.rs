@@ -114,20 +114,29 @@ const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .deprecated("5.0.0", "`REPLICAOF`");
 
 /// Makes the session a replica, which receives the next snapshot and then the replication stream.
-fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand) {
+fn attach(
+    core: &mut Core,
+    session: &mut Session,
+    handshake: SyncCommand,
+) -> Result<(), CommandError> {
+    // A replica cannot follow keys that leave or arrive with their slots.
+    if crate::node::sharding::moves::is_busy(core) {
+        return Err(holdfast_engine::error::ClusterError::SyncDuringMove.into());
+    }
     let options = session.replica_options.get_or_insert_default();
     let format = options.format(core.config.replica_format);
     core.clients
         .replicas_mut()
         .attach(session, handshake, format);
     snapshots::request(&mut core.shard, Purpose::Save);
+    Ok(())
 }
 
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     match session.replica {
         Some(_) => {}
         None if session.syncs_functions_only => send_functions(core.shard.keyspace(), session),
-        None => attach(core, session, SyncCommand::Sync),
+        None => attach(core, session, SyncCommand::Sync)?,
     }
     Ok(())
 }
@@ -158,7 +167,7 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     // There is no replication backlog, so every PSYNC is a full sync.
     args.next_i64()?;
     if session.replica.is_none() {
-        attach(core, session, SyncCommand::Psync);
+        attach(core, session, SyncCommand::Psync)?;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ mod add;
 mod each;
 mod join;
 mod loss;
+mod moves;
 mod peer;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};

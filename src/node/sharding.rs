@@ -5,6 +5,7 @@
 //! - `strict`: what strict mode refuses, and open mode counts
 //! - `link`: requests to other shards
 //! - `peers`: what is known about other shards, and how it spreads
+//! - `moves`: moving slots to another shard
 //! - `relay`: PUBLISH across shards
 //! - `claims`: outdated claims to slots, and slots without an owner
 
@@ -12,6 +13,7 @@ pub(crate) mod claims;
 pub(crate) mod deferred;
 pub(crate) mod link;
 pub(crate) mod members;
+pub(crate) mod moves;
 pub(crate) mod peers;
 pub(crate) mod relay;
 pub(crate) mod strict;
@@ -38,6 +40,7 @@ pub(crate) use members::redirect;
 #[derive(Debug, Default)]
 pub(crate) struct Sharding {
     pub(crate) links: link::Links,
+    pub(crate) moves: moves::Moves,
     pub(crate) relay: relay::Relay,
     peers: peers::Peers,
     /// See [`is_fenced`].
@@ -51,6 +54,7 @@ pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
     shared.borrow_mut().sharding.core = Rc::downgrade(shared);
     local.spawn_local(relay::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
+        local.spawn_local(moves::run(Rc::clone(shared)));
         local.spawn_local(peers::run(Rc::clone(shared)));
         local.spawn_local(peers::maps::run(Rc::clone(shared)));
     }
@@ -59,6 +63,7 @@ pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
 /// Called when this node starts to lead, before it serves.
 pub(crate) fn start_leading(core: &mut Core) {
     claims::check(core);
+    moves::start_leading(core);
     // A primary could fill other databases and the slots of other shards.
     if core.config.cluster.is_empty() && core.has_primary() && is_strict(core) {
         error!(

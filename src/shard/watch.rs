@@ -30,6 +30,13 @@ impl Watches {
         self.failed.extend(watching.map(|(&id, _)| id));
     }
 
+    /// Fails the watches on the keys that `is_failed` accepts.
+    pub(crate) fn fail_where(&mut self, is_failed: impl Fn(&[u8]) -> bool) {
+        let keys = self.watchers.iter().filter(|((_, key), _)| is_failed(key));
+        self.failed
+            .extend(keys.flat_map(|(_, watchers)| watchers.keys().copied()));
+    }
+
     /// Fails a session's next transaction, because its keys went unwatched for a while.
     pub(crate) fn fail(&mut self, id: SessionId) {
         self.failed.insert(id);

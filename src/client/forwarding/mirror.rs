@@ -81,6 +81,20 @@ impl SessionChanges {
     }
 }
 
+/// Mirrors a push message by which the leader has ended a subscription to a shard channel.
+pub(super) fn note_push(session: &mut Session, message: &[u8]) {
+    const START: &[u8] = b"3\r\n$12\r\nsunsubscribe\r\n$";
+    let ended = || {
+        let rest = message.get(1..)?.strip_prefix(START)?;
+        let (length, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
+        let length = usize::try_from(holdfast_engine::number::parse_i64(length)?).ok()?;
+        rest.strip_prefix(b"\r\n")?.get(..length)
+    };
+    if let Some(channel) = ended() {
+        session.subscriptions.shard_channels.swap_remove(channel);
+    }
+}
+
 /// The database that SELECT names, if it exists.
 fn selected_database(databases_count: u32, arguments: &[&[u8]]) -> Option<DatabaseIndex> {
     let index = holdfast_engine::number::parse_i64(arguments.get(1)?)?;

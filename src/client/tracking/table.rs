@@ -127,6 +127,14 @@ impl Tracking {
         }
     }
 
+    /// Invalidates the tracked keys that `is_stale` accepts.
+    pub(crate) fn invalidate_where(&mut self, is_stale: impl Fn(&[u8]) -> bool) {
+        let stale: Vec<_> = self.keys.extract_if(|key, _| is_stale(key)).collect();
+        for (key, ids) in stale {
+            self.queue_invalidations(&key, ids, None);
+        }
+    }
+
     fn queue_invalidations(&mut self, key: &[u8], ids: Vec<SessionId>, writer: Option<SessionId>) {
         let key = Bytes::copy_from_slice(key);
         for id in ids {

@@ -215,6 +215,20 @@ pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
             sharding::peers::differing_count(core),
         );
         text.line("shard_messages_dropped", core.sharding.relay.dropped_count);
+        let moves = core.sharding.moves.counts;
+        text.line(
+            "shard_move_stage",
+            sharding::moves::stage(core).unwrap_or("none"),
+        );
+        text.line("shard_moves_done", moves.done);
+        text.line("shard_moves_aborted", moves.aborted);
+        text.line("shard_moved_keys", moves.keys);
+        text.line("shard_moved_bytes", moves.bytes);
+        text.line("shard_move_pause_last_usec", moves.last_pause.as_micros());
+        text.line(
+            "shard_move_pause_longest_usec",
+            moves.longest_pause.as_micros(),
+        );
         text.line("strict_would_refuse_cross_slot", violations.cross_slot);
         text.line("strict_would_refuse_other", violations.other);
         text.line("strict_would_redirect", violations.redirects);

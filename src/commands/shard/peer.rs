@@ -6,7 +6,7 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::{Args, CommandError};
 
-use super::{CHANGE, command, join};
+use super::{CHANGE, command, join, moves};
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::clients::push;
@@ -20,6 +20,13 @@ const VERBS: &[(&str, ServerHandler)] = &[
     ("enroll", join::enroll),
     ("exchange", exchange),
     ("publish", publish),
+    ("move", moves::start),
+    ("progress", moves::progress),
+    ("offer", moves::offer),
+    ("stage", moves::stage),
+    ("take", moves::take),
+    ("abort", moves::abort),
+    ("outcome", moves::outcome),
 ];
 
 /// The requests of a deployment that wants to add this group.
@@ -53,7 +60,9 @@ fn peer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let (_, handler) = found.ok_or(CommandError::Syntax)?;
     let result = handler(core, session, args);
     // Nothing uncommitted may reach another shard, not even in an error.
-    core.shard.keyspace().observe_all();
+    if !moves::replies_early(verb) {
+        core.shard.keyspace().observe_all();
+    }
     result
 }
 

@@ -89,8 +89,29 @@ pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session
     }
 }
 
+/// Ends a subscription to a shard channel whose slot has moved, and tells the subscriber.
+pub(crate) fn end_shard_subscription(core: &mut Core, session: &mut Session, channel: &[u8]) {
+    let pubsub = core.clients.pubsub_mut();
+    pubsub.unsubscribe(pubsub::ChannelKind::Shard, channel, session.id);
+    let channels = &mut session.subscriptions.shard_channels;
+    channels.swap_remove(channel);
+    let left = i64::try_from(channels.len()).unwrap_or(i64::MAX);
+    enqueue_with(core, session, |session| {
+        let reply = &mut session.out.reply;
+        reply.push(3);
+        reply.bulk(b"sunsubscribe");
+        reply.bulk(channel);
+        reply.integer(left);
+    });
+    session.wake();
+}
+
 /// Writes a message to the session's reply queue, held behind the effects that it may reveal.
 fn enqueue(core: &mut Core, session: &mut Session, message: &Message) {
+    enqueue_with(core, session, |session| message.write_to(session));
+}
+
+fn enqueue_with(core: &mut Core, session: &mut Session, write: impl FnOnce(&mut Session)) {
     if session.closing == Closing::Now {
         return;
     }
@@ -106,7 +127,7 @@ fn enqueue(core: &mut Core, session: &mut Session, message: &Message) {
     };
     let committed = core.shard.committed();
     let bytes_before = allocator::thread_bytes();
-    message.write_to(session);
+    write(session);
     let starts_waiting = session
         .out
         .finish_as(FrameKind::Push, required_seq, committed);

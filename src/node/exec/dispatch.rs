@@ -15,7 +15,7 @@ use crate::client::stats::Stats;
 use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::forward::{route, send};
-use crate::node::sharding::{self, strict};
+use crate::node::sharding::{self, moves, strict};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, watch};
 
@@ -99,7 +99,13 @@ fn run_in_cluster_mode(
     let is_transaction = command.has(Flags::RUNS_TRANSACTION);
     let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
     let is_counted = !is_queued && !session.is_forwarded() && !session.is_retrying;
-    match strict::check(core, session, command, arguments) {
+    let mut checked = strict::check(core, session, command, arguments);
+    if core.sharding.moves.is_pausing()
+        && moves::clients::parks(core, session, (command, arguments), &mut checked)
+    {
+        return Flow::Park;
+    }
+    match checked {
         Err(error) if sharding::is_strict(core) => {
             session.count_rejected(command);
             if let Some(upstream) = &mut session.upstream {

@@ -56,6 +56,7 @@ pub(super) fn resubscribe(core: &mut Core, session: &mut Session) {
         (upstream.must_resubscribe, upstream.waiting_since) = (false, None);
         let pubsub = core.clients.pubsub_mut();
         pubsub.register(session.id, &session.subscriptions);
+        crate::node::sharding::moves::clients::end_foreign_subscriptions(core, session);
     } else {
         match try_connect(core, session, &mut upstream) {
             // Sentinel's channels were served here, and are now served with the others.

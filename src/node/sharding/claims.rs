@@ -104,6 +104,8 @@ pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
         map.assign(*range);
         let is_forgotten = sharding::is_retired(&map);
         sharding::log(&mut core.shard, map);
+        sharding::moves::clients::on_give(core, range.first..=range.last);
+        sharding::moves::clients::on_done(core);
         if !is_forgotten {
             (range.first..=range.last).for_each(|slot| delete_keys(core, slot));
         }

@@ -83,6 +83,7 @@ pub(crate) fn is_plainly_local(
         && session.database == DatabaseIndex(0)
         && core.shard.phase() == Phase::Leading
         && !super::is_fenced(core)
+        && !core.sharding.moves.is_pausing()
         && matches!(line, [_, key, ..] if owns(key))
 }
 

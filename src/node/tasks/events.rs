@@ -118,6 +118,7 @@ fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationE
         Some(Change::Frozen) => stop_leading(core)?,
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.shard);
+            sharding::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
             step_down::release_sessions(&mut core.clients);
@@ -167,6 +168,7 @@ fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
         suspended::discard(core);
         core.shard.discard_open_batch()?;
     }
+    sharding::moves::stop_leading(core);
     core.clients.close_replicas();
     step_down::release_sessions(&mut core.clients);
     step_down::move_blocked(core);

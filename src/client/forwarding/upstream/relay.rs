@@ -10,6 +10,7 @@ use super::disconnect::read_commands;
 use super::request::Pending;
 use super::{Disconnect, Host, Link, Request, Upstream, send_to_client};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
+use crate::client::forwarding::mirror;
 use crate::client::session::{Closing, Session};
 
 /// An empty buffer with a larger capacity is freed.
@@ -166,6 +167,7 @@ impl Upstream {
             FrameKind::Report => self.on_report(payload, host, session),
             FrameKind::Push => {
                 self.replica = self.replica.map(|_| "online");
+                mirror::note_push(session, payload);
                 send_to_client(session, payload);
             }
             FrameKind::Waits => {

@@ -1,0 +1,143 @@
+//! What the clients of a source see of a move. From the freeze on, writes to the slots wait; from
+//! GIVE on, all commands do. They are redirected only once the target serves the slots, or they
+//! would bounce between the two shards.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Instant;
+
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::slots::moves::OpenMove;
+
+use super::slot_map;
+use crate::client::keys;
+use crate::client::pubsub::ChannelKind;
+use crate::client::registry::Registered;
+use crate::client::session::{Session, SessionId};
+use crate::node::clients::push;
+use crate::node::core::Core;
+use crate::node::exec::{blocking, inspect};
+use crate::node::sharding;
+use crate::platform::clock;
+
+/// The slots whose commands wait.
+#[derive(Debug)]
+pub(super) struct Pause {
+    slots: RangeInclusive<u16>,
+    since: Instant,
+    /// Since when each session's next command has waited.
+    waiting: BTreeMap<SessionId, Instant>,
+}
+
+/// Starts the pause, unless it has started.
+pub(super) fn pause(core: &mut Core, open: OpenMove) {
+    core.sharding.moves.pause.get_or_insert_with(|| Pause {
+        slots: open.slots(),
+        since: clock::now(),
+        waiting: BTreeMap::new(),
+    });
+}
+
+/// Ends the pause. The commands that waited are checked again.
+pub(super) fn resume(core: &mut Core) {
+    let moves = &mut core.sharding.moves;
+    if let Some(pause) = moves.pause.take() {
+        moves.counts.last_pause = clock::elapsed(pause.since);
+        moves.counts.longest_pause = moves.counts.longest_pause.max(moves.counts.last_pause);
+        core.clients.wake_parked();
+    }
+}
+
+/// Parks a command that must wait for the move. `checked` is the verdict of strict mode. It is
+/// replaced by an error when the command has waited too long.
+#[cold]
+pub(crate) fn parks(
+    core: &mut Core,
+    session: &Session,
+    (command, arguments): (&Registered, &[&[u8]]),
+    checked: &mut Result<(), ClusterError>,
+) -> bool {
+    let Some(slots) = core
+        .sharding
+        .moves
+        .pause
+        .as_ref()
+        .map(|it| it.slots.clone())
+    else {
+        return false;
+    };
+    let writes = |command: &Registered, arguments: &[&[u8]]| {
+        let positions = keys::accesses(command, arguments).into_iter();
+        let mut keys = positions.filter_map(|(at, _)| arguments.get(at));
+        keys.any(|key| slots.contains(&hash_slot(key)))
+            && inspect::writes_or_publishes(core, command, arguments)
+    };
+    let registry = core.execution.registry();
+    let given = match *checked {
+        Err(ClusterError::Moved { slot, .. }) if slots.contains(&slot) => Some(slot),
+        // The freeze has a time limit of its own.
+        Ok(()) if inspect::any_about_to_run(registry, session, command, arguments, writes) => None,
+        _ => return false,
+    };
+    if let Some(pause) = &mut core.sharding.moves.pause {
+        let arrived = pause.since.max(session.active);
+        let since = *pause.waiting.entry(session.id).or_insert(arrived);
+        if let Some(slot) = given
+            && clock::elapsed(since) >= core.config.sharding.moves.park_max
+        {
+            pause.waiting.remove(&session.id);
+            *checked = Err(ClusterError::MoveStalled(slot));
+            return false;
+        }
+    }
+    // Each commit and each cron tick wakes it.
+    core.clients.park(session.id);
+    true
+}
+
+/// Fails the watches on slots that leave, and invalidates their cached keys. That includes absent
+/// keys: this shard will not hear of their creation.
+pub(crate) fn on_give(core: &mut Core, slots: RangeInclusive<u16>) {
+    let is_leaving = |key: &[u8]| slots.contains(&hash_slot(key));
+    core.shard.watches_mut().fail_where(is_leaving);
+    core.clients.tracking_mut().invalidate_where(is_leaving);
+}
+
+/// Redirects the blocked clients of slots that have left, and ends their shard subscriptions.
+pub(crate) fn on_done(core: &mut Core) {
+    let has_channels = core.clients.pubsub().channels(ChannelKind::Shard).count() > 0;
+    if !has_channels && core.shard.blocked().sessions_count() == 0 {
+        return;
+    }
+    let mut ids = core.clients.sessions().ids();
+    ids.sort_unstable();
+    for id in ids {
+        let Some(mut session) = core.clients.sessions_mut().take(id) else {
+            continue;
+        };
+        end_foreign_subscriptions(core, &mut session);
+        let key = session.blocked.as_ref().and_then(|it| it.keys.first());
+        let slot = key.and_then(|key| foreign_slot(core, key));
+        let moved = slot.map(|slot| sharding::redirect(core, &session.stream, slot));
+        core.clients.sessions_mut().put_back(session);
+        if let Some(moved) = moved {
+            blocking::unblock_with_error(core, id, &moved.to_string());
+        }
+    }
+    core.clients.wake_pending();
+}
+
+/// On the leader, ends a session's subscriptions to the shard channels of other shards.
+pub(crate) fn end_foreign_subscriptions(core: &mut Core, session: &mut Session) {
+    let channels = session.subscriptions.shard_channels.iter();
+    let foreign = channels.filter(|channel| foreign_slot(core, channel).is_some());
+    for channel in foreign.cloned().collect::<Vec<_>>() {
+        push::end_shard_subscription(core, session, &channel);
+    }
+}
+
+fn foreign_slot(core: &Core, name: &[u8]) -> Option<u16> {
+    let slot = hash_slot(name);
+    (!slot_map(core)?.owns(slot)).then_some(slot)
+}

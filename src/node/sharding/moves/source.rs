@@ -1,0 +1,300 @@
+//! The source of a move: it offers the slots, copies their keys, sends the writes that follow,
+//! and decides.
+//!
+//! Only the [`Attempt`] in memory can log GIVE, and it is removed in the same step. So once an
+//! attempt is gone without a GIVE in the keyspace, the move is aborted for good.
+
+use std::time::Duration;
+
+use holdfast_engine::error::MoveError;
+use holdfast_engine::slots::moves::{OpenMove, Side, Step};
+use holdfast_engine::slots::transfer::{self, CopyPart, Piece};
+use holdfast_wal::mutants::{Mutant, has};
+use tokio::sync::oneshot;
+use tracing::{debug, warn};
+
+use super::{Attempt, call, clients, is_overtaken, log, open_as, slot_map, stage, writable};
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::{self, link};
+use crate::platform::thread;
+
+/// Writes pause once the target lacks no more than this.
+const FREEZE_BYTES_MAX: usize = 32 << 10;
+/// After this many rounds of catching up, writes pause however much is left.
+const ROUNDS_MAX: usize = 16;
+/// The pause before the target is told of a GIVE again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// What the source says about a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Running,
+    /// With the time of the GIVE.
+    Given(i64),
+    Aborted,
+}
+
+/// The outcome of a move. It holds once everything executed so far has committed.
+pub(crate) fn outcome(core: &Core, id: u64) -> Outcome {
+    if has(Mutant::AbortedDuringGive) && stage(core) == Some("give") {
+        return Outcome::Aborted;
+    }
+    let attempt = core.sharding.moves.attempt;
+    match open_as(core, Side::Giving, id) {
+        Some(open) => Outcome::Given(open.time_ms),
+        None if attempt.is_some_and(|it| it.open.id == id) => Outcome::Running,
+        None => Outcome::Aborted,
+    }
+}
+
+/// Runs an attempt until it has logged GIVE or is aborted.
+pub(super) async fn attempt(shared: &Shared, attempt: Attempt) {
+    let open = attempt.open;
+    let Err(error) = run_steps(shared, attempt).await else {
+        return;
+    };
+    abort(&mut shared.borrow_mut(), open.id, error);
+    // This only saves the target the wait for its next question.
+    let id = open.id.to_string();
+    drop(call(shared, open, &[b"ABORT", id.as_bytes()]).await);
+}
+
+/// Ends the attempt `id`, if it still runs.
+pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
+    let moves = &mut core.sharding.moves;
+    let Some(Attempt { open, .. }) = moves.attempt.take_if(|it| it.open.id == id) else {
+        return;
+    };
+    // A plan repeats a move that fails, and reports the reason.
+    debug!(first = open.first, last = open.last, to = open.peer, %error, "slot move aborted");
+    if matches!(error, MoveError::FreezeTimeout | MoveError::Backlog) {
+        warn!(first = open.first, last = open.last, %error, "slots stay here for now");
+    }
+    moves.error = Some(error);
+    moves.counts.aborted += 1;
+    core.shard.replication_mut().effects.end_tap();
+    clients::resume(core);
+}
+
+async fn run_steps(shared: &Shared, attempt: Attempt) -> Result<(), MoveError> {
+    let open = attempt.open;
+    offer(shared, attempt).await?;
+    copy(shared, open).await?;
+    for _ in 0..ROUNDS_MAX {
+        let pieces = step(shared, open, "catch-up", |core| {
+            let is_far_behind = core.shard.engine().effects.tap()?.bytes() > FREEZE_BYTES_MAX;
+            is_far_behind.then(|| take_changes(core, open)).transpose()
+        });
+        let Some(pieces) = pieces.await? else {
+            break;
+        };
+        send_changes(shared, open, pieces).await?;
+    }
+    let pieces = step(shared, open, "check", |core| freeze(core, open)).await?;
+    let decide = async {
+        send_changes(shared, open, pieces).await?;
+        step(shared, open, "check", |core| give(core, open)).await
+    };
+    let freeze_max = shared.borrow().config.sharding.moves.freeze_max;
+    let decided = tokio::time::timeout(freeze_max, decide).await;
+    decided.unwrap_or(Err(MoveError::FreezeTimeout))
+}
+
+/// Runs `work` between two commands, if the attempt still runs.
+async fn step<T>(
+    shared: &Shared,
+    open: OpenMove,
+    stage: &'static str,
+    work: impl FnOnce(&mut Core) -> Result<T, MoveError>,
+) -> Result<T, MoveError> {
+    if !writable(shared).await {
+        return Err(MoveError::LeaderChanged);
+    }
+    let core = &mut *shared.borrow_mut();
+    running(core, open)?.stage = stage;
+    core.tick();
+    work(core)
+}
+
+fn running(core: &mut Core, open: OpenMove) -> Result<&mut Attempt, MoveError> {
+    let attempt = core.sharding.moves.attempt.as_mut();
+    let attempt = attempt.filter(|attempt| attempt.open.id == open.id);
+    attempt.ok_or(MoveError::LeaderChanged)
+}
+
+async fn committed(shared: &Shared) -> Result<(), MoveError> {
+    let is_committed = link::committed(shared).await;
+    is_committed.then_some(()).ok_or(MoveError::LeaderChanged)
+}
+
+async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(), MoveError> {
+    committed(shared).await?;
+    let (words, sent_ms) = step(shared, open, "offer", |core| {
+        let expected = OpenMove {
+            side: Side::Expecting,
+            peer: slot_map(core).ok_or(MoveError::LeaderChanged)?.shard,
+            ..open
+        };
+        let definitions = sharding::definitions_digest(core.shard.keyspace());
+        let words = [
+            expected.to_string(),
+            size.bytes.to_string(),
+            definitions.to_string(),
+        ];
+        Ok((words, core.shard.keyspace().now_ms()))
+    })
+    .await?;
+    let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
+    let answer = call(shared, open, &[b"OFFER", expected, bytes, definitions]).await?;
+    let target_ms = answer.integer().ok_or(MoveError::Malformed)?;
+    step(shared, open, "offer", |core| {
+        // The target read its clock at some time during the call.
+        let received_ms = core.shard.keyspace().now_ms().max(sent_ms);
+        let ms = target_ms.abs_diff(target_ms.clamp(sent_ms, received_ms));
+        if Duration::from_millis(ms) > core.config.sharding.moves.clock_skew_max {
+            let shard = open.peer;
+            return Err(MoveError::Clock { shard, ms });
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
+    let parts = step(shared, open, "copy", |core| {
+        let bytes_max = core.config.sharding.moves.backlog_bytes_max;
+        let engine = core.shard.engine();
+        engine.effects.start_tap(open.slots(), bytes_max);
+        let parts = transfer::capture(engine.keyspace, open.slots());
+        core.sharding.moves.keys = (0, parts.last().map_or(0, CopyPart::keys_through));
+        Ok(parts)
+    })
+    .await?;
+    committed(shared).await?;
+    for part in parts {
+        let keys_sent = part.keys_through();
+        let (sender, encoded) = oneshot::channel();
+        thread::spawn("slot-copy", move || drop(sender.send(part.encode())))
+            .map_err(|error| MoveError::Thread(error.to_string()))?;
+        let piece = encoded
+            .await
+            .expect("a panic on any thread ends the process");
+        send(shared, open, &piece).await?;
+        let core = &mut *shared.borrow_mut();
+        running(core, open)?;
+        core.shard.engine().effects.tap()?;
+        core.sharding.moves.keys.0 = keys_sent;
+    }
+    Ok(())
+}
+
+fn take_changes(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
+    let (mut engine, table) = core.shard.engine_with_replay_table();
+    transfer::take_changes(&mut engine, table, open.slots())
+}
+
+async fn send_changes(
+    shared: &Shared,
+    open: OpenMove,
+    pieces: Vec<Piece>,
+) -> Result<(), MoveError> {
+    if pieces.iter().any(|piece| !piece.body.is_empty()) {
+        committed(shared).await?;
+    }
+    for piece in &pieces {
+        send(shared, open, piece).await?;
+    }
+    Ok(())
+}
+
+/// Returns when the target has committed the piece and found what its check says.
+async fn send(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(), MoveError> {
+    let number = {
+        let core = &mut *shared.borrow_mut();
+        let attempt = running(core, open)?;
+        attempt.pieces_count += 1;
+        attempt.sent_bytes += piece.body.len() as u64;
+        (attempt.pieces_count - 1).to_string()
+    };
+    let (id, check) = (open.id.to_string(), piece.check.as_bytes());
+    let words: [&[u8]; 5] = [
+        b"STAGE",
+        id.as_bytes(),
+        number.as_bytes(),
+        check,
+        &piece.body,
+    ];
+    call(shared, open, &words).await.map(drop)
+}
+
+/// Pauses the writes to the slots, and returns the last ones.
+fn freeze(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
+    if !has(Mutant::MoveWithoutFreeze) {
+        clients::pause(core, open);
+    }
+    let pieces = take_changes(core, open)?;
+    core.shard.engine().effects.tap()?.skip_expiry();
+    Ok(pieces)
+}
+
+/// Logs GIVE, unless the slots have changed since the freeze.
+fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
+    let has_changed = core.shard.engine().effects.tap()?.bytes() > 0;
+    // MIGRATE deletes its keys later, and could not reach them at the target.
+    if has_changed && !has(Mutant::MoveWithoutFreeze) || !core.transfers.migrations().is_idle() {
+        return Err(MoveError::Changed);
+    }
+    let (slot, epoch) = (open.first, open.epoch - 1);
+    let is_owner = slot_map(core).is_some_and(|map| {
+        let mut ranges = map.ranges_in(open.first, open.last);
+        ranges.all(|range| (range.owner, range.epoch) == (map.shard, epoch))
+    });
+    if !is_owner {
+        return Err(MoveError::NotOwner { slot, epoch });
+    }
+    if is_overtaken(core, open, open.epoch) {
+        return Err(MoveError::Target(open.peer));
+    }
+    let sent_bytes = running(core, open)?.sent_bytes;
+    let moves = &mut core.sharding.moves;
+    moves.attempt = None;
+    moves.counts.keys += moves.keys.1 as u64;
+    moves.counts.bytes += sent_bytes;
+    core.shard.replication_mut().effects.end_tap();
+    clients::pause(core, open);
+    clients::on_give(core, open.slots());
+    let time_ms = core.shard.keyspace().now_ms();
+    log(core, Step::Give, OpenMove { time_ms, ..open });
+    core.clients.wake_pending();
+    Ok(())
+}
+
+/// Tells the target of a committed GIVE, and logs DONE when it has taken the slots.
+pub(super) async fn finish(shared: &Shared, open: OpenMove) {
+    if !has(Mutant::GiveBeforeCommit) && !link::committed(shared).await {
+        return;
+    }
+    let (id, time_ms) = (open.id.to_string(), open.time_ms.to_string());
+    if !is_overtaken(&shared.borrow(), open, open.epoch + 1)
+        && let Err(error) = call(shared, open, &[b"TAKE", id.as_bytes(), time_ms.as_bytes()]).await
+    {
+        debug!(to = open.peer, %error, "the target has not taken its slots yet");
+        return tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    if !writable(shared).await {
+        return;
+    }
+    let core = &mut *shared.borrow_mut();
+    if open_as(core, Side::Giving, open.id).is_some() {
+        log(core, Step::Done, open);
+        core.sharding.moves.counts.done += 1;
+        debug!(
+            first = open.first,
+            last = open.last,
+            to = open.peer,
+            "slots moved"
+        );
+        clients::resume(core);
+        clients::on_done(core);
+    }
+}
