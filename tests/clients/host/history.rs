@@ -245,19 +245,18 @@ fn a_history_that_is_turned_on_later_begins_with_a_base() {
     eventually("it is deleted", || !host.path("data/history").exists());
     write_and_save_times(&mut client, 3);
     assert!(!host.path("data/history").exists());
+    let newest = snapshots(&host).pop().expect("a snapshot");
     assert_eq!(client.ask("CONFIG SET holdfast-history-seconds 3600"), "OK");
-    // Either of the two snapshots may become a base, or both.
-    eventually("it has a base", || field(&mut client, "bases") != "0");
+    await_field(&mut client, "state", "on");
     write_and_save_times(&mut client, 3);
     let kept = Kept::of(&host);
-    eventually("it grows", || {
-        kept.segments().len() > 1 && kept.begins_with_base()
+    eventually("the snapshot is deleted", || snapshots(&host)[0] > newest);
+    // The last SAVE's purge may have been under way. An older snapshot is then a base too, with or without its log.
+    eventually("it has no gap since that snapshot", || {
+        let from = number(&mut client, "gapless_from_index");
+        let is_base = kept.bases().iter().any(|base| base.index == from);
+        from <= newest && is_base && kept.segments().len() > 1
     });
-    await_field(
-        &mut client,
-        "gapless_from_index",
-        &kept.bases()[0].index.to_string(),
-    );
     expect_info_to_be_true(&mut host, &mut client);
 }
 
