@@ -8,6 +8,7 @@
 //! - `permissions`: a user's passwords and selectors
 //! - `check`: checks a command against a selector
 //! - `users`: the user table that sessions share
+//! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
 //! - `level`: the rules that older nodes do not understand
 //! - `log`: the ACL LOG
@@ -15,6 +16,7 @@
 //! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only
 //! the SHA-256 of a password is stored.
 
+pub(crate) mod accounts;
 pub(crate) mod check;
 pub(crate) mod configured;
 pub(crate) mod level;

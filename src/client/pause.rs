@@ -28,6 +28,11 @@ impl Pause {
         self.active.is_some()
     }
 
+    /// Whether reads are paused too.
+    pub(crate) fn holds_all(&self) -> bool {
+        !self.is_overdue() && matches!(self.active, Some((PauseScope::All, _)))
+    }
+
     /// Starts a pause. Overlapping pauses combine into the longer time and the wider scope.
     pub(crate) fn start(&mut self, scope: PauseScope, until: Instant) {
         self.active = Some(match self.active {

@@ -19,6 +19,8 @@ const RESERVED: u64 =
 const RESERVED_PER_PEER: u64 = 8;
 /// Members that RAFT ADD may bring beyond those in `cluster`.
 const UNLISTED_PEERS_COUNT: u64 = 2;
+/// The HTTP thread's runtime, listeners and files, and a connection that is about to replace another.
+const RESERVED_FOR_HTTP: u64 = 8;
 
 /// How a node spends its descriptors.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +30,14 @@ struct Budget {
 }
 
 impl Budget {
+    fn for_config(config: &Config) -> Self {
+        let mut budget = Self::of(config.cluster.len());
+        if config.http.port != 0 {
+            budget.reserved += RESERVED_FOR_HTTP + config.http.connections_max as u64;
+        }
+        budget
+    }
+
     /// For a node whose `cluster` option lists this many nodes.
     fn of(nodes_count: usize) -> Self {
         match nodes_count as u64 {
@@ -63,7 +73,7 @@ pub fn make_room(clients: usize) -> usize {
 
 /// Raises the limit on open files, and returns how many of its `maxclients` this node can serve.
 pub fn make_room_for(config: &Config) -> usize {
-    Budget::of(config.cluster.len()).make_room(config.clients_max)
+    Budget::for_config(config).make_room(config.clients_max)
 }
 
 /// Raises the limit on open files, and lowers `maxclients` to what fits.
@@ -75,7 +85,7 @@ pub fn make_room_at_start(config: &mut Config) {
     warn!(
         "maxclients is reduced from {clients} to {room}: the limit on open files is {}; raise it to {} (ulimit -n, or LimitNOFILE in a systemd unit)",
         soft_limit(),
-        Budget::of(config.cluster.len()).needed_for(clients)
+        Budget::for_config(config).needed_for(clients)
     );
     config
         .set(

@@ -62,6 +62,7 @@ pub use groups::{
 pub use kind::quote;
 pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
+pub use options::HttpOptions;
 pub use renames::Renames;
 
 /// The smallest value of `wal-segment-bytes`.
@@ -153,6 +154,8 @@ pub struct Config {
     pub function_load_timeout_ms: u64,
     /// The Sentinel ports.
     pub sentinel: SentinelOptions,
+    /// The HTTP port.
+    pub http: HttpOptions,
     /// Cluster mode.
     pub sharding: ShardingOptions,
     /// `min-replicas-to-write` and `min-replicas-max-lag`.
@@ -313,6 +316,7 @@ impl Config {
             script_growth_bytes_max: 0,
             once_reply_bytes_max: 0,
             sentinel: SentinelOptions::default(),
+            http: HttpOptions::default(),
             sharding: ShardingOptions::default(),
             function_load_timeout_ms: 0,
             min_replicas: MinReplicas::default(),

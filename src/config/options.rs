@@ -10,6 +10,7 @@
 mod cluster;
 mod data;
 mod durability;
+mod http;
 mod network;
 mod newer;
 mod process;
@@ -19,6 +20,7 @@ mod tls;
 
 use super::Config;
 use super::kind::{Kind, Origin, Reader, Value};
+pub use http::HttpOptions;
 pub use replicated::PRIMARY_LOGIN;
 
 /// The options by topic, in the order of `--help` and the configuration reference.
@@ -29,6 +31,7 @@ pub const SECTIONS: &[(&str, &[Definition])] = &[
     ("Cluster and replication", cluster::OPTIONS),
     ("Cluster mode", sharding::OPTIONS),
     ("TLS", tls::OPTIONS),
+    ("HTTP", http::OPTIONS),
     ("Process, scripts and ACL", process::OPTIONS),
     ("Newer options of Redis and Valkey", newer::OPTIONS),
 ];

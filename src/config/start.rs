@@ -150,6 +150,7 @@ fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
         config.tls.port = 0;
         config.sentinel.port = 0;
         config.sentinel.tls_port = 0;
+        config.http.port = 0;
         config.unix_socket = None;
         config.pid_file = None;
     }

@@ -29,6 +29,7 @@ mod verifier;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
 use rustls::ClientConfig;
 use thiserror::Error;
@@ -149,6 +150,28 @@ impl Credentials {
     pub fn accept_client(&self, socket: TcpStream) -> io::Result<TlsStream> {
         let stream = TlsStream::accept(socket, Arc::clone(&self.context()?.clients))?;
         Ok(stream.logging_to(&self.failures, Remote::Client))
+    }
+
+    /// Like [`Self::accept_client`], but a client without a certificate is never refused: probes have none.
+    ///
+    /// # Errors
+    /// No certificate is loaded.
+    pub fn accept_http(&self, socket: TcpStream) -> io::Result<TlsStream> {
+        let stream = TlsStream::accept(socket, Arc::clone(&self.context()?.http))?;
+        Ok(stream.logging_to(&self.failures, Remote::Client))
+    }
+
+    /// Whether `tls-auth-clients` requires a certificate.
+    pub fn requires_client_certificates(&self) -> bool {
+        self.context()
+            .is_ok_and(|context| context.client_auth == ClientAuth::Required)
+    }
+
+    /// When the certificates in use expire, since the Unix epoch. `server` and `client` are the chains that this node
+    /// presents, and `ca` is the trusted issuer of the first.
+    pub fn expiries(&self) -> Vec<(&'static str, Duration)> {
+        let context = self.context();
+        context.map(|it| it.expiries.clone()).unwrap_or_default()
     }
 
     fn accept_peer(&self, socket: TcpStream) -> io::Result<TlsStream> {

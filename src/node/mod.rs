@@ -12,6 +12,7 @@
 //! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
 //! | `probes`, `journal` | which members are down; the recent events of the cluster |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
+//! | `monitoring` | what the HTTP port shows |
 //! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
 //!
 //! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
@@ -23,6 +24,7 @@ pub(crate) mod execution;
 pub mod forward;
 pub(crate) mod journal;
 pub(crate) mod listeners;
+pub(crate) mod monitoring;
 pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod reconfigure;

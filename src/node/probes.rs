@@ -184,7 +184,10 @@ fn report(core: &mut Core, status: &Status) {
 /// Updates what this node answers to probes.
 fn describe(core: &Core) {
     if !core.config.cluster.is_empty() {
-        let json = serde_json::to_vec(&Description::own(core));
+        let peers = core.shard.raft().status().peers;
+        let mut description = Description::own(core);
+        description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
+        let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
         core.shard.raft().describe(json.into());
     }
@@ -206,14 +209,15 @@ fn probe_members(core: &mut Core) {
     let nodes = raft.membership().nodes;
     let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
-    let needs_ports = options.port != 0 || options.tls_port != 0 || sharding::is_on(core);
+    let has_ports = options.port != 0 || options.tls_port != 0 || core.config.http.port != 0;
+    let needs_answer = has_ports || sharding::is_on(core);
     let members = &mut core.process.topology_mut().probes.members;
     members.retain(|id, _| nodes.contains_key(id));
     for &id in nodes.keys().filter(|id| **id != raft.id()) {
         let member = members.entry(id).or_default();
         member.collect();
         let is_leader = leader == Some(id);
-        if member.is_due(options.probe_period) && (needs_ports || !is_leader) {
+        if member.is_due(options.probe_period) && (needs_answer || !is_leader) {
             let (done, pending) = oneshot::channel();
             // The member may have been removed meanwhile.
             raft.probe(id, |answer| done.send(answer).unwrap_or_default());

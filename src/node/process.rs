@@ -1,6 +1,7 @@
 //! [`Process`]: the state that belongs to this process and is not replicated.
 
 use holdfast_config::{Config, LastSnapshot};
+use holdfast_http::HttpServer;
 
 use crate::client::stats::Stats;
 use crate::node::listeners::Listening;
@@ -29,6 +30,7 @@ pub(crate) struct Process {
     settings: Settings,
     /// The client sockets, once the node listens.
     listening: Option<Listening>,
+    http: Option<HttpServer>,
     shutdown: Option<Shutdown>,
     saves_at_exit: bool,
     skips_grace: bool,
@@ -65,6 +67,7 @@ impl Process {
             topology: TopologyCache::default(),
             settings: Settings::new(config),
             listening: None,
+            http: None,
             shutdown: None,
             saves_at_exit: false,
             skips_grace: false,
@@ -185,6 +188,15 @@ impl Process {
 
     pub(crate) const fn listening_mut(&mut self) -> &mut Option<Listening> {
         &mut self.listening
+    }
+
+    /// The HTTP thread, if there is an HTTP port.
+    pub(crate) const fn http(&self) -> Option<&HttpServer> {
+        self.http.as_ref()
+    }
+
+    pub(crate) fn set_http(&mut self, http: Option<HttpServer>) {
+        self.http = http;
     }
 
     pub(crate) const fn topology(&self) -> &TopologyCache {

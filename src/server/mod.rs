@@ -39,6 +39,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use holdfast_config::Config;
+use holdfast_http::HttpServer;
 use holdfast_net::Port;
 use holdfast_raft::{Events, Loss};
 use tokio::sync::mpsc::unbounded_channel;
@@ -46,6 +47,7 @@ use tracing::info;
 
 use crate::node::core::Shared;
 use crate::node::listeners::listen;
+use crate::node::monitoring;
 use crate::node::process::Shutdown;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::shard::cluster;
@@ -82,6 +84,8 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     }
     let umasks = Umasks::install(config.file_mode);
     let claim = Claim::acquire(&mut config, cluster::open_peer_port)?;
+    // Before the log is opened, which can take longer than a liveness probe waits.
+    let http = monitoring::start(&config)?;
     let (identity, peers) = (&claim.identity, &claim.peers);
     let failed = |source| ServerError::Snapshots {
         path: config.dir.clone(),
@@ -90,7 +94,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |start_point: StartPoint| run_from(&config, &claim, umasks, systemd, start_point);
+    let start = |point: StartPoint| run_from(&config, &claim, umasks, systemd, http.clone(), point);
     let result = start(StartPoint::with(generations.first(), Loss::Nothing));
     let result = match result {
         // The log is retained from the older snapshot on for exactly this case.
@@ -112,6 +116,7 @@ fn run_from(
     claim: &Claim,
     umasks: Umasks,
     systemd: Option<&Rc<Systemd>>,
+    http: Option<HttpServer>,
     start_point: StartPoint,
 ) -> Result<i32, ServerError> {
     let (identity, peers) = (&claim.identity, claim.peers.as_ref());
@@ -129,6 +134,8 @@ fn run_from(
     let mut core = startup::build_core(config, claim, &raft)?;
     startup::open_history(&mut core, identity.log_id, &start_point);
     core.shard.snapshots_mut().facts.last_error = start_point.fallback_reason;
+    core.process.set_http(http);
+    monitoring::configure(&core);
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
     tasks::spawn_cluster_tasks(&local, &shared, forwarded);
@@ -178,6 +185,7 @@ async fn serve(
         unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
     tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
     sentinel::spawn(shared, sentinel_listeners);
+    timed::spawn(shared, monitoring::run);
     if !config.cluster.is_empty() {
         timed::spawn(shared, crate::node::probes::run);
     }

@@ -125,6 +125,7 @@ pub(crate) fn end_time_slice(
     commands_count: usize,
     now: Instant,
 ) -> bool {
+    shard.replication.end_time_slice();
     let group_commit = &mut shard.group_commit;
     group_commit.slices_count += 1;
     let batch = shard.keyspace.dirty.filling();

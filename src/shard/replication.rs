@@ -19,6 +19,7 @@
 //! | `receipts` | logs the replies of forwarded writes, and finds them in committed batches |
 //! | `rollback` | rebuilds the keyspace when uncommitted batches were superseded |
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
+//! | `timing` | measures how long batches take to execute and to commit |
 //! | `errors` | fatal errors, and the replies while the log cannot grow |
 
 mod apply;
@@ -31,6 +32,7 @@ mod progress;
 pub(crate) mod receipts;
 mod rollback;
 mod snapshots;
+mod timing;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -49,6 +51,7 @@ use tokio::time::Instant;
 use crate::storage::identity::Owner;
 use leader::Leader;
 use receipts::Receipts;
+use timing::BatchTimes;
 
 pub(crate) use errors::write_refusal;
 pub use errors::{BatchReadError, ReplicationError};
@@ -87,6 +90,8 @@ struct InFlight {
     bytes: usize,
     /// Kept so that a rejected batch can be proposed again under the same id.
     entries: Vec<Bytes>,
+    /// `None` once its commit has been measured.
+    sealed_at: Option<std::time::Instant>,
 }
 
 /// The replication state of the command thread.
@@ -125,6 +130,7 @@ pub struct Replication {
     leader: Leader,
     /// When the lease was first seen to have expired.
     lease_expired_since: Option<Instant>,
+    times: BatchTimes,
     limits: ReplicationLimits,
     /// The data directory, whose snapshots a rollback reads.
     dir: PathBuf,
@@ -157,6 +163,7 @@ impl Replication {
             is_held_open: false,
             leader: Leader::unknown(),
             lease_expired_since: None,
+            times: BatchTimes::default(),
             limits,
             dir,
             owner,
@@ -200,6 +207,11 @@ impl Replication {
     /// The leader's id and addresses, if the leader is another node that was heard from recently.
     pub fn live_leader(&self) -> Option<&(u64, Node)> {
         self.leader.live(&self.raft)
+    }
+
+    /// How often this node has seen one leader follow another.
+    pub(crate) const fn leader_changes_count(&self) -> u64 {
+        self.leader.changes_count()
     }
 
     /// How long no other leader has been known or heard from.

@@ -6,6 +6,7 @@ mod diagnostics;
 mod ends;
 mod expired_fields;
 mod host;
+mod http;
 mod import;
 mod installation;
 mod key_permissions;

@@ -25,6 +25,7 @@ mod busy_poll;
 #[cfg(test)]
 mod crash_tests;
 mod disk_log;
+mod durations;
 mod error;
 mod fields;
 mod frame;
@@ -54,6 +55,7 @@ mod writer;
 pub use busy_poll::BusyPoll;
 #[doc(hidden)]
 pub use busy_poll::BusyPoll as Lookout;
+pub use durations::Durations;
 pub use error::WalError;
 pub use frame::{Chain, Fault, FrameHeader};
 pub use newer::newer_segment_version;

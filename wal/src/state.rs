@@ -59,6 +59,7 @@ pub(crate) struct Counters {
     pub(crate) sync_began: Option<Instant>,
     pub(crate) sync_max: Duration,
     pub(crate) sync_average: Duration,
+    pub(crate) sync_durations: crate::Durations,
     pub(crate) durable_through: Lsn,
     pub(crate) tail_bytes: usize,
 }

@@ -474,6 +474,11 @@ impl Wal {
         live.map(|segment| segment.header.segment_bytes).sum()
     }
 
+    /// How long the group commits have taken since the log was opened.
+    pub fn sync_durations(&self) -> crate::Durations {
+        self.inner.shared.lock().counters.sync_durations.clone()
+    }
+
     /// Counters since the log was opened.
     pub fn stats(&self) -> WalStats {
         let (counters, segments_count) = {

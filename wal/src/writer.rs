@@ -514,6 +514,7 @@ impl Writer {
             counters.sync_last = took;
             counters.sync_began = None;
             counters.sync_max = counters.sync_max.max(took);
+            counters.sync_durations.record(took);
             counters.sync_average = (counters.sync_average * 7 + took) / 8;
             counters.durable_through = self.durable_through;
             counters.tail_bytes = evict(&mut state.groups, tail_bytes_max, self.durable_ticket);

@@ -1,5 +1,7 @@
 //! A parsed X.509 certificate: the fields and checks that `trust` and `identity` need and rustls does not expose.
 
+use std::time::Duration;
+
 use rsa::pkcs1::RsaPublicKeyRef;
 use rustls::CertificateError;
 use rustls::pki_types::{
@@ -81,6 +83,11 @@ impl Certificate {
             .is_ok_and(|usage| usage.is_none_or(|usage| usage.key_cert_sign()));
         let is_unconstrained = matches!(self.extension::<NameConstraints>(), Ok(None));
         (self.is_ca() || self.is_v1() && self.is_self_issued()) && may_sign && is_unconstrained
+    }
+
+    /// The end of its validity, since the Unix epoch.
+    pub(super) fn expiry(&self) -> Duration {
+        self.fields().validity().not_after.to_unix_duration()
     }
 
     pub(super) fn check_validity(&self, time: UnixTime) -> Result<(), CertificateError> {

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
@@ -11,6 +12,7 @@ use rustls::server::{NoServerSessionStorage, ServerConfig};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 
+use super::certificate::Certificate;
 use super::identity::IdentityFiles;
 use super::trust::{FILE_OPTION, TrustStore};
 use super::verifier::Verifier;
@@ -20,6 +22,9 @@ use super::{ClientAuth, Settings, Tls, TlsError, algorithms, ciphers, p521};
 #[derive(Debug)]
 pub struct TlsContext {
     pub(super) clients: Arc<ServerConfig>,
+    pub(super) http: Arc<ServerConfig>,
+    pub(super) client_auth: ClientAuth,
+    pub(super) expiries: Vec<(&'static str, Duration)>,
     peers: Option<PeerConfigs>,
 }
 
@@ -37,6 +42,9 @@ impl TlsContext {
         let peers = tls.is_between_nodes().then(|| builder.for_peers());
         Ok(Self {
             clients,
+            http: Arc::new(builder.for_http()?),
+            client_auth: tls.settings.client_auth,
+            expiries: builder.expiries()?,
             peers: peers.transpose()?,
         })
     }
@@ -119,6 +127,55 @@ impl<'s> ConfigBuilder<'s> {
             config.send_tls13_tickets = 0;
         }
         Ok(config)
+    }
+
+    /// Sessions are not resumed, and a certificate is optional: the HTTP server asks for it where it is needed.
+    fn for_http(&self) -> Result<ServerConfig, TlsError> {
+        let mut config = self.server(match self.settings.client_auth {
+            ClientAuth::No => ClientAuth::No,
+            ClientAuth::Required | ClientAuth::Optional => ClientAuth::Optional,
+        })?;
+        config.ignore_client_order = self.settings.prefers_server_ciphers;
+        config.send_tls13_tickets = 0;
+        Ok(config)
+    }
+
+    /// A chain expires with the first of its certificates.
+    fn expiries(&self) -> Result<Vec<(&'static str, Duration)>, TlsError> {
+        let parse = |chain: &[_]| {
+            chain
+                .iter()
+                .filter_map(Certificate::parse)
+                .collect::<Vec<_>>()
+        };
+        let first_expiry = |chain: &[Certificate]| chain.iter().map(Certificate::expiry).min();
+        let server = parse(
+            &IdentityFiles::of_server(self.settings)
+                .load(&self.trust)?
+                .cert,
+        );
+        // It is loaded only for outgoing connections, so it need not be usable.
+        let client = IdentityFiles::of_client(self.settings)
+            .load(&self.trust)
+            .ok();
+        let client = client.filter(|_| !self.settings.client_cert_file.is_empty());
+        let found = [
+            ("server", first_expiry(&server)),
+            (
+                "client",
+                client.and_then(|it| first_expiry(&parse(&it.cert))),
+            ),
+            (
+                "ca",
+                server
+                    .last()
+                    .and_then(|last| self.trust.issuer_expiry(last)),
+            ),
+        ];
+        Ok(found
+            .into_iter()
+            .filter_map(|(name, at)| Some((name, at?)))
+            .collect())
     }
 
     /// Peers never resume sessions, so every connection verifies both certificates.

@@ -89,6 +89,13 @@ impl TlsStream {
         self
     }
 
+    /// Whether the other side has presented a certificate. After the handshake it is a valid one.
+    pub fn has_peer_certificate(&self) -> bool {
+        self.tls
+            .peer_certificates()
+            .is_some_and(|chain| !chain.is_empty())
+    }
+
     /// Whether the handshake is in progress, so the other side is not authenticated yet.
     pub fn is_handshaking(&self) -> bool {
         self.tls.is_handshaking()

@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error, RootCertStore};
@@ -71,6 +72,11 @@ impl TrustStore {
         {
             chain.push(issuer.der.clone());
         }
+    }
+
+    /// When the last trusted issuer of `subject` expires, since the Unix epoch.
+    pub(super) fn issuer_expiry(&self, subject: &Certificate) -> Option<Duration> {
+        self.issuers_of(subject).map(Certificate::expiry).max()
     }
 
     fn issuers_of(&self, subject: &Certificate) -> impl Iterator<Item = &Certificate> {

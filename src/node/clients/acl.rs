@@ -19,6 +19,7 @@ use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::internal;
+use crate::node::monitoring;
 use crate::shard::cluster;
 use crate::shard::replication::Phase;
 
@@ -78,6 +79,7 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         core.execution.registry(),
         &core.config,
     );
+    monitoring::configure(core);
     if changed.is_empty() {
         return;
     }

@@ -34,6 +34,9 @@ pub(crate) struct Description {
     client_ipv6: String,
     /// Its replication offset.
     pub(crate) offset: u64,
+    /// From the leader: how many entries each other member lacks.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) lags: BTreeMap<u64, u64>,
 }
 
 /// One member, for one client.
@@ -93,6 +96,7 @@ impl Description {
             client_ipv4: options.client_ipv4.clone(),
             client_ipv6: options.client_ipv6.clone(),
             offset: topology::replication_offset(core),
+            lags: BTreeMap::new(),
         }
     }
 

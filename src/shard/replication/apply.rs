@@ -36,6 +36,9 @@ impl Replication {
             return None;
         }
         self.local_commit_seq = header.id.seq;
+        if let Some(own) = self.in_flight.iter_mut().find(|own| own.id == header.id) {
+            self.times.on_commit(own);
+        }
         Some(Change::Committed)
     }
 
@@ -113,7 +116,7 @@ impl Replication {
             .front()
             .is_some_and(|front| front.id == batch.id)
         {
-            let popped = self
+            let mut popped = self
                 .in_flight
                 .pop_front()
                 .expect("the front was just checked");
@@ -122,6 +125,7 @@ impl Replication {
                 self.committed_seq + 1,
                 "batches must commit without a gap"
             );
+            self.times.on_commit(&mut popped);
             self.in_flight_bytes -= popped.bytes;
             self.committed_seq = batch.id.seq;
             keyspace.dirty.commit(batch.id.seq);

@@ -86,7 +86,13 @@ impl Replication {
             parts: 1,
         };
         let entries = header.entries(body);
-        self.in_flight.push_back(InFlight { id, bytes, entries });
+        let sealed_at = Some(self.times.on_seal());
+        self.in_flight.push_back(InFlight {
+            id,
+            bytes,
+            entries,
+            sealed_at,
+        });
         self.in_flight_bytes += bytes;
         self.tip = id;
         keyspace.dirty.fill(seq + 1);

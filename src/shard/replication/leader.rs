@@ -15,6 +15,9 @@ pub(super) struct Leader {
     is_self: bool,
     /// When the reported leader last changed.
     since: Instant,
+    /// The last leader that was known.
+    last_id: Option<u64>,
+    changes_count: u64,
 }
 
 impl Leader {
@@ -24,11 +27,18 @@ impl Leader {
             other: None,
             is_self: false,
             since: Instant::now(),
+            last_id: None,
+            changes_count: 0,
         }
     }
 
     /// Records the leader that Raft reports.
     pub(super) fn update(&mut self, leader: Option<(u64, Node)>, own_id: u64) {
+        if let Some((id, _)) = &leader
+            && self.last_id.replace(*id).is_some_and(|last| last != *id)
+        {
+            self.changes_count += 1;
+        }
         let is_self = leader.as_ref().is_some_and(|(id, _)| *id == own_id);
         let other = leader.filter(|(id, _)| *id != own_id);
         let id = |leader: &Option<(u64, Node)>| leader.as_ref().map(|(id, _)| *id);
@@ -38,6 +48,11 @@ impl Leader {
         }
         self.is_self = is_self;
         self.other = other;
+    }
+
+    /// How often one known leader has followed another.
+    pub(super) const fn changes_count(&self) -> u64 {
+        self.changes_count
     }
 
     /// Starts the leaderless period when this node stops leading.
@@ -89,5 +104,6 @@ mod tests {
         assert_eq!(leader.since, lost, "none in a later term");
         leader.update(Some((1, Node::default())), 1);
         assert!(leader.is_self() && leader.other().is_none());
+        assert_eq!(leader.changes_count(), 1);
     }
 }

@@ -202,6 +202,7 @@ impl TimeSlice {
     fn begin(core: &mut Core) -> Self {
         let began = clock::now();
         core.execution.start_timing(began);
+        core.shard.replication_mut().begin_time_slice(began);
         Self {
             began,
             ends: began + SLICE_TIME_MAX,

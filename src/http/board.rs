@@ -1,0 +1,110 @@
+//! [`Board`]: the state that the command thread publishes and the HTTP thread reads.
+//!
+//! Locks are held only to swap or copy a value, so neither thread can hold the other up.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use crate::report::{NotReady, Report, Resources};
+use crate::series::{Point, Series};
+
+#[derive(Debug)]
+pub(crate) struct Board {
+    started: Instant,
+    started_ms: i64,
+    /// The last report, and when it came.
+    report: Mutex<Option<(Arc<Report>, Instant)>>,
+    resources: Mutex<Option<Resources>>,
+    series: Mutex<Series>,
+    login_failures_count: AtomicU64,
+}
+
+/// The board at one moment.
+#[derive(Debug)]
+pub(crate) struct View {
+    /// `None` until the Raft log is open.
+    pub(crate) report: Option<Arc<Report>>,
+    /// The time since the last report, or since the start.
+    pub(crate) report_age: Duration,
+    pub(crate) not_ready: Option<NotReady>,
+    pub(crate) resources: Option<Resources>,
+    pub(crate) started_ms: i64,
+    pub(crate) now_ms: i64,
+    pub(crate) login_failures_count: u64,
+}
+
+impl Board {
+    pub(crate) fn new() -> Self {
+        Self {
+            started: Instant::now(),
+            started_ms: wall_ms(),
+            report: Mutex::default(),
+            resources: Mutex::default(),
+            series: Mutex::default(),
+            login_failures_count: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn publish(&self, report: Report) {
+        *lock(&self.report) = Some((Arc::new(report), Instant::now()));
+    }
+
+    pub(crate) fn set_resources(&self, resources: Resources) {
+        *lock(&self.resources) = Some(resources);
+    }
+
+    pub(crate) fn count_login_failure(&self) {
+        self.login_failures_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Adds the last report to the charts.
+    pub(crate) fn sample(&self) {
+        let last = lock(&self.report).clone();
+        if let Some((report, at)) = last {
+            lock(&self.series).add(report, at, wall_ms());
+        }
+    }
+
+    pub(crate) fn points(&self) -> Vec<Point> {
+        lock(&self.series).points()
+    }
+
+    /// The current state. A report older than `stall_max` means that the command thread is stuck,
+    /// whatever the report says.
+    pub(crate) fn view(&self, stall_max: Duration) -> View {
+        let (report, at) = lock(&self.report).clone().unzip();
+        let report_age = at.unwrap_or(self.started).elapsed();
+        let not_ready = match &report {
+            None => Some(NotReady::new("starting", "the node is opening its log")),
+            Some(report) => report
+                .not_ready
+                .clone()
+                .or_else(|| (report_age > stall_max).then(|| stalled(report_age))),
+        };
+        View {
+            report,
+            report_age,
+            not_ready,
+            resources: *lock(&self.resources),
+            started_ms: self.started_ms,
+            now_ms: wall_ms(),
+            login_failures_count: self.login_failures_count.load(Ordering::Relaxed),
+        }
+    }
+}
+
+fn stalled(time: Duration) -> NotReady {
+    let seconds = time.as_secs_f64();
+    let message = format!("a command or script has kept the node busy for {seconds:.1} s");
+    NotReady::new("stalled", message)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn wall_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    i64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,316 @@
+//! `/metrics`: the last report in Prometheus's text format. `docs/monitoring.md` lists the metrics.
+//!
+//! No label value comes from a client: they are names from fixed tables, and the ids of nodes and
+//! shards. A figure that is unknown has no sample.
+
+mod writer;
+
+use std::fmt;
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
+use prometheus_client::registry::Registry;
+
+use crate::board::View;
+use crate::report::{Clients, Data, History, RaftState, Report, Role, Sharding, Storage};
+use writer::Writer;
+
+/// Each certificate's use, and the Unix time at which it expires.
+type Expiries = Vec<(&'static str, Duration)>;
+
+pub(crate) fn encode(view: View, expiries: Expiries) -> String {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Scrape { view, expiries }));
+    let mut text = String::new();
+    prometheus_text::encode(&mut text, &registry).expect("writing to a string cannot fail");
+    text
+}
+
+#[derive(Debug)]
+struct Scrape {
+    view: View,
+    expiries: Expiries,
+}
+
+impl Collector for Scrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let out = &mut Writer::new(encoder);
+        process(out, &self.view)?;
+        out.gauge(
+            "holdfast_certificate_expiry_timestamp_seconds",
+            "When a TLS certificate in use expires.",
+        )
+        .by("certificate", self.expiries.iter().copied())?;
+        let Some(report) = &self.view.report else {
+            return Ok(());
+        };
+        connections(out, &report.clients)?;
+        commands(out, &report.clients)?;
+        data(out, &report.data)?;
+        raft(out, &report.raft)?;
+        peers(out, &report.raft)?;
+        writes(out, report)?;
+        storage(out, &report.storage)?;
+        history(out, &report.history, self.view.now_ms)?;
+        report.sharding.iter().try_for_each(|it| sharding(out, it))
+    }
+}
+
+fn process(out: &mut Writer<'_>, view: &View) -> fmt::Result {
+    out.gauge("holdfast_build_info", "The server's version.")
+        .by("version", [(env!("CARGO_PKG_VERSION"), true)])?;
+    out.gauge("holdfast_ready", "Whether /ready succeeds.")
+        .is(view.not_ready.is_none())?;
+    out.gauge(
+        "holdfast_report_age_seconds",
+        "How long ago the command thread updated these metrics.",
+    )
+    .is(view.report_age)?;
+    out.counter(
+        "holdfast_http_login_failures",
+        "HTTP requests with a wrong password.",
+    )
+    .is(view.login_failures_count)?;
+    out.gauge("process_start_time_seconds", "When the process started.")
+        .is(seconds(view.started_ms))?;
+    let resources = view.resources;
+    out.counter("process_cpu_seconds", "User and system CPU time.")
+        .is(resources.map(|it| it.cpu_seconds))?;
+    out.gauge("process_resident_memory_bytes", "Resident set size.")
+        .is(resources.map(|it| it.resident_bytes))?;
+    let disk = resources.and_then(|it| it.disk);
+    out.gauge(
+        "holdfast_disk_free_bytes",
+        "Free space for the data directory.",
+    )
+    .is(disk.map(|it| it.free_bytes))?;
+    out.gauge(
+        "holdfast_disk_size_bytes",
+        "Size of the data directory's file system.",
+    )
+    .is(disk.map(|it| it.size_bytes))
+}
+
+fn connections(out: &mut Writer<'_>, clients: &Clients) -> fmt::Result {
+    out.gauge("holdfast_clients_connected", "Open client connections.")
+        .is(clients.connected_count)?;
+    out.gauge("holdfast_clients_max", "The value of maxclients.")
+        .is(clients.connected_count_max)?;
+    out.gauge("holdfast_clients_blocked", "Clients in a blocking command.")
+        .is(clients.blocked_count)?;
+    out.counter("holdfast_connections", "Accepted connections.")
+        .is(clients.accepted_count)?;
+    out.counter("holdfast_connections_rejected", "Refused connections.")
+        .is(clients.rejected_count)?;
+    out.counter("holdfast_network_received_bytes", "Bytes from clients.")
+        .is(clients.received_bytes)?;
+    out.counter("holdfast_network_sent_bytes", "Bytes to clients.")
+        .is(clients.sent_bytes)
+}
+
+fn commands(out: &mut Writer<'_>, clients: &Clients) -> fmt::Result {
+    let each = || clients.commands.iter();
+    out.counter("holdfast_commands_processed", "Executed commands.")
+        .is(clients.commands_count)?;
+    out.counter("holdfast_commands", "Executions of each command.")
+        .by("command", each().map(|it| (it.name, it.count)))?;
+    out.counter(
+        "holdfast_command_seconds",
+        "Execution time of each command.",
+    )
+    .by("command", each().map(|it| (it.name, it.seconds)))?;
+    out.counter(
+        "holdfast_command_errors",
+        "Calls that were refused or failed.",
+    )
+    .by("command", each().map(|it| (it.name, it.errors_count)))?;
+    out.counter("holdfast_errors", "Error replies.")
+        .by("code", clients.errors.iter().copied())
+}
+
+fn data(out: &mut Writer<'_>, data: &Data) -> fmt::Result {
+    out.gauge("holdfast_keys", "Keys in all databases.")
+        .is(data.keys_count)?;
+    out.counter("holdfast_keys_expired", "Keys that expired.")
+        .is(data.expired_count)?;
+    out.counter("holdfast_keys_evicted", "Keys that were evicted.")
+        .is(data.evicted_count)?;
+    out.gauge("holdfast_memory_used_bytes", "Allocated memory.")
+        .is(data.used_bytes)?;
+    out.gauge(
+        "holdfast_memory_max_bytes",
+        "The value of maxmemory; 0 for no limit.",
+    )
+    .is(data.used_bytes_max)?;
+    out.gauge(
+        "holdfast_memory_evicts",
+        "Whether keys are evicted at maxmemory.",
+    )
+    .is(data.evicts)
+}
+
+fn raft(out: &mut Writer<'_>, raft: &RaftState) -> fmt::Result {
+    let roles = [
+        ("leader", Role::Leader),
+        ("follower", Role::Follower),
+        ("candidate", Role::Candidate),
+        ("learner", Role::Learner),
+    ];
+    let voters = raft.members.iter().filter(|it| it.role != Role::Learner);
+    out.gauge("holdfast_raft_node_id", "This node's id in its Raft group.")
+        .by("group", [(&raft.group, raft.node_id)])?;
+    out.gauge("holdfast_raft_role", "1 for this node's role.")
+        .by("role", roles.map(|(name, role)| (name, role == raft.role)))?;
+    out.gauge("holdfast_raft_term", "The current term.")
+        .is(raft.term)?;
+    out.gauge(
+        "holdfast_raft_has_leader",
+        "Whether this node leads or hears from a leader.",
+    )
+    .is(raft.leader.is_some())?;
+    out.counter(
+        "holdfast_raft_leader_changes",
+        "Changes of the leader that this node has seen.",
+    )
+    .is(raft.leader_changes_count)?;
+    out.gauge("holdfast_raft_voters", "Voting members.")
+        .is(voters.count() as u64)?;
+    out.gauge("holdfast_raft_last_index", "The last entry in the log.")
+        .is(raft.last_index)?;
+    out.gauge("holdfast_raft_committed_index", "The last committed entry.")
+        .is(raft.committed_index)?;
+    out.gauge("holdfast_raft_applied_index", "The last applied entry.")
+        .is(raft.applied_index)
+}
+
+fn peers(out: &mut Writer<'_>, raft: &RaftState) -> fmt::Result {
+    let peers = || raft.members.iter().filter(|it| it.id != raft.node_id);
+    out.gauge("holdfast_peer_up", "Whether another member answers.")
+        .by("peer", peers().map(|it| (it.id, it.is_up)))?;
+    // A follower knows the lags only from the leader, which reports them itself.
+    let measured = peers().filter(|_| raft.role == Role::Leader);
+    out.gauge(
+        "holdfast_peer_lag_entries",
+        "Entries of the leader's log that a member lacks.",
+    )
+    .by("peer", measured.map(|it| (it.id, it.lag_entries)))
+}
+
+fn writes(out: &mut Writer<'_>, report: &Report) -> fmt::Result {
+    let times = &report.writes;
+    out.gauge(
+        "holdfast_writes_refused",
+        "Whether writes are refused for lack of disk space or replicas.",
+    )
+    .is(report.write_refusal.is_some())?;
+    out.histogram(
+        "holdfast_execute_duration_seconds",
+        "Time from the first command of a batch to its seal.",
+        &times.execute,
+    )?;
+    out.histogram(
+        "holdfast_fsync_duration_seconds",
+        "Time of one write and fsync of the log.",
+        &times.fsync,
+    )?;
+    out.histogram(
+        "holdfast_commit_duration_seconds",
+        "Time from the seal of a batch until a quorum has synced it.",
+        &times.commit,
+    )
+}
+
+fn storage(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
+    let last = storage.last_snapshot;
+    out.gauge(
+        "holdfast_fsync_running_seconds",
+        "Age of the fsync in progress.",
+    )
+    .is(storage.fsync_running_seconds)?;
+    out.gauge("holdfast_log_size_bytes", "Size of the Raft log's files.")
+        .is(storage.log_bytes)?;
+    out.counter(
+        "holdfast_log_written_bytes",
+        "Bytes written to the Raft log.",
+    )
+    .is(storage.log_written_bytes)?;
+    out.counter("holdfast_snapshots", "Snapshots that succeeded.")
+        .is(storage.snapshots_count)?;
+    out.counter("holdfast_snapshot_failures", "Snapshots that failed.")
+        .is(storage.snapshot_failures_count)?;
+    out.gauge(
+        "holdfast_snapshot_failing",
+        "Whether the last snapshot failed.",
+    )
+    .is(storage.has_snapshot_failed)?;
+    out.gauge(
+        "holdfast_snapshot_running",
+        "Whether a snapshot is being written.",
+    )
+    .is(storage.is_snapshot_running)?;
+    out.gauge(
+        "holdfast_snapshot_last_timestamp_seconds",
+        "When the last snapshot succeeded.",
+    )
+    .is(last.map(|it| it.at_seconds as f64))?;
+    out.gauge(
+        "holdfast_snapshot_last_size_bytes",
+        "Size of the last snapshot.",
+    )
+    .is(last.map(|it| it.bytes))?;
+    out.gauge(
+        "holdfast_snapshot_last_duration_seconds",
+        "Time to write and verify the last snapshot.",
+    )
+    .is(last.map(|it| it.seconds))
+}
+
+fn history(out: &mut Writer<'_>, history: &History, now_ms: i64) -> fmt::Result {
+    let states =
+        ["on", "off", "no-space", "too-large"].map(|state| (state, state == history.state));
+    let window_ms = history
+        .gapless_from_ms
+        .map_or(0, |from| now_ms.saturating_sub(from).max(0));
+    out.gauge("holdfast_history_state", "1 for the state of the history.")
+        .by("state", states)?;
+    out.gauge(
+        "holdfast_history_window_seconds",
+        "How far back every moment can be restored.",
+    )
+    .is(seconds(window_ms))?;
+    out.gauge(
+        "holdfast_history_target_seconds",
+        "The configured length of that window.",
+    )
+    .is(history.target_seconds)?;
+    out.gauge(
+        "holdfast_history_earliest_timestamp_seconds",
+        "The oldest moment that can be restored.",
+    )
+    .is(history.earliest_ms.map(seconds))?;
+    out.gauge(
+        "holdfast_history_size_bytes",
+        "Size of the history on disk.",
+    )
+    .is(history.bytes)
+}
+
+fn sharding(out: &mut Writer<'_>, sharding: &Sharding) -> fmt::Result {
+    let (shards, moves) = (&sharding.shards, &sharding.moves);
+    out.gauge("holdfast_shard_id", "This node's shard.")
+        .is(u64::from(sharding.shard))?;
+    out.gauge("holdfast_shard_up", "Whether a shard answers this node.")
+        .by("shard", shards.iter().map(|it| (it.id, it.is_up)))?;
+    out.gauge("holdfast_shard_slots", "Hash slots that a shard owns.")
+        .by("shard", shards.iter().map(|it| (it.id, it.slots_count())))?;
+    out.gauge(
+        "holdfast_slot_move_running",
+        "Whether slots are moving to or from this shard.",
+    )
+    .is(moves.is_running)
+}
+
+fn seconds(ms: i64) -> f64 {
+    ms as f64 / 1000.0
+}

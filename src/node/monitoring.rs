@@ -1,0 +1,110 @@
+//! What the command thread publishes to the HTTP thread (`holdfast_http`).
+//!
+//! - here: the task that publishes reports, and the settings
+//! - `report`: counters and state
+//! - `cluster`: the members and shards
+//! - `readiness`: whether this node can serve
+
+mod cluster;
+mod readiness;
+mod report;
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use holdfast_config::Config;
+use holdfast_http::report::{Disk, Resources};
+use holdfast_http::{Access, Accounts, HttpServer, Settings};
+use holdfast_net::bind::BindError;
+
+use crate::client::acl::accounts::AccountList;
+use crate::node::core::{Core, Shared};
+use crate::platform::process_info;
+
+/// The time between two reports. It is half of the smallest `http-stall-ms`.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Starts the HTTP thread, if there is an HTTP port. It answers only the probes until
+/// [`configure`] has given it the users.
+///
+/// # Errors
+/// The port cannot be bound.
+pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
+    let port = config.http.port;
+    if port == 0 {
+        return Ok(None);
+    }
+    // Otherwise the port that is bound later would be blamed.
+    let sentinel = &config.sentinel;
+    if [
+        config.port,
+        config.tls.port,
+        sentinel.port,
+        sentinel.tls_port,
+    ]
+    .contains(&port)
+    {
+        return Err(BindError {
+            address: format!("port {port}"),
+            source: io::Error::other("http-port must differ from the node's other ports"),
+        });
+    }
+    let dir = config.dir.clone();
+    HttpServer::start(settings(config, None), move || measure(&dir)).map(Some)
+}
+
+/// Publishes reports until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let Some(http) = shared.borrow().process.http().cloned() else {
+        return;
+    };
+    loop {
+        http.publish(report::build(&mut shared.borrow_mut()));
+        tokio::time::sleep(REPORT_INTERVAL).await;
+    }
+}
+
+/// Passes the options and the users on. Called whenever either changes, so that a password stops
+/// working for HTTP when it does for AUTH.
+pub(crate) fn configure(core: &Core) {
+    let Some(http) = core.process.http() else {
+        return;
+    };
+    let users = core.clients.users();
+    let accounts = (!users.is_loading)
+        .then(|| Box::new(AccountList::new(users, core.execution.registry())) as Box<dyn Accounts>);
+    http.configure(settings(&core.config, accounts));
+}
+
+fn settings(config: &Config, accounts: Option<Box<dyn Accounts>>) -> Settings {
+    let options = &config.http;
+    Settings {
+        bind: config.bind.clone(),
+        port: options.port,
+        backlog: config.tcp_backlog,
+        connections_max: options.connections_max,
+        header_bytes_max: options.header_bytes_max,
+        timeout: options.timeout,
+        stall_max: options.stall_max,
+        credentials: config.tls.credentials.clone(),
+        uses_tls: options.allows_tls && config.tls.port != 0,
+        access: Access {
+            is_protected: config.protected_mode,
+            accounts,
+        },
+    }
+}
+
+fn measure(dir: &Path) -> Resources {
+    let [process, _, _] = process_info::cpu_times();
+    let disk = rustix::fs::statvfs(dir).ok().map(|stat| Disk {
+        free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+        size_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+    });
+    Resources {
+        resident_bytes: process_info::resident_bytes() as u64,
+        cpu_seconds: process.user + process.system,
+        disk,
+    }
+}

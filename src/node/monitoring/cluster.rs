@@ -1,0 +1,124 @@
+//! The parts of the report that describe other nodes: the members, the shards and recent events.
+
+use std::collections::BTreeSet;
+
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::slots::members::ShardNode;
+use holdfast_http::report::{Event, Member, Moves, RaftState, Role, Shard, Sharding};
+use holdfast_net::{Address, Port};
+use holdfast_raft::{NodeState, Status};
+
+use crate::node::core::Core;
+use crate::node::journal::Entry;
+use crate::node::sharding::{self, members};
+use crate::node::topology;
+use crate::shard::replication::Phase;
+
+pub(super) fn raft(core: &Core, status: &Status) -> RaftState {
+    let replication = core.shard.replication();
+    let role = match status.state {
+        _ if core.shard.phase() == Phase::Leading => Role::Leader,
+        NodeState::Learner => Role::Learner,
+        // Raft's leader may have lost its quorum, and must then be elected again.
+        NodeState::Candidate | NodeState::Leader => Role::Candidate,
+        NodeState::Follower | NodeState::Stopped => Role::Follower,
+    };
+    let leader = members::leader_id(core);
+    let mut members = other_members(core, status, leader);
+    members.push(Member {
+        id: status.id,
+        address: text(&topology::own_address(core, Port::Plain)),
+        role,
+        is_up: Some(true),
+        lag_entries: lag_entries(core, status, leader, status.id),
+    });
+    members.sort_unstable_by_key(|member| member.id);
+    RaftState {
+        node_id: status.id,
+        group: format!("{:032x}", u128::from_be_bytes(replication.owner().name())),
+        role,
+        term: status.term,
+        leader,
+        leader_changes_count: replication.leader_changes_count(),
+        last_index: status.last_log_index,
+        committed_index: status.committed_index,
+        applied_index: status.applied_index,
+        members,
+    }
+}
+
+fn other_members(core: &Core, status: &Status, leader: Option<u64>) -> Vec<Member> {
+    let probes = &core.process.topology().probes;
+    let member = |(id, address): (u64, Address)| Member {
+        id,
+        address: text(&address),
+        role: match id {
+            _ if leader == Some(id) => Role::Leader,
+            _ if status.voters.contains(&id) => Role::Follower,
+            _ => Role::Learner,
+        },
+        is_up: Some(!probes.is_down(core, status, id)),
+        lag_entries: lag_entries(core, status, leader, id),
+    };
+    let others = topology::other_members(core, Port::Plain);
+    others.into_iter().map(member).collect()
+}
+
+/// Only the leader knows the lags. The others have them from its last answer to a probe.
+fn lag_entries(core: &Core, status: &Status, leader: Option<u64>, id: u64) -> Option<u64> {
+    let leader = leader.filter(|leader| *leader != id)?;
+    if leader == status.id {
+        let peer = status.peers.iter().find(|peer| peer.id == id)?;
+        return Some(peer.lag_entries);
+    }
+    let description = core.process.topology().probes.description(leader)?;
+    description.lags.get(&id).copied()
+}
+
+fn text(address: &Address) -> String {
+    match address.host.contains(':') {
+        true => format!("[{}]:{}", address.host, address.port),
+        false => format!("{}:{}", address.host, address.port),
+    }
+}
+
+pub(super) fn sharding(core: &Core) -> Option<Sharding> {
+    let map = sharding::slot_map(core)?;
+    let mut ids: BTreeSet<u32> = map.shards.live().map(|(id, _)| id).collect();
+    ids.insert(map.shard);
+    Some(Sharding {
+        shard: map.shard,
+        mode: map.mode.name(),
+        shards: ids.into_iter().map(|id| shard(&map, id)).collect(),
+        moves: Moves {
+            is_running: map.open_move().is_some(),
+        },
+    })
+}
+
+fn shard(map: &SlotMap, id: u32) -> Shard {
+    let owned = map.ranges().iter().filter(|range| range.owner == id);
+    let record = map.shards.get(id).filter(|_| id != map.shard);
+    let nodes = record.iter().flat_map(|record| &record.nodes);
+    let member = |node: &ShardNode| Member {
+        id: node.id,
+        address: text(&Address::parse(&node.client_address, Port::Plain)),
+        ..Member::default()
+    };
+    Shard {
+        id,
+        ranges: owned.map(|range| (range.first, range.last)).collect(),
+        is_up: (id == map.shard).then_some(true),
+        members: nodes.map(member).collect(),
+    }
+}
+
+pub(super) fn events(core: &Core) -> Vec<Event> {
+    let entries = core.process.topology().journal.recent();
+    let event = |entry: &Entry| Event {
+        at_ms: entry.at_ms,
+        is_warning: entry.is_warning,
+        text: entry.text.clone(),
+    };
+    entries.map(event).collect()
+}

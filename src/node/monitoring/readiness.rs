@@ -1,0 +1,92 @@
+//! Decides `/ready`: whether a read that a client sends now would be answered.
+//!
+//! A node that only refuses writes stays ready, because clients must reach it to read, and to
+//! delete. The HTTP thread adds the case in which this thread is stuck.
+
+use holdfast_http::report::{NotReady, RaftState, Role};
+use holdfast_raft::Status;
+
+use crate::node::core::Core;
+use crate::shard::loading;
+use crate::shard::replication::Phase;
+
+/// Checks that this node can serve.
+pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<(), NotReady> {
+    let fail = |code, message: &str| Err(NotReady::new(code, message));
+    if core.process.shutdown().is_some() {
+        return fail("stopping", "the node is shutting down");
+    }
+    check_replication(core, status, raft)?;
+    if core.transfers.is_loading_import() {
+        fail(
+            "loading",
+            "an import or a full sync from the primary is being loaded",
+        )
+    } else if core.hides_stale_data() {
+        fail(
+            "primary-down",
+            "the link to the primary is down, and `replica-serve-stale-data` is no",
+        )
+    } else if core.execution.scripts().is_busy() {
+        fail(
+            "busy",
+            "a script has run for longer than `busy-reply-threshold`",
+        )
+    } else if core.clients.pause().holds_all() {
+        fail("paused", "CLIENT PAUSE holds all commands")
+    } else {
+        Ok(())
+    }
+}
+
+fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(), NotReady> {
+    let (shard, replication) = (&core.shard, core.shard.replication());
+    let fail = |code, message: String| Err(NotReady::new(code, message));
+    let snapshot = shard.loading().snapshot_read();
+    if shard.phase() == Phase::Loading && snapshot.done < snapshot.total {
+        let percent = snapshot.percent();
+        return fail(
+            "loading",
+            format!("the snapshot is being loaded: {percent:.0}% done"),
+        );
+    }
+    let voters = || raft.members.iter().filter(|it| it.role != Role::Learner);
+    let voters_count = voters().count();
+    let up_count = voters().filter(|it| it.is_up != Some(false)).count();
+    // A valid lease proves a quorum.
+    if voters_count > 0 && up_count <= voters_count / 2 && !replication.may_serve() {
+        let message = format!("only {up_count} of {voters_count} voters can be reached");
+        return fail("no-quorum", message);
+    }
+    let is_leaderless = shard.has_lacked_leader_for(std::time::Duration::ZERO)
+        && !replication.is_about_to_lead()
+        && !core.config.cluster.is_empty();
+    let fsync = status.wal.sync_running;
+    match shard.phase() {
+        Phase::Leading if fsync > core.config.http.stall_max => {
+            let seconds = fsync.as_secs_f64();
+            fail(
+                "disk",
+                format!("an fsync has not finished in {seconds:.1} s"),
+            )
+        }
+        Phase::Leading => Ok(()),
+        Phase::Following
+            if replication.live_leader().is_some() && replication.has_replayed_log() =>
+        {
+            Ok(())
+        }
+        _ if is_leaderless => fail("no-leader", "the node hears from no leader".to_owned()),
+        Phase::Frozen => fail(
+            "no-leader",
+            "the node is stepping down as leader".to_owned(),
+        ),
+        Phase::Loading | Phase::Following => {
+            let percent = loading::log_replayed(shard).percent();
+            fail(
+                "loading",
+                format!("the log is being replayed: {percent:.0}% done"),
+            )
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Builds the report. It runs ten times a second, so it reads counters, and walks no table that
+//! grows with the keys or the clients.
+
+use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::EvictionPolicy;
+use holdfast_http::report::{
+    Calls, Clients, Data, Histogram, History, Report, Snapshot, Storage, WriteTimes,
+};
+use holdfast_raft::Status;
+use holdfast_wal::Durations;
+
+use super::{cluster, readiness};
+use crate::client::stats::Stats;
+use crate::node::core::Core;
+use crate::node::topology;
+use crate::platform::{allocator, clock};
+use crate::shard::Shard;
+
+/// The error codes that have a counter of their own. A script can make a code of any text, even of
+/// a value, so all others are counted together.
+const ERROR_CODES: &[&str] = &[
+    "BUSY",
+    "BUSYGROUP",
+    "BUSYKEY",
+    "CLUSTERDOWN",
+    "CROSSSLOT",
+    "ERR",
+    "EXECABORT",
+    "IOERR",
+    "LOADING",
+    "MASTERDOWN",
+    "MISCONF",
+    "MOVED",
+    "NOAUTH",
+    "NOGROUP",
+    "NOPERM",
+    "NOREPLICAS",
+    "NOSCRIPT",
+    "ONCEUSED",
+    "OOM",
+    "READONLY",
+    "TRYAGAIN",
+    "UNBLOCKED",
+    "UNKNOWN",
+    "WRONGPASS",
+    "WRONGTYPE",
+];
+
+pub(super) fn build(core: &mut Core) -> Report {
+    let write_refusal = write_refusal(core);
+    let status = core.shard.raft().status();
+    let raft = cluster::raft(core, &status);
+    Report {
+        not_ready: readiness::check(core, &status, &raft).err(),
+        write_refusal,
+        raft,
+        clients: clients(core),
+        data: data(core),
+        storage: storage(&core.shard, &status),
+        history: history(core),
+        writes: write_times(&core.shard),
+        sharding: cluster::sharding(core),
+        events: cluster::events(core),
+    }
+}
+
+/// The error that writes get, without its code. A replica of a Redis server is meant to refuse them.
+fn write_refusal(core: &mut Core) -> Option<String> {
+    if core.has_primary() {
+        return None;
+    }
+    // The count of good replicas is cached by the time of the current command.
+    core.execution.start_timing(clock::now());
+    let error = topology::check_writable(core).err()?;
+    error.split_once(' ').map(|(_, text)| text.to_owned())
+}
+
+fn clients(core: &Core) -> Clients {
+    let stats = core.process.stats();
+    let mut clients = Clients {
+        connected_count: core.clients.sessions().len() as u64,
+        connected_count_max: core.config.clients_max as u64,
+        blocked_count: core.shard.blocked().sessions_count() as u64,
+        accepted_count: stats.connections,
+        rejected_count: stats.connections_rejected,
+        received_bytes: stats.traffic.received_bytes,
+        sent_bytes: stats.traffic.sent_bytes,
+        commands_count: stats.commands,
+        errors: errors(stats),
+        ..Clients::default()
+    };
+    let table = core.execution.registry().iter();
+    for command in table.flat_map(|it| std::iter::once(it).chain(&it.subcommands)) {
+        let calls = &command.calls;
+        let (count, errors_count) = (calls.count.get(), calls.rejected.get() + calls.failed.get());
+        if count + errors_count == 0 {
+            continue;
+        }
+        if command.has(Flags::WRITE) {
+            clients.writes_count += count;
+        }
+        clients.commands.push(Calls {
+            name: command.full_name,
+            count,
+            seconds: calls.micros.get() as f64 / 1e6,
+            errors_count,
+        });
+    }
+    clients
+}
+
+fn errors(stats: &Stats) -> Vec<(&'static str, u64)> {
+    let counted = |code: &&'static str| (*code, stats.errors.get(*code).copied().unwrap_or(0));
+    let mut errors: Vec<_> = ERROR_CODES.iter().map(counted).collect();
+    let named_count: u64 = errors.iter().map(|(_, count)| count).sum();
+    errors.push(("other", stats.errors_count.saturating_sub(named_count)));
+    errors
+}
+
+fn data(core: &Core) -> Data {
+    let keyspace = core.shard.keyspace();
+    Data {
+        keys_count: keyspace.keys_count(),
+        expired_count: keyspace.stats.expired,
+        evicted_count: keyspace.stats.evicted,
+        used_bytes: allocator::used_bytes() as u64,
+        used_bytes_max: core.config.maxmemory as u64,
+        evicts: core.config.maxmemory_policy != EvictionPolicy::NoEviction,
+    }
+}
+
+fn storage(shard: &Shard, status: &Status) -> Storage {
+    let saves = &shard.snapshots().facts;
+    Storage {
+        log_bytes: status.wal.disk_bytes,
+        log_written_bytes: status.wal.written_bytes,
+        fsync_running_seconds: status.wal.sync_running.as_secs_f64(),
+        snapshots_count: saves.saves_count,
+        snapshot_failures_count: saves.ended_count - saves.saves_count,
+        has_snapshot_failed: !saves.last_succeeded,
+        is_snapshot_running: shard.snapshots().underway_for().is_some(),
+        last_snapshot: saves.last_published.as_ref().map(|last| Snapshot {
+            at_seconds: saves.last_save_seconds,
+            bytes: last.bytes,
+            seconds: (last.wrote_in + last.verified_in).as_secs_f64(),
+        }),
+    }
+}
+
+fn history(core: &Core) -> History {
+    let history = core.shard.snapshots().history();
+    let status = history.map(crate::storage::history::History::status);
+    let status = status.unwrap_or_default();
+    History {
+        state: status.state.name(),
+        target_seconds: core.config.history.window.as_secs(),
+        earliest_ms: status.earliest.map(|it| it.time_ms),
+        gapless_from_ms: status.gapless_from.map(|it| it.time_ms),
+        bytes: status.bytes,
+    }
+}
+
+fn write_times(shard: &Shard) -> WriteTimes {
+    let histogram = |durations: &Durations| Histogram {
+        buckets: durations.buckets().collect(),
+        seconds: durations.total().as_secs_f64(),
+    };
+    let times = shard.replication().batch_times();
+    WriteTimes {
+        execute: histogram(&times.execute),
+        fsync: histogram(&shard.raft().wal().sync_durations()),
+        commit: histogram(&times.commit),
+    }
+}
