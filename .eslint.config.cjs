@@ -16,4 +16,5 @@ module.exports = [
   { ignores: ["**/target/", "data/", ...exempt] },
   js.configs.recommended,
   { languageOptions: { globals: globals.node } },
+  { files: ["src/http/page/*.js"], languageOptions: { sourceType: "script", globals: globals.browser } },
 ];

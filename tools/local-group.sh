@@ -1,6 +1,9 @@
 # Starts groups of three nodes on this machine, and stops them when the script ends.
-# Sourced by three-nodes and three-shards, which set `binary`.
+# Sourced by three-nodes and three-shards, which set `binary` and `first`.
 # shellcheck shell=bash
+
+# The HTTP port of the node with the first client port, or 0 for none.
+first_http=${FIRST_HTTP_PORT:-$((first + 1000))}
 
 pids=()
 stop_nodes() {
@@ -21,8 +24,13 @@ start_node() { # PREFIX FIRST_PORT NODE [OPTION...]
     for member in 1 2 3; do
         cluster+="$member=127.0.0.1:$((first_port + member - 1)) "
     done
+    local port=$((first_port + node - 1))
     mkdir -p "$path"
-    "$binary" --port "$((first_port + node - 1))" --bind 127.0.0.1 --dir "$path" \
+    "$binary" --port "$port" --http-port "$((first_http ? first_http + port - first : 0))" --bind 127.0.0.1 --dir "$path" \
         --node-id "$node" --cluster "$cluster" --pidfile "$path.pid" "$@" >>"$path.log" 2>&1 &
     pids+=("$!")
+}
+
+announce_status_page() {
+    ((first_http == 0)) || echo "status page: http://127.0.0.1:$first_http/"
 }

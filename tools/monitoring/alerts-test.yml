@@ -1,0 +1,229 @@
+# For `promtool test rules`. Each alert must fire for the instance `bad`, and not for `good`.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast", instance="bad"}', values: "0x60"}
+      - {series: 'up{job="holdfast", instance="good"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastNodeDown
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad cannot be scraped"
+              description: "Restart or replace the node: docs/runbooks/dead-node.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="bad"}', values: "0x60"}
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="good"}', values: "1x60"}
+      - {series: 'holdfast_raft_voters{job="holdfast", instance="bad"}', values: "3x60"}
+      - {series: 'holdfast_raft_voters{job="holdfast", instance="good"}', values: "3x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastNoLeader
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad has no leader"
+              description: "Bring a majority of the voters back: docs/runbooks/lost-quorum.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_ready{job="holdfast", instance="bad"}', values: "0x60"}
+      - {series: 'holdfast_ready{job="holdfast", instance="good"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastNotReady
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad cannot serve"
+              description: "GET /ready on the node gives the reason."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_peer_up{job="holdfast", instance="bad", peer="3"}', values: "0x60"}
+      - {series: 'holdfast_peer_up{job="holdfast", instance="good", peer="3"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastPeerDown
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", peer: "3", severity: "warning"}
+            exp_annotations:
+              summary: "bad cannot reach node 3"
+              description: "Restart or replace that node before another fails: docs/runbooks/dead-node.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_peer_lag_entries{job="holdfast", instance="bad", peer="3"}', values: "20000x60"}
+      - {series: 'holdfast_peer_lag_entries{job="holdfast", instance="good", peer="3"}', values: "5x60"}
+      - {series: 'holdfast_peer_up{job="holdfast", instance="bad", peer="3"}', values: "1x60"}
+      - {series: 'holdfast_peer_up{job="holdfast", instance="good", peer="3"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastPeerLagging
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", peer: "3", severity: "warning"}
+            exp_annotations:
+              summary: "Node 3 lags behind bad"
+              description: "Check the disk and network of that node."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_raft_leader_changes_total{job="holdfast", instance="bad"}', values: "0+1x60"}
+      - {series: 'holdfast_raft_leader_changes_total{job="holdfast", instance="good"}', values: "2x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastFrequentElections
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad sees frequent leader changes"
+              description: "Check fsync latency and the network, or raise holdfast-election-timeout-ms."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_writes_refused{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_writes_refused{job="holdfast", instance="good"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastWritesRefused
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad refuses writes"
+              description: "The status page gives the reason. For a full disk: docs/runbooks/full-disk.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="bad", le="0.05"}', values: "0x60"}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="good", le="0.05"}', values: "0+100x60"}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="bad", le="1.0"}', values: "0+100x60"}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="good", le="1.0"}', values: "0+100x60"}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="bad", le="+Inf"}', values: "0+100x60"}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast", instance="good", le="+Inf"}', values: "0+100x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastSlowFsync
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "fsync is slow on bad"
+              description: "Check the disk, and what else writes to it."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="bad", le="0.05"}', values: "0x60"}
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="good", le="0.05"}', values: "0+100x60"}
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="bad", le="1.0"}', values: "0+100x60"}
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="good", le="1.0"}', values: "0+100x60"}
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="bad", le="+Inf"}', values: "0+100x60"}
+      - {series: 'holdfast_commit_duration_seconds_bucket{job="holdfast", instance="good", le="+Inf"}', values: "0+100x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastSlowCommits
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "Commits are slow on bad"
+              description: "Check the disks of the followers, and the network to them."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_free_bytes{job="holdfast", instance="bad"}', values: "5x60"}
+      - {series: 'holdfast_disk_free_bytes{job="holdfast", instance="good"}', values: "50x60"}
+      - {series: 'holdfast_disk_size_bytes{job="holdfast", instance="bad"}', values: "100x60"}
+      - {series: 'holdfast_disk_size_bytes{job="holdfast", instance="good"}', values: "100x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastDiskAlmostFull
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad has less than 10% of its disk free"
+              description: "Free some space before writes are refused: docs/runbooks/full-disk.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_memory_used_bytes{job="holdfast", instance="bad"}', values: "95x60"}
+      - {series: 'holdfast_memory_used_bytes{job="holdfast", instance="good"}', values: "95x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="bad"}', values: "100x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="good"}', values: "0x60"}
+      - {series: 'holdfast_memory_evicts{job="holdfast", instance="bad"}', values: "0x60"}
+      - {series: 'holdfast_memory_evicts{job="holdfast", instance="good"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastMemoryAlmostFull
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad uses over 90% of maxmemory"
+              description: "Raise maxmemory or delete keys before writes fail with OOM."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_clients_connected{job="holdfast", instance="bad"}', values: "95x60"}
+      - {series: 'holdfast_clients_connected{job="holdfast", instance="good"}', values: "5x60"}
+      - {series: 'holdfast_clients_max{job="holdfast", instance="bad"}', values: "100x60"}
+      - {series: 'holdfast_clients_max{job="holdfast", instance="good"}', values: "100x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastTooManyClients
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad is close to maxclients"
+              description: "Look for a connection leak with CLIENT LIST, or raise maxclients."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_snapshot_failing{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_snapshot_failing{job="holdfast", instance="good"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastSnapshotFailing
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "Snapshots fail on bad"
+              description: "The log grows until one succeeds. INFO persistence has the error."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_history_state{job="holdfast", instance="bad", state="no-space"}', values: "1x60"}
+      - {series: 'holdfast_history_state{job="holdfast", instance="good", state="no-space"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastHistorySuspended
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", state: "no-space", severity: "warning"}
+            exp_annotations:
+              summary: "bad keeps no history"
+              description: "Free disk space, or raise holdfast-history-bytes-max."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_shard_up{job="holdfast", instance="bad", shard="2"}', values: "0x60"}
+      - {series: 'holdfast_shard_up{job="holdfast", instance="good", shard="2"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastShardDown
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", shard: "2", severity: "critical"}
+            exp_annotations:
+              summary: "bad cannot reach shard 2"
+              description: "Check the quorum of that shard, and the network between the shards."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_slot_move_running{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_slot_move_running{job="holdfast", instance="good"}', values: "1x60"}
+      - {series: 'holdfast_shard_slots{job="holdfast", instance="bad"}', values: "100x60"}
+      - {series: 'holdfast_shard_slots{job="holdfast", instance="good"}', values: "100+1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastSlotMoveStuck
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "A slot move makes no progress on bad"
+              description: "SHARD STATUS says what it waits for."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="bad", certificate="server"}', values: "86400x60"}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="good", certificate="server"}', values: "8640000x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastCertificateExpiring
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", certificate: "server", severity: "warning"}
+            exp_annotations:
+              summary: "The server certificate of bad expires within 14 days"
+              description: "Renew it, and load it with CONFIG SET: docs/security.md."

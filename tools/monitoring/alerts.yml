@@ -1,0 +1,123 @@
+# Prometheus alert rules for nodes that are scraped as the job `holdfast`. See docs/monitoring.md.
+groups:
+  - name: holdfast
+    rules:
+      - alert: HoldfastNodeDown
+        expr: up{job="holdfast"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: "Restart or replace the node: docs/runbooks/dead-node.md."
+      - alert: HoldfastNoLeader
+        expr: holdfast_raft_has_leader == 0 and holdfast_raft_voters > 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader"
+          description: "Bring a majority of the voters back: docs/runbooks/lost-quorum.md."
+      - alert: HoldfastNotReady
+        expr: holdfast_ready == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve"
+          description: "GET /ready on the node gives the reason."
+      - alert: HoldfastPeerDown
+        expr: holdfast_peer_up == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach node {{ $labels.peer }}"
+          description: "Restart or replace that node before another fails: docs/runbooks/dead-node.md."
+      - alert: HoldfastPeerLagging
+        expr: holdfast_peer_lag_entries > 10000 and holdfast_peer_up == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.peer }} lags behind {{ $labels.instance }}"
+          description: "Check the disk and network of that node."
+      - alert: HoldfastFrequentElections
+        expr: increase(holdfast_raft_leader_changes_total[15m]) > 3
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees frequent leader changes"
+          description: "Check fsync latency and the network, or raise holdfast-election-timeout-ms."
+      - alert: HoldfastWritesRefused
+        expr: holdfast_writes_refused == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes"
+          description: "The status page gives the reason. For a full disk: docs/runbooks/full-disk.md."
+      - alert: HoldfastSlowFsync
+        expr: histogram_quantile(0.99, rate(holdfast_fsync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "fsync is slow on {{ $labels.instance }}"
+          description: "Check the disk, and what else writes to it."
+      - alert: HoldfastSlowCommits
+        expr: histogram_quantile(0.99, rate(holdfast_commit_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Commits are slow on {{ $labels.instance }}"
+          description: "Check the disks of the followers, and the network to them."
+      - alert: HoldfastDiskAlmostFull
+        expr: holdfast_disk_free_bytes / holdfast_disk_size_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has less than 10% of its disk free"
+          description: "Free some space before writes are refused: docs/runbooks/full-disk.md."
+      - alert: HoldfastMemoryAlmostFull
+        expr: holdfast_memory_used_bytes / (holdfast_memory_max_bytes > 0) > 0.9 and holdfast_memory_evicts == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over 90% of maxmemory"
+          description: "Raise maxmemory or delete keys before writes fail with OOM."
+      - alert: HoldfastTooManyClients
+        expr: holdfast_clients_connected / holdfast_clients_max > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is close to maxclients"
+          description: "Look for a connection leak with CLIENT LIST, or raise maxclients."
+      - alert: HoldfastSnapshotFailing
+        expr: holdfast_snapshot_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Snapshots fail on {{ $labels.instance }}"
+          description: "The log grows until one succeeds. INFO persistence has the error."
+      - alert: HoldfastHistorySuspended
+        expr: holdfast_history_state{state=~"no-space|too-large"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps no history"
+          description: "Free disk space, or raise holdfast-history-bytes-max."
+      - alert: HoldfastShardDown
+        expr: holdfast_shard_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach shard {{ $labels.shard }}"
+          description: "Check the quorum of that shard, and the network between the shards."
+      - alert: HoldfastSlotMoveStuck
+        expr: holdfast_slot_move_running == 1 and on (job, instance) sum by (job, instance) (changes(holdfast_shard_slots[10m])) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A slot move makes no progress on {{ $labels.instance }}"
+          description: "SHARD STATUS says what it waits for."
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
+          description: "Renew it, and load it with CONFIG SET: docs/security.md."
