@@ -308,7 +308,20 @@ fn sharding(out: &mut Writer<'_>, sharding: &Sharding) -> fmt::Result {
         "holdfast_slot_move_running",
         "Whether slots are moving to or from this shard.",
     )
-    .is(moves.is_running)
+    .is(moves.is_running)?;
+    let outcomes = [
+        ("finished", moves.finished_count),
+        ("aborted", moves.aborted_count),
+    ];
+    out.counter("holdfast_slot_moves", "Moves of slots to other shards.")
+        .by("outcome", outcomes)?;
+    out.counter("holdfast_slot_move_keys", "Keys sent to other shards.")
+        .is(moves.keys_count)?;
+    out.gauge(
+        "holdfast_slot_move_pending_slots",
+        "Slots that this shard's plan has still to move.",
+    )
+    .is(moves.pending_slots_count)
 }
 
 fn seconds(ms: i64) -> f64 {

@@ -274,6 +274,14 @@ impl Shard {
 pub struct Moves {
     /// Whether slots are moving to or from this shard.
     pub is_running: bool,
+    /// Moves to other shards that this node has finished.
+    pub finished_count: u64,
+    /// Moves to other shards that this node has aborted.
+    pub aborted_count: u64,
+    /// Keys that this node has sent to other shards.
+    pub keys_count: u64,
+    /// The slots that this shard's plan has still to move.
+    pub pending_slots_count: u64,
 }
 
 /// Something that an operator should know of.

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::members::ShardNode;
+use holdfast_engine::slots::plan::Plan;
 use holdfast_http::report::{Event, Member, Moves, RaftState, Role, Shard, Sharding};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{NodeState, Status};
 
 use crate::node::core::Core;
 use crate::node::journal::Entry;
-use crate::node::sharding::{self, members};
+use crate::node::sharding::members::{self, Description};
+use crate::node::sharding::peers::report::NodeReport;
+use crate::node::sharding::{self, peers};
 use crate::node::topology;
 use crate::shard::replication::Phase;
 
@@ -86,31 +89,77 @@ pub(super) fn sharding(core: &Core) -> Option<Sharding> {
     let map = sharding::slot_map(core)?;
     let mut ids: BTreeSet<u32> = map.shards.live().map(|(id, _)| id).collect();
     ids.insert(map.shard);
+    let counts = core.sharding.moves.counts;
+    let plan = map.plan.as_ref().filter(|plan| plan.is_running());
+    let (moved, total) = plan.map(Plan::progress).unwrap_or_default();
     Some(Sharding {
         shard: map.shard,
         mode: map.mode.name(),
-        shards: ids.into_iter().map(|id| shard(&map, id)).collect(),
+        shards: ids.into_iter().map(|id| shard(core, &map, id)).collect(),
         moves: Moves {
             is_running: map.open_move().is_some(),
+            finished_count: counts.done,
+            aborted_count: counts.aborted,
+            keys_count: counts.keys,
+            pending_slots_count: total.saturating_sub(moved),
         },
     })
 }
 
-fn shard(map: &SlotMap, id: u32) -> Shard {
+fn shard(core: &Core, map: &SlotMap, id: u32) -> Shard {
     let owned = map.ranges().iter().filter(|range| range.owner == id);
-    let record = map.shards.get(id).filter(|_| id != map.shard);
-    let nodes = record.iter().flat_map(|record| &record.nodes);
-    let member = |node: &ShardNode| Member {
-        id: node.id,
-        address: text(&Address::parse(&node.client_address, Port::Plain)),
-        ..Member::default()
+    let (is_up, members) = match id == map.shard {
+        true => (Some(true), Vec::new()),
+        false => (
+            peers::view(core, id).map(|view| !view.is_down),
+            foreign_members(core, map, id),
+        ),
     };
     Shard {
         id,
         ranges: owned.map(|range| (range.first, range.last)).collect(),
-        is_up: (id == map.shard).then_some(true),
-        members: nodes.map(member).collect(),
+        is_up,
+        members,
     }
+}
+
+/// The members of another shard: from the last poll, or from the log until one is answered.
+fn foreign_members(core: &Core, map: &SlotMap, id: u32) -> Vec<Member> {
+    let Some(view) = peers::view(core, id).filter(|view| !view.nodes.is_empty()) else {
+        let nodes = map
+            .shards
+            .get(id)
+            .into_iter()
+            .flat_map(|record| &record.nodes);
+        let logged = |node: &ShardNode| Member {
+            id: node.id,
+            address: text(&Address::parse(&node.client_address, Port::Plain)),
+            ..Member::default()
+        };
+        return nodes.map(logged).collect();
+    };
+    let leader = view.leader.filter(|_| !view.is_down);
+    let polled = |node: &NodeReport| {
+        let Description {
+            ip, port, tls_port, ..
+        } = &node.description;
+        let port = if *port == 0 { *tls_port } else { *port };
+        Member {
+            id: node.id,
+            address: text(&Address {
+                host: ip.clone(),
+                port,
+            }),
+            role: if leader == Some(node.id) {
+                Role::Leader
+            } else {
+                Role::Follower
+            },
+            is_up: (!view.is_down).then_some(!node.is_down),
+            lag_entries: None,
+        }
+    };
+    view.nodes.iter().map(polled).collect()
 }
 
 pub(super) fn events(core: &Core) -> Vec<Event> {

@@ -7,6 +7,7 @@ use holdfast_http::report::{NotReady, RaftState, Role};
 use holdfast_raft::Status;
 
 use crate::node::core::Core;
+use crate::node::sharding;
 use crate::shard::loading;
 use crate::shard::replication::Phase;
 
@@ -21,6 +22,11 @@ pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<()
         fail(
             "loading",
             "an import or a full sync from the primary is being loaded",
+        )
+    } else if sharding::is_fenced(core) {
+        fail(
+            "unverified",
+            "the other shards have not yet confirmed this shard's slots",
         )
     } else if core.hides_stale_data() {
         fail(
