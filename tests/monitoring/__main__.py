@@ -152,7 +152,7 @@ def check_page(browser, dead_id, screenshots):
             ("#state", "Degraded"),
             ("#notices", f"Node {dead_id} is down."),
             ("#events li", f"Node {dead_id}"),
-            ("#nodes tr[data-state=down]", f"{dead_id} 127.0.0.1"),
+            ("#nodes tr[data-state=down]", f"Node {dead_id} 127.0.0.1"),
         ):
             eventually(f"{text!r} at {width} px", lambda s=selector, t=text: t in "".join(browser.texts(s)))
         drawn = "[...document.querySelectorAll('path')].filter((it) => it.getBBox().width > 0).length"
@@ -164,7 +164,7 @@ def check_page(browser, dead_id, screenshots):
     assert "private" not in browser.evaluate("document.body.innerText")
     markup = "<img src=x>"
     event = json.dumps({"at_ms": 0, "is_warning": True, "text": markup})
-    shown = browser.evaluate(f"latest.report.events = [{event}]; draw(); find('#events span').textContent")
+    shown = browser.evaluate(f"latest.report.events = [{event}]; draw(); select('#events span').textContent")
     assert shown == markup, shown
 
 

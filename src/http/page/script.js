@@ -8,7 +8,7 @@ const COLORS_COUNT = 5;
 // Points further apart than this have a gap between them.
 const GAP_MS = 2500;
 
-const find = (selector) => document.querySelector(selector);
+const select = (selector) => document.querySelector(selector);
 
 function element(tag, className, ...children) {
   const made = document.createElement(tag);
@@ -95,10 +95,10 @@ function problems({ not_ready: notReady, report }) {
 }
 
 function drawState(label, tone, notices) {
-  Object.assign(find("#state"), { textContent: label, className: `pill ${tone}` });
+  Object.assign(select("#state"), { textContent: label, className: `pill ${tone}` });
   document.title = `${label} · Holdfast`;
   const notice = ([kind, headline, detail]) => element("p", `notice ${kind}`, element("b", "", headline), " ", detail);
-  fill(find("#notices"), notices.map(notice));
+  fill(select("#notices"), notices.map(notice));
 }
 
 function drawHeader(status) {
@@ -115,8 +115,8 @@ function drawHeader(status) {
     `up ${duration(status.now_ms - status.started_ms)}`,
     `version ${status.version}`,
   ];
-  find("#identity").textContent = parts.filter(Boolean).join(" · ");
-  find("#updated").textContent = `Updated ${clock(status.now_ms)}`;
+  select("#identity").textContent = parts.filter(Boolean).join(" · ");
+  select("#updated").textContent = `Updated ${clock(status.now_ms)}`;
 }
 
 function drawTiles({ report, resources, points, now_ms: nowMs }) {
@@ -124,18 +124,18 @@ function drawTiles({ report, resources, points, now_ms: nowMs }) {
   const last = currentPoint(points, nowMs);
   const { disk } = resources ?? {};
   const snapshot = storage.last_snapshot;
-  const saved = snapshot ? [`${duration(nowMs - snapshot.at_seconds * 1000)} ago`, bytes(snapshot.bytes)] : ["–", "none since the start"];
+  const saved = snapshot ? [duration(nowMs - snapshot.at_seconds * 1000), bytes(snapshot.bytes)] : ["–", "none since the start"];
   const tiles = [
     ["Commands per second", last ? rate(last.commands_per_second) : "–", `${short(clients.commands_count)} in total`],
     ["Keys", whole(data.keys_count), `${short(data.expired_count)} expired, ${short(data.evicted_count)} evicted`],
     ["Memory", bytes(data.used_bytes), data.used_bytes_max ? `of ${bytes(data.used_bytes_max)}` : "no limit"],
     ["Clients", whole(clients.connected_count), `${whole(clients.blocked_count)} blocked`],
     ["Free disk", disk ? bytes(disk.free_bytes) : "–", `log takes ${bytes(storage.log_bytes)}`],
-    ["Last snapshot", ...(storage.is_snapshot_running ? ["Running", ""] : saved)],
+    ["Age of last snapshot", ...(storage.is_snapshot_running ? ["Running", ""] : saved)],
   ];
   const tile = ([name, figure, note]) =>
     element("div", "", element("dt", "", name), element("dd", "figure", figure), element("dd", "muted", note));
-  fill(find("#tiles"), tiles.map(tile));
+  fill(select("#tiles"), tiles.map(tile));
 }
 
 function memberRow(member, ownId) {
@@ -143,8 +143,7 @@ function memberRow(member, ownId) {
   const row = element(
     "tr",
     "",
-    element("td", "", String(member.id), " ", element("small", "", member.id === ownId ? "this node" : "")),
-    element("td", "address", member.address),
+    element("td", "node", `Node ${member.id} `, element("small", "", member.address), member.id === ownId ? element("small", "", "this node") : ""),
     element("td", member.role, member.role),
     element("td", `dot ${tone}`, state),
     element("td", "", member.lag_entries === null ? "–" : whole(member.lag_entries)),
@@ -169,7 +168,7 @@ function shardRows(shard, at, { raft, sharding }) {
     notes.push("unreachable");
   }
   const title = element("th", `dot ${shardColor(at)}`, `Shard ${shard.id}`, element("small", "", notes.join(" · ")));
-  title.colSpan = 5;
+  title.colSpan = 4;
   const rows = (isOwn ? raft.members : shard.members).map((member) => memberRow(member, isOwn ? raft.node_id : null));
   return element("tbody", "", element("tr", "", title), ...rows);
 }
@@ -183,15 +182,15 @@ function segment(className, from, width) {
 
 function drawNodes({ report }) {
   const { raft, sharding } = report;
-  const head = ["Node", "Address", "Role", "State", "Lag"].map((name) => element("th", "", name));
+  const head = ["Node", "Role", "State", "Lag"].map((name) => element("th", "", name));
   const bodies = sharding
     ? sharding.shards.map((shard, at) => shardRows(shard, at, report))
     : [element("tbody", "", ...raft.members.map((member) => memberRow(member, raft.node_id)))];
-  fill(find("#nodes"), [element("thead", "", element("tr", "", ...head)), ...bodies]);
-  find("#nodes-note").textContent = `term ${whole(raft.term)} · ${counted(raft.leader_changes_count, "leader change")} · lag in log entries`;
+  fill(select("#nodes"), [element("thead", "", element("tr", "", ...head)), ...bodies]);
+  select("#nodes-note").textContent = `term ${whole(raft.term)} · ${counted(raft.leader_changes_count, "leader change")} · lag in log entries`;
   const ranges = (shard, at) => shard.ranges.map(([first, last]) => segment(shardColor(at), first / SLOTS_COUNT, (last - first + 1) / SLOTS_COUNT));
-  find("#slots").hidden = !sharding;
-  fill(find("#slots"), sharding?.shards.flatMap(ranges) ?? []);
+  select("#slots").hidden = !sharding;
+  fill(select("#slots"), sharding?.shards.flatMap(ranges) ?? []);
 }
 
 function currentPoint(points, nowMs) {
@@ -254,7 +253,7 @@ function drawCharts(status) {
     ms: point.at_ms,
     values: [point.writes_per_second, Math.max(0, point.commands_per_second - point.writes_per_second)],
   }));
-  drawChart(find("#throughput"), {
+  drawChart(select("#throughput"), {
     layers: [["writes", "color0"], ["other commands", "color2"]],
     samples: throughput,
     format: rate,
@@ -264,14 +263,14 @@ function drawCharts(status) {
     ms,
     values: [mean.execute_ms, mean.fsync_ms, mean.replicate_ms],
   }));
-  drawChart(find("#stages"), {
+  drawChart(select("#stages"), {
     layers: [["execute", "color0"], ["fsync", "color1"], ["replicate", "color3"]],
     samples: stages,
     format: millis,
     emptyText: "No writes",
   }, status);
   const leads = status.report.raft.role === "leader";
-  find("#stages small").textContent = leads ? "mean per batch" : "only the leader executes and replicates";
+  select("#stages small").textContent = leads ? "mean per batch" : "only the leader executes and replicates";
 }
 
 const NO_HISTORY = {
@@ -284,7 +283,7 @@ const NO_HISTORY = {
 function drawHistory({ report: { history }, now_ms: nowMs }) {
   const earliest = history.earliest_ms;
   if (earliest === null) {
-    fill(find("#history div"), [element("p", "figure", "None"), element("p", "muted", NO_HISTORY[history.state])]);
+    fill(select("#history div"), [element("p", "figure", "None"), element("p", "muted", NO_HISTORY[history.state])]);
     return;
   }
   const gapless = history.gapless_from_ms ?? nowMs;
@@ -295,7 +294,7 @@ function drawHistory({ report: { history }, now_ms: nowMs }) {
   };
   const sentence = history.gapless_from_ms === null ? "" : `Any moment since ${moment(gapless, nowMs)} can be restored. `;
   const older = earliest < gapless ? `With gaps, the history goes back to ${moment(earliest, nowMs)}. ` : "";
-  fill(find("#history div"), [
+  fill(select("#history div"), [
     element("p", "figure", duration(nowMs - gapless)),
     element("div", "track", part("color2 partial", earliest), part("color2", gapless)),
     element("p", "ends muted", element("span", "", `${duration(spanMs)} ago`), element("span", "", "now")),
@@ -306,14 +305,14 @@ function drawHistory({ report: { history }, now_ms: nowMs }) {
 function drawEvents({ report: { events }, now_ms: nowMs }) {
   const line = (event) =>
     element("li", "", element("time", `dot ${event.is_warning ? "warn" : "good"}`, moment(event.at_ms, nowMs)), element("span", "", capitalized(event.text)));
-  fill(find("#events ol"), events.length > 0 ? events.map(line).reverse() : [element("li", "muted", "Nothing has happened since the start.")]);
+  fill(select("#events ol"), events.length > 0 ? events.map(line).reverse() : [element("li", "muted", "Nothing has happened since the start.")]);
 }
 
 let latest;
 
 function draw() {
   drawHeader(latest);
-  Object.assign(find("main"), { hidden: !latest.report, className: "" });
+  Object.assign(select("main"), { hidden: !latest.report, className: "" });
   if (latest.report) {
     [drawTiles, drawNodes, drawCharts, drawHistory, drawEvents].forEach((part) => part(latest));
   }
@@ -334,7 +333,7 @@ async function fetchStatus() {
 function drawFailure(error) {
   const detail = latest ? `The figures below are from ${clock(latest.now_ms)}.` : "";
   drawState("No contact", "bad", [["bad", `${error.message}.`, detail]]);
-  find("main").className = "stale";
+  select("main").className = "stale";
 }
 
 function poll() {

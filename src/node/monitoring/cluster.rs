@@ -156,7 +156,7 @@ fn foreign_members(core: &Core, map: &SlotMap, id: u32) -> Vec<Member> {
                 Role::Follower
             },
             is_up: (!view.is_down).then_some(!node.is_down),
-            lag_entries: None,
+            lag_entries: node.lag_entries.filter(|_| !view.is_down),
         }
     };
     view.nodes.iter().map(polled).collect()

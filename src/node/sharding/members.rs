@@ -126,6 +126,7 @@ impl Member {
     /// Member `id`, for the client on `stream`. It counts as up.
     pub(crate) fn new(core: &Core, stream: &Stream, id: u64, node: &Node) -> Self {
         let report = NodeReport {
+            lag_entries: None,
             id,
             dir_id: u128::from_be_bytes(node.dir_id),
             peer_address: node.address.clone(),
@@ -282,6 +283,7 @@ fn last_known(view: Option<&peers::View>, node: &ShardNode) -> NodeReport {
     let mut reported = view.iter().flat_map(|view| &view.nodes);
     let same = reported.find(|it| it.dir_id == node.dir_id && it.peer_address == node.peer_address);
     same.cloned().unwrap_or_else(|| NodeReport {
+        lag_entries: None,
         id: node.id,
         dir_id: node.dir_id,
         peer_address: node.peer_address.clone(),

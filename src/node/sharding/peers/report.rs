@@ -38,6 +38,9 @@ pub(crate) struct NodeReport {
     pub(crate) peer_address: String,
     pub(crate) description: Description,
     pub(crate) is_down: bool,
+    /// How many entries it lacks, if the leader has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lag_entries: Option<u64>,
 }
 
 /// Answers polls until the connection ends, or this node belongs to another shard.
@@ -81,6 +84,11 @@ fn nodes(core: &Core) -> Vec<NodeReport> {
             dir_id: u128::from_be_bytes(node.dir_id),
             description: Description::of_member(core, id, &node),
             is_down: id != raft.id() && probes.is_down(core, &status, id),
+            lag_entries: status
+                .peers
+                .iter()
+                .find(|it| it.id == id)
+                .map(|it| it.lag_entries),
             peer_address: node.address,
         })
         .collect()
