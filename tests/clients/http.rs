@@ -80,10 +80,9 @@ fn sample(metrics: &str, series: &str) -> Option<f64> {
 fn metrics_count_commands_and_show_nothing_that_a_client_wrote() {
     let server = Server::start(&[]);
     let mut client = server.node.client();
-    expect(
-        &mut client,
-        &[("SET PRIVATE PRIVATE", "OK"), ("SAVE", "OK")],
-    );
+    expect(&mut client, &[("SET PRIVATE PRIVATE", "OK")]);
+    // The history may be taking its first snapshot.
+    eventually("a snapshot is taken", || client.ask("SAVE") == "OK");
     client.ask("EVAL \"return redis.error_reply('PRIVATE x')\" 0");
     client.ask("PRIVATE");
     client.ask("LPUSH PRIVATE x");
@@ -121,7 +120,9 @@ fn probes_answer_while_a_script_holds_the_command_thread() {
         client.tell("EVAL \"while true do end\" 0");
         server.await_readiness(503, code);
         assert_eq!(server.get("/health"), (200, "ok\n".to_owned()));
-        assert_eq!(server.metric("holdfast_ready"), Some(0.0));
+        eventually("the metrics say so", || {
+            server.metric("holdfast_ready") == Some(0.0)
+        });
     }
 }
 
@@ -235,6 +236,7 @@ fn with_tls_only_the_probes_need_no_client_certificate() {
     );
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).expect("a root");
+    #[expect(deprecated, reason = "the server has this provider, too")]
     let builder = ClientConfig::builder().with_root_certificates(roots);
     let anonymous = builder.clone().with_no_client_auth();
     let key = key.serialize_der().try_into().expect("PKCS #8");
