@@ -10,12 +10,14 @@ mod forwarding;
 mod growth;
 mod history;
 mod initial_import;
+mod links;
 mod modes;
 mod primary;
 mod replicas;
 mod reports;
 mod rotation;
 mod sharding;
+mod shards;
 mod shutdown;
 mod supervised;
 

@@ -144,7 +144,11 @@ pub(crate) async fn claim(shared: Shared, first: u16, last: u16) -> Result<Answe
     let core = &mut *shared.borrow_mut();
     let map = current_map(core, &others, &[]).ok_or(INTERRUPTED)?;
     let is_unchanged = |(old, new): (&SlotMap, &SlotMap)| old.own_ranges().eq(new.own_ranges());
-    if earlier.len() != others.len() || !earlier.iter().zip(&others).all(is_unchanged) {
+    let is_moving = |it: &SlotMap| it.open_move().is_some();
+    if earlier.iter().chain(&others).chain([&map]).any(is_moving)
+        || earlier.len() != others.len()
+        || !earlier.iter().zip(&others).all(is_unchanged)
+    {
         return Err("TRYAGAIN slots are moving; nothing was changed".to_owned());
     }
     let mut ownerless: Vec<SlotRange> = Vec::new();
