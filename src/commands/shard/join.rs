@@ -6,8 +6,8 @@
 use std::cmp::Ordering;
 
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
+use holdfast_engine::slots::{LAST_SLOT, SlotMap};
 use holdfast_engine::{Args, CommandError, Keyspace};
 use tracing::info;
 
@@ -17,6 +17,7 @@ use crate::client::session::Session;
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::exec::internal;
+use crate::node::sharding::moves::clients;
 use crate::node::sharding::{self, peers::maps};
 
 /// `INSPECT deployment`: replies with this group's id if it is a shard of that deployment, or else
@@ -129,6 +130,8 @@ pub(super) fn join(
     info!(shard = map.shard, "this group joins a deployment");
     sharding::log(&mut core.shard, map);
     core.sharding.is_fenced = false;
+    clients::on_give(core, 0..=LAST_SLOT);
+    clients::on_done(core);
     reply_with_map(core, session)
 }
 

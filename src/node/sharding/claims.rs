@@ -10,6 +10,7 @@ use holdfast_engine::slots::{SlotMap, SlotRange};
 use tracing::{debug, error, info, warn};
 
 use super::link::Answer;
+use super::moves::clients;
 use super::peers::maps;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
@@ -104,6 +105,8 @@ pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
         map.assign(*range);
         let is_forgotten = sharding::is_retired(&map);
         sharding::log(&mut core.shard, map);
+        clients::on_give(core, range.first..=range.last);
+        clients::on_done(core);
         sharding::moves::clients::on_give(core, range.first..=range.last);
         sharding::moves::clients::on_done(core);
         if !is_forgotten {
