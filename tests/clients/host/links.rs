@@ -44,7 +44,11 @@ fn only_an_empty_group_joins_and_it_gets_the_definitions() {
     assert!(refusal.contains("SHARD MODE STRICT"), "{refusal}");
     expect(
         &mut first,
-        &[("SHARD INIT", "OK"), ("SHARD MODE STRICT", "OK")],
+        &[
+            ("SHARD INIT", "OK"),
+            ("SHARD MODE STRICT", "OK"),
+            ("DEL a", "1"),
+        ],
     );
     expect(&mut second, &[("SET b 1", "OK"), ("ACL SETUSER old", "OK")]);
     for (group, reason) in [
@@ -99,7 +103,9 @@ fn rival_adds_at_different_shards_agree_on_the_ids() {
 fn foreign_keys_are_redirected_to_the_current_leader_of_their_shard() {
     let one = Group::start(1, 3, &["--holdfast-election-timeout-ms", "2000"]);
     let two = Group::start(2, 1, &[]);
-    expect(&mut one.hosts[1].client(), &[(&add(&two), "[2]")]);
+    eventually("it joins", || {
+        one.hosts[1].client().ask(&add(&two)) == "[2]"
+    });
     for (host, port) in [(&one.hosts[2], 13), (&one.hosts[1], 12)] {
         hand_over(host);
         two.await_reply("GET a", &format!("MOVED 15495 127.0.0.1:{port}"));
