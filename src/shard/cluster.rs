@@ -1,5 +1,6 @@
 //! Turns the cluster options into Raft's peer options, and judges the health of peers.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpListener;
 use std::path::Path;
@@ -14,7 +15,7 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, FormatLevels, InitialImport, Listed, PeerClocks,
+    Accept, Belonging, ClusterId, Dial, FormatLevels, InitialImport, Listed, Node, PeerClocks,
     PeerOptions, PeerStatus, Raft, Status, TcpAccept, TcpDial,
 };
 use tracing::warn;
@@ -56,6 +57,22 @@ fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
 pub(crate) fn peer_port_of(config: &Config, id: u64) -> Option<u16> {
     let list = parse_members(config, peer_port_offset(config, id)).ok()?;
     peer_port(config, list.iter().find(|listed| listed.id == id)?)
+}
+
+/// The Raft membership. A former single node is in it without addresses until a second node is
+/// added, so its entry in `cluster` supplies them.
+pub(crate) fn addressed_members(config: &Config, raft: &Raft) -> BTreeMap<u64, Node> {
+    let mut nodes = raft.membership().nodes;
+    if let Some(own) = nodes
+        .get_mut(&raft.id())
+        .filter(|own| own.address.is_empty())
+        && let Ok(list) = parse_members(config, peer_port_offset(config, raft.id()))
+        && let Some(listed) = list.into_iter().find(|listed| listed.id == raft.id())
+    {
+        own.client_address = announced(config, &listed.client_address);
+        own.address = listed.peer_address;
+    }
+    nodes
 }
 
 fn listed_peer_port(listed: &Listed) -> Option<u16> {

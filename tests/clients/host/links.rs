@@ -83,6 +83,27 @@ fn a_node_without_a_peer_port_says_so() {
 }
 
 #[test]
+fn a_single_node_with_data_becomes_the_first_shard() {
+    let mut host = super::Host::new("true");
+    let mut client = host.start(&["--cluster-enabled", "yes"]);
+    expect(
+        &mut client,
+        &[("SET a 1", "OK"), ("SHARD MODE STRICT", "OK")],
+    );
+    let two = Group::start(2, 1, &[]);
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let listed = format!(
+        "1=127.0.0.1:11:{}",
+        socket.local_addr().expect("bound").port()
+    );
+    drop(socket);
+    let mut client = host.start(&["--cluster", &listed, "--bind", "127.0.0.1"]);
+    eventually("it joins", || client.ask(&add(&two)) == "[2]");
+    two.await_reply("GET a", "MOVED 15495 127.0.0.1:11");
+    expect(&mut client, &[("GET a", "1")]);
+}
+
+#[test]
 fn rival_adds_at_different_shards_agree_on_the_ids() {
     let [one, two] = deployment(&[]);
     let [three, four] = [3, 4].map(|number| Group::start(number, 1, &[]));

@@ -13,6 +13,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::{self, Answer, LinkError};
 use crate::node::sharding::{self, claims};
 use crate::platform::random::random_u64;
+use crate::shard::cluster;
 
 /// The leader's duties, until the process exits.
 pub(crate) async fn run(shared: Shared) {
@@ -90,7 +91,7 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
 
 /// A first record of this group.
 pub(crate) fn own_record(core: &Core, state: ShardState) -> ShardRecord {
-    let nodes = core.shard.raft().membership().nodes.into_iter();
+    let nodes = cluster::addressed_members(&core.config, core.shard.raft()).into_iter();
     ShardRecord {
         version: 1,
         state,
@@ -118,12 +119,13 @@ fn log_own_nodes(core: &mut Core) {
     else {
         return;
     };
-    let record = ShardRecord {
-        version: logged.version + 1,
-        group: logged.group,
-        ..own_record(core, logged.state)
-    };
-    if record.nodes != logged.nodes && logged.state.is_live() {
+    let mut record = own_record(core, logged.state);
+    record.version = logged.version + 1;
+    // Without a fence, a new cluster id is that of a former single node that has been given peers.
+    if sharding::is_fenced(core) {
+        record.group = logged.group;
+    }
+    if (record.group, &record.nodes) != (logged.group, &logged.nodes) && logged.state.is_live() {
         let mut map = map.clone();
         map.shards.put(map.shard, record);
         sharding::log_and_propagate(core, map);

@@ -12,6 +12,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::{Destination, Wire};
 use crate::node::sharding::link::{Answer, accept};
 use crate::node::sharding::members::{self, Description};
+use crate::shard::cluster;
 
 /// What a node says about its shard.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -77,7 +78,7 @@ fn summary(core: &Core) -> Report {
 fn nodes(core: &Core) -> Vec<NodeReport> {
     let (raft, probes) = (core.shard.raft(), &core.process.topology().probes);
     let status = raft.status();
-    let nodes = raft.membership().nodes.into_iter();
+    let nodes = cluster::addressed_members(&core.config, raft).into_iter();
     nodes
         .map(|(id, node)| NodeReport {
             id,
