@@ -1,0 +1,50 @@
+# Three nodes on one machine, for development. docs/install.md says how to create the two secrets.
+name: holdfast
+
+x-node: &node
+  image: holdfast:0.1.0
+  environment:
+    HOLDFAST_CLUSTER: 1=node1:6379 2=node2:6379 3=node3:6379
+    HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"
+    HOLDFAST_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
+    HOLDFAST_REQUIREPASS_FILE: /run/secrets/password
+  secrets: [cluster-secret, password]
+  healthcheck:
+    test: [CMD, curl, --fail, --silent, --output, /dev/null, "http://127.0.0.1:7379/ready"]
+    interval: 5s
+    timeout: 3s
+    start_period: 60s
+  restart: unless-stopped
+  stop_grace_period: 30s
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  node1:
+    <<: *node
+    hostname: node1
+    ports: ["127.0.0.1:7001:6379", "127.0.0.1:8001:7379"]
+    volumes: ["node1:/data"]
+  node2:
+    <<: *node
+    hostname: node2
+    ports: ["127.0.0.1:7002:6379", "127.0.0.1:8002:7379"]
+    volumes: ["node2:/data"]
+  node3:
+    <<: *node
+    hostname: node3
+    ports: ["127.0.0.1:7003:6379", "127.0.0.1:8003:7379"]
+    volumes: ["node3:/data"]
+
+volumes:
+  node1: {}
+  node2: {}
+  node3: {}
+
+secrets:
+  cluster-secret:
+    file: secrets/cluster-secret
+  password:
+    file: secrets/password
