@@ -1,0 +1,79 @@
+"""Checks the ways to install Holdfast: crates, the tarball, the Debian package and the container files.
+
+    cargo xtask package [--binaries SERVER DOCTOR]
+    python3 tests/install [--packages DIRECTORY] [--only NAME]
+
+Needs root, git, curl, ip, strace, man, systemd-analyze, redis-py and PyYAML. Whatever is installed or started is
+in private mount, network and process namespaces, so the machine stays as it is.
+"""
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import containers
+import crates
+import packages
+from harness import ROOT, run
+
+# These need the machine's network, for the index of crates.
+WITH_CARGO = {"cargo-package": crates.check_packaged_crates, "cargo-install": crates.check_install_from_git}
+ISOLATED = {
+    "tarball": packages.check_tarball,
+    "deb": packages.check_deb,
+    "compose": containers.check_compose,
+    "kubernetes": containers.check_kubernetes,
+}
+UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+SECONDS_MAX = 600
+CHECKS_AT_ONCE = 2
+
+
+def attempt(name, directory):
+    """Runs one check in a process of its own, whose end takes its servers and mounts along."""
+    began = time.monotonic()
+    with tempfile.TemporaryDirectory(prefix="holdfast-install-") as scratch:
+        command = [sys.executable, "-B", Path(__file__).resolve(), "--packages", directory, "--only", name]
+        command = [*(UNSHARE if name in ISOLATED else []), *command, "--scratch", scratch]
+        has_passed = subprocess.run(command, timeout=SECONDS_MAX, check=False).returncode == 0
+    print(f"{'ok    ' if has_passed else 'FAILED'} {name} ({time.monotonic() - began:.1f} s)", flush=True)
+    return has_passed
+
+
+def check(name, directory, scratch):
+    if name in WITH_CARGO:
+        WITH_CARGO[name](scratch)
+        return
+    assert os.getpid() == 1, "this check changes the system, and runs only in namespaces of its own"
+    run("ip", "link", "set", "lo", "up")
+    try:
+        ISOLATED[name](directory, scratch)
+    except BaseException:
+        for log in sorted(scratch.glob("*.log")):
+            print(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-30:], sep="\n", file=sys.stderr)
+        raise
+
+
+def main():
+    names = [*WITH_CARGO, *ISOLATED]
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--packages", type=Path, default=target / "packages")
+    parser.add_argument("--only", choices=names, action="append")
+    parser.add_argument("--scratch", type=Path, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.scratch:
+        check(options.only[0], options.packages, options.scratch)
+        return 0
+    with ThreadPoolExecutor(CHECKS_AT_ONCE) as pool:
+        passed = list(pool.map(lambda name: attempt(name, options.packages.resolve()), options.only or names))
+    return 0 if all(passed) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

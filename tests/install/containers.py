@@ -1,0 +1,191 @@
+"""Runs the clusters that the files of tools/container describe, through the events that containers bring."""
+
+import itertools
+import shutil
+import threading
+
+import redis
+from harness import eventually
+from manifests import SECRETS, Compose, Kubernetes
+
+from engine import Engine
+
+
+def check_compose(packages, scratch):
+    engine = Engine(packages, scratch)
+    compose = Compose(engine)
+    first, *others = compose.services
+    nodes = {first: compose.start(first)}
+    eventually("the first node looks for the others", lambda: engine.dns.denied >= set(others))
+    assert not compose.is_healthy(first, nodes[first])
+    nodes |= {name: compose.start(name) for name in others}
+
+    def await_health():
+        for name, node in nodes.items():
+            eventually(f"{name} is healthy", lambda name=name, node=node: compose.is_healthy(name, node))
+
+    await_health()
+    for number, (name, node) in enumerate(nodes.items(), 1):
+        ports = compose.published_ports(name)
+        assert set(ports) <= engine.image.ports
+        _check_identity(node, ports[0], number)
+        eventually("a write succeeds", lambda name=name, node=node, port=ports[0]: _client(node, port).set(name, "kept"))
+
+    # `down`, then `up`: every address changes at once.
+    for node in nodes.values():
+        node.stop()
+    engine.dns.records.clear()
+    nodes = {name: compose.start(name) for name in reversed(nodes)}
+    await_health()
+    client = _client(nodes[first], compose.published_ports(first)[0])
+    assert eventually("a read succeeds", lambda: client.mget(nodes)) == ["kept"] * len(nodes)
+
+
+def check_kubernetes(packages, scratch):
+    engine = Engine(packages, scratch)
+    kubernetes = Kubernetes(engine)
+    _check_objects(kubernetes, engine.image)
+    pods = Pods(kubernetes)
+    pods.bootstrap(engine.dns)
+    writer = Writer(pods)
+    for event in (pods.restart_one_by_one, pods.lose_the_leaders_machine, pods.lose_a_volume):
+        event()
+        writer.await_progress()
+    keys = writer.finish()
+    for name in kubernetes.pod_names:
+        own_copy = pods.client(name, single_connection_client=True)
+        own_copy.readonly()
+        eventually(f"{name} has every acknowledged write", lambda client=own_copy: client.exists(*keys) == len(keys))
+
+
+def _check_objects(kubernetes, image):
+    """What only a control plane would act on."""
+    stateful_set = kubernetes.stateful_set
+    labels = stateful_set["template"]["metadata"]["labels"]
+    assert stateful_set["selector"] == {"matchLabels": labels}
+    assert stateful_set["podManagementPolicy"] == "Parallel"
+    budget = kubernetes.objects["PodDisruptionBudget", "holdfast"]
+    assert budget == {"maxUnavailable": (stateful_set["replicas"] - 1) // 2, "selector": {"matchLabels": labels}}
+    headless = kubernetes.objects["Service", stateful_set["serviceName"]]
+    assert (headless["clusterIP"], headless["publishNotReadyAddresses"]) == ("None", True)
+    for service in (headless, kubernetes.objects["Service", "holdfast"]):
+        assert service["selector"] == labels
+        assert all(kubernetes.ports[port["targetPort"]] == port["port"] for port in service["ports"])
+    assert set(kubernetes.ports.values()) == image.ports
+
+
+class Pods:
+    def __init__(self, kubernetes):
+        self._kubernetes = kubernetes
+        self.running = {name: kubernetes.start(name) for name in kubernetes.pod_names}
+
+    def client(self, name, **options):
+        return _client(self.running[name], self._kubernetes.ports["redis"], **options)
+
+    def _await(self, name, probe):
+        eventually(f"{name} passes its {probe} probe", lambda: self._kubernetes.probe(self.running[name], probe) == 200)
+
+    def _recreate(self, name):
+        """The new pod runs for a moment while its name still has the old address."""
+        self.running[name] = self._kubernetes.start(name)
+        self._await(name, "liveness")
+        self._kubernetes.publish(self.running[name])
+
+    def _leader(self):
+        def find():
+            return next((name for name in self.running if self.client(name).info("raft")["raft_role"] == "leader"), None)
+
+        return eventually("a pod leads", find)
+
+    def bootstrap(self, dns):
+        """The pods start before any of their names resolve."""
+        names = {self._kubernetes.dns_name(name) for name in self.running}
+        eventually("the pods look for each other", lambda: dns.denied >= names)
+        for name, pod in self.running.items():
+            self._await(name, "liveness")
+            assert self._kubernetes.probe(pod, "readiness") == 503
+        for pod in self.running.values():
+            self._kubernetes.publish(pod)
+        for number, (name, pod) in enumerate(self.running.items(), 1):
+            self._await(name, "readiness")
+            _check_identity(pod, self._kubernetes.ports["redis"], number)
+            assert pod.succeeds(["bash", "-c", f": < /dev/tcp/{pod.address}/{self._kubernetes.ports['peer']}"])
+
+    def restart_one_by_one(self):
+        for name in reversed(self._kubernetes.pod_names):
+            self.running[name].stop()
+            self._recreate(name)
+            self._await(name, "readiness")
+
+    def lose_the_leaders_machine(self):
+        name = self._leader()
+        self.running[name].vanish()
+        self._recreate(name)
+        for name in self.running:
+            self._await(name, "readiness")
+
+    def lose_a_volume(self):
+        """The steps of docs/install.md."""
+        first, *_, name = self._kubernetes.pod_names
+        self.running[name].vanish()
+        shutil.rmtree(self._kubernetes.volume(name, "data"))
+        self._kubernetes.config_maps["holdfast-flags"] = {name: "--rejoin"}
+        self._recreate(name)
+        address = f"{self._kubernetes.dns_name(name).partition('.svc.')[0]}.svc:{self._kubernetes.ports['redis']}"
+
+        def replace():
+            if self.client(name).info("raft").get("raft_voters") == [1, 2, 3]:
+                return True
+            try:
+                self.client(first).execute_command("RAFT", "REPLACE", 3, address)
+            except redis.ResponseError:
+                # An election may have interrupted it after the node had joined.
+                self.client(first).execute_command("RAFT", "PROMOTE", 3)
+            return False
+
+        eventually(f"{name} votes again", replace)
+        self._await(name, "readiness")
+
+
+class Writer:
+    """Writes new keys through each pod in turn, and remembers those that were acknowledged."""
+
+    def __init__(self, pods):
+        self._pods, self._keys, self._is_done = pods, [], threading.Event()
+        self._thread = threading.Thread(target=self._write, daemon=True)
+        self._thread.start()
+
+    def _write(self):
+        for number, name in enumerate(itertools.cycle(list(self._pods.running))):
+            if self._is_done.wait(0.02):
+                return
+            try:
+                self._pods.client(name, socket_timeout=2).set(f"key:{number}", "kept")
+            except (redis.RedisError, OSError):
+                continue
+            self._keys.append(f"key:{number}")
+
+    def await_progress(self):
+        count = len(self._keys)
+        eventually("writes go on", lambda: len(self._keys) > count + 3)
+
+    def finish(self):
+        self._is_done.set()
+        self._thread.join()
+        return self._keys
+
+
+def _client(container, port, **options):
+    options = {"password": SECRETS["password"], "socket_timeout": 30, **options}
+    return redis.Redis(container.address, port, decode_responses=True, **options)
+
+
+def _check_identity(container, port, node_id):
+    """The node has its id from its host name, and both secrets from their files."""
+    client = _client(container, port)
+    assert client.info("raft")["raft_node_id"] == node_id
+    try:
+        _client(container, port, password=None).get("key")
+    except redis.AuthenticationError:
+        return
+    raise AssertionError("a client needs no password")

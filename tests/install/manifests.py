@@ -1,0 +1,124 @@
+"""Reads compose.yaml and kubernetes.yaml, and does with them what compose and a kubelet would."""
+
+import http.client
+import re
+
+import yaml
+
+from engine import FILES, Spec
+
+SECRETS = {"cluster-secret": "between-nodes", "password": "for-clients"}
+
+
+class Compose:
+    def __init__(self, engine):
+        self._engine = engine
+        self._file = yaml.safe_load((FILES / "compose.yaml").read_text())
+        self.services = self._file["services"]
+
+    def start(self, name):
+        engine, service = self._engine, self.services[name]
+        assert service["image"] == engine.image.name
+        mounts = {path: engine.directory(f"{name}-tmpfs", "0:0", 0o1777) for path in service["tmpfs"]}
+        for volume, path in (entry.split(":") for entry in service["volumes"]):
+            assert volume in self._file["volumes"]
+            assert path == engine.image.volume
+            mounts[path] = engine.directory(f"volume-{volume}", engine.image.user, 0o750)
+        for secret in service["secrets"]:
+            file = engine.scratch / self._file["secrets"][secret]["file"]
+            file.parent.mkdir(0o700, exist_ok=True)
+            if not file.exists():
+                file.write_text(f"{SECRETS[secret]}\n")
+                file.chmod(0o644)
+            mounts[f"/run/secrets/{secret}"] = file
+        command = engine.image.entrypoint + service.get("command", [])
+        grace_seconds = int(service["stop_grace_period"].removesuffix("s"))
+        spec = Spec(service["hostname"], command, service["environment"], engine.image.user, mounts, grace_seconds)
+        container = engine.start(spec)
+        engine.dns.records[name] = container.address
+        return container
+
+    def is_healthy(self, name, container):
+        kind, *command = self.services[name]["healthcheck"]["test"]
+        assert kind == "CMD"
+        return container.succeeds(command)
+
+    def published_ports(self, name):
+        """The container's side of each."""
+        return [int(entry.rpartition(":")[2]) for entry in self.services[name]["ports"]]
+
+
+class Kubernetes:
+    NAMESPACE = "shop"
+    _DOMAIN = "cluster.local"
+
+    def __init__(self, engine):
+        self._engine = engine
+        documents = yaml.safe_load_all((FILES / "kubernetes.yaml").read_text())
+        self.objects = {(it["kind"], it["metadata"]["name"]): it["spec"] for it in documents}
+        self.stateful_set = self.objects["StatefulSet", "holdfast"]
+        self._pod = self.stateful_set["template"]["spec"]
+        [self._container] = self._pod["containers"]
+        assert self._container["image"] == engine.image.name
+        self.ports = {port["name"]: port["containerPort"] for port in self._container["ports"]}
+        self.pod_names = [f"holdfast-{ordinal}" for ordinal in range(self.stateful_set["replicas"])]
+        self.config_maps = {}
+
+    def start(self, name):
+        """Starts a pod. Its name does not resolve, or has its old address, until `publish`."""
+        fields = {"metadata.name": name, "metadata.namespace": self.NAMESPACE}
+        # What a kubelet adds for the Service `holdfast`, should service links be turned on.
+        environment = {"HOLDFAST_PORT": "tcp://10.96.0.7:6379", "HOLDFAST_SERVICE_HOST": "10.96.0.7"}
+        for variable in self._container["env"]:
+            if "value" in variable:
+                environment[variable["name"]] = _expand(variable["value"], environment)
+            else:
+                environment[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+        command = [_expand(word, environment) for word in self._container["command"]]
+        security = self._pod["securityContext"]
+        user = f"{security['runAsUser']}:{security['runAsGroup']}"
+        mounts = {it["mountPath"]: self.volume(name, it["name"]) for it in self._container["volumeMounts"]}
+        search = [f"{self.NAMESPACE}.svc.{self._DOMAIN}", f"svc.{self._DOMAIN}", self._DOMAIN]
+        grace_seconds = self._pod["terminationGracePeriodSeconds"]
+        return self._engine.start(Spec(name, command, environment, user, mounts, grace_seconds, search))
+
+    def volume(self, pod_name, name):
+        group = self._pod["securityContext"]["fsGroup"]
+        path = self._engine.directory(f"{name}-{pod_name}", f"0:{group}", 0o2775)
+        if any(claim["metadata"]["name"] == name for claim in self.stateful_set["volumeClaimTemplates"]):
+            (path / "lost+found").mkdir(0o770, exist_ok=True)
+            return path
+        [volume] = (it for it in self._pod["volumes"] if it["name"] == name)
+        files, mode = {}, 0o644
+        if "secret" in volume:
+            files, mode = SECRETS, volume["secret"]["defaultMode"]
+        elif "configMap" in volume:
+            assert volume["configMap"]["optional"]
+            files = self.config_maps.get(volume["configMap"]["name"], {})
+        for old in path.iterdir():
+            old.unlink()
+        for key, value in files.items():
+            (path / key).write_text(value)
+            (path / key).chmod(mode)
+        return path
+
+    def dns_name(self, name):
+        return f"{name}.{self.stateful_set['serviceName']}.{self.NAMESPACE}.svc.{self._DOMAIN}"
+
+    def publish(self, pod):
+        self._engine.dns.records[self.dns_name(pod.spec.hostname)] = pod.address
+
+    def probe(self, pod, kind):
+        """The HTTP status that a probe gets."""
+        request = self._container[f"{kind}Probe"]["httpGet"]
+        connection = http.client.HTTPConnection(pod.address, self.ports[request["port"]], timeout=30)
+        try:
+            connection.request("GET", request["path"])
+            return connection.getresponse().status
+        finally:
+            connection.close()
+
+
+def _expand(text, environment):
+    """Replaces `$(NAME)` and `$$` as Kubernetes does, but insists that the variable exists."""
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda found: environment[found[1]] if found[1] else "$", text)

@@ -1,0 +1,167 @@
+"""Installs the tarball and the Debian package as docs/install.md says, over a copy-on-write view of the system."""
+
+import os
+import re
+import shutil
+import stat
+import subprocess
+from pathlib import Path
+
+import redis
+from harness import ROOT, VERSION, eventually, package_in, run
+from unit import Service, Unit
+
+CONFIGURATION = Path("/etc/holdfast/holdfast.conf")
+DATA = Path("/var/lib/holdfast")
+# On the scale of `systemd-analyze security`, where 100 is an unconfined service.
+EXPOSURE_MAX = 20
+
+
+def check_tarball(packages, scratch):
+    tarball = _isolate(package_in(packages, ".tar.gz"), scratch)
+    page = (scratch / "install.md").read_text()
+    [commands] = re.findall(r"^```sh\n(tar .*?)^```", page, re.MULTILINE | re.DOTALL)
+    run("sh", "-ec", commands, cwd=tarball.parent)
+    unit = _check_files(Path("/usr/local"))
+    service = Service(unit, scratch)
+    assert _client().set("greeting", "hello")
+    service.stop()
+
+
+def check_deb(packages, scratch):
+    deb = _isolate(package_in(packages, ".deb"), scratch)
+    _dpkg("--install", deb)
+    assert run("dpkg", "--verify", "holdfast") == ""
+    unit = _check_files(Path("/usr"))
+    assert not list(DATA.iterdir()), "installing started a node"
+    assert not list(Path("/etc/systemd").rglob("holdfast.service")), "installing enabled the service"
+
+    service = Service(unit, scratch)
+    written = _use(_client())
+    service.kill()
+    service = Service(unit, scratch)
+    _expect(written)
+
+    rewritten = CONFIGURATION.read_text()
+    _dpkg("--force-confold", "--install", _next_version(deb, scratch))
+    assert CONFIGURATION.read_text() == rewritten
+    assert "# A new default." in Path(f"{CONFIGURATION}.dpkg-dist").read_text()
+    _check_configuration_is_private()
+    _expect(written)
+    service.stop()
+    run("setpriv", "--reuid", "holdfast", "--regid", "holdfast", "--init-groups", "/usr/bin/holdfast-doctor", "check", DATA)
+
+    _dpkg("--remove", "holdfast")
+    assert not Path("/usr/bin/holdfast").exists()
+    assert CONFIGURATION.read_text() == rewritten
+    _dpkg("--purge", "holdfast")
+    assert not CONFIGURATION.parent.exists()
+
+    _dpkg("--install", deb)
+    _check_configuration_is_private()
+    service = Service(unit, scratch)
+    assert _client().mget(written) == list(written.values())
+    service.stop()
+    _dpkg("--purge", "holdfast")
+
+
+def _isolate(package, scratch):
+    """Redirects writes to the system into memory, and hides the checkout. Returns a copy of the package."""
+    copy = Path(shutil.copy(package, scratch))
+    shutil.copy(ROOT / "docs" / "install.md", scratch)
+    layers = scratch / "layers"
+    layers.mkdir()
+    run("mount", "-t", "tmpfs", "tmpfs", layers)
+    for name in ("etc", "usr", "var"):
+        upper, work = layers / name, layers / f"{name}-work"
+        upper.mkdir(0o755)
+        work.mkdir()
+        run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir=/{name},upperdir={upper},workdir={work}", f"/{name}")
+    # Without /run/systemd/system, the package's scripts cannot reach a systemd of this machine.
+    run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
+    os.chdir("/")
+    run("mount", "-t", "tmpfs", "tmpfs", ROOT)
+    # Minimal images tell dpkg to skip manual pages.
+    shutil.rmtree("/etc/dpkg/dpkg.cfg.d", ignore_errors=True)
+    assert not DATA.exists(), "Holdfast is installed on this machine"
+    return copy
+
+
+def _dpkg(*arguments):
+    run("dpkg", "--no-triggers", *arguments, stdin=subprocess.DEVNULL)
+
+
+def _check_files(prefix):
+    """Checks what both packages install, and returns the unit."""
+    for name in ("holdfast", "holdfast-doctor"):
+        assert run(prefix / "bin" / name, "--version").split()[:2] == [name, VERSION]
+        [zsh] = prefix.glob(f"share/zsh/*/_{name}")
+        assert zsh.read_text().startswith(f"#compdef {name}\n")
+        assert f"complete -c {name} " in (prefix / f"share/fish/vendor_completions.d/{name}.fish").read_text()
+    for page, text in (("holdfast", "--maxmemory"), ("holdfast-doctor-repair", "--output")):
+        man = ["man", "--warnings", "--local-file", prefix / f"share/man/man1/{page}.1.gz"]
+        shown = subprocess.run(man, capture_output=True, text=True, check=True, env={**os.environ, "LC_ALL": "C"})
+        assert text in shown.stdout, shown.stdout
+        assert shown.stderr == "", shown.stderr
+    for line, offered in (
+        ("holdfast --rej", "--rejoin"),
+        ("holdfast --maxmemory-policy noev", "noeviction"),
+        ("holdfast --generate ma", "man"),
+        ("holdfast-doctor rep", "repair"),
+    ):
+        assert _complete(prefix, line.split()) == offered, line
+
+    _check_configuration_is_private()
+    path = prefix / "lib/systemd/system/holdfast.service"
+    verified = subprocess.run(["systemd-analyze", "verify", path], capture_output=True, text=True, check=True)
+    assert "holdfast" not in verified.stderr, verified.stderr
+    run("systemd-analyze", "security", "--offline=true", f"--threshold={EXPOSURE_MAX}", path)
+    return Unit(path)
+
+
+def _complete(prefix, words):
+    script = """source "$0"; COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
+        [[ $(complete -p "$1") =~ -F\\ ([^ ]+) ]] && "${BASH_REMATCH[1]}" "$1" "${@: -1}" "${@: -2:1}"
+        echo "${COMPREPLY[@]}" """
+    return run("bash", "-c", script, prefix / "share/bash-completion/completions" / words[0], *words).strip()
+
+
+def _check_configuration_is_private():
+    for path, mode in ((CONFIGURATION, 0o640), (CONFIGURATION.parent, 0o750)):
+        assert (path.owner(), stat.S_IMODE(path.stat().st_mode)) == ("holdfast", mode), path
+
+
+def _client():
+    """A client of the default port, which is private to this network namespace."""
+    return redis.Redis("127.0.0.1", 6379, decode_responses=True, socket_timeout=60)
+
+
+def _use(client):
+    """Uses the log, Lua, a snapshot and the configuration file. Returns the keys that it wrote."""
+    assert client.config_get("dir") == {"dir": str(DATA)}
+    assert client.set("before", "snapshot")
+    assert client.save()
+    assert client.eval("return redis.call('set', KEYS[1], 'lua')", 1, "script") == "OK"
+    assert client.config_set("maxmemory", "123456789")
+    assert client.config_rewrite()
+    assert client.info("everything")["total_system_memory"] > 0
+    assert client.set("after", "snapshot")
+    return {"before": "snapshot", "script": "lua", "after": "snapshot"}
+
+
+def _expect(written):
+    client = _client()
+    assert eventually("the node serves", lambda: client.mget(written)) == list(written.values())
+    assert client.config_get("maxmemory") == {"maxmemory": "123456789"}
+
+
+def _next_version(deb, scratch):
+    """The same package with a higher version and a changed conffile."""
+    tree, newer = scratch / "layers" / "newer", scratch / "layers" / "newer.deb"
+    run("dpkg-deb", "--raw-extract", deb, tree)
+    control = tree / "DEBIAN" / "control"
+    control.write_text(re.sub(r"^Version: .*", r"\g<0>+1", control.read_text(), flags=re.MULTILINE))
+    with (tree / CONFIGURATION.relative_to("/")).open("a") as conffile:
+        conffile.write("# A new default.\n")
+    run("dpkg-deb", "-Znone", "--build", tree, newer)
+    return newer

@@ -1,0 +1,126 @@
+"""Runs a service as its systemd unit describes, without systemd: user, directories, limits and command line."""
+
+import os
+import pwd
+import re
+import shlex
+import signal
+import socket
+import subprocess
+from collections import defaultdict
+from pathlib import Path
+
+from harness import WAIT_SECONDS_MAX, child_of, run
+
+_DIRECTORIES = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
+_NOTIFY_SOCKET = "/run/notify"
+
+# Gives the service a read-only view of the system, except for the directories before `--`.
+_CONFINE = """
+set -e
+while [ "$1" != -- ]; do mount --bind "$1" "$1"; shift; done; shift
+for path in /etc /usr /var /run; do mount -o remount,bind,ro "$path"; done
+cd "$PWD"
+exec "$@"
+"""
+
+
+class Unit:
+    def __init__(self, path):
+        self._settings = defaultdict(list)
+        for name, value in re.findall(r"^(\w+)=(.*)$", path.read_text(), re.MULTILINE):
+            self._settings[name].append(value)
+
+    def __getitem__(self, name):
+        [value] = self._settings[name]
+        return value
+
+    def writable_directories(self):
+        """Creates those that systemd would, and returns all."""
+        paths = self["ReadWritePaths"].split()
+        for setting, parent in _DIRECTORIES.items():
+            [mode] = self._settings[f"{setting}Mode"] or ["0755"]
+            paths.append(f"{parent}/{self[setting]}")
+            run("install", "-d", "-o", self["User"], "-g", self["Group"], "-m", mode, paths[-1])
+        return paths
+
+    def command_line(self, environment):
+        words = []
+        for word in shlex.split(self["ExecStart"]):
+            words += environment.get(word[1:], "").split() if word.startswith("$") else [word]
+        return words
+
+    def allowed_system_calls(self):
+        groups = {}
+        for block in run("systemd-analyze", "syscall-filter", "--no-pager").split("\n\n"):
+            name, *members = [line.strip() for line in block.strip().splitlines()] or [""]
+            groups[name] = [member for member in members if not member.startswith("#")]
+
+        def expand(names):
+            return {call for name in names for call in (expand(groups[name]) if name[0] == "@" else [name])}
+
+        allowed = expand(["@default"])
+        for line in self._settings["SystemCallFilter"]:
+            calls = expand(line.removeprefix("~").split())
+            allowed = allowed - calls if line.startswith("~") else allowed | calls
+        return allowed
+
+
+class Service:
+    """One run of a unit's process, under strace. It is ready when the constructor returns."""
+
+    def __init__(self, unit, scratch):
+        assert unit["Type"] == "notify"
+        self._unit, self._trace = unit, scratch / "trace"
+        Path(_NOTIFY_SOCKET).unlink(missing_ok=True)
+        self._notices = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self._notices.bind(_NOTIFY_SOCKET)
+        self._notices.settimeout(WAIT_SECONDS_MAX)
+        os.chmod(_NOTIFY_SOCKET, 0o777)
+        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET": _NOTIFY_SOCKET}
+        command = ["unshare", "--mount", "sh", "-c", _CONFINE, "sh", *unit.writable_directories(), "--"]
+        command += ["strace", "--follow-forks", "--output", f"/proc/1/root{self._trace}"]
+        command += ["setpriv", "--reuid", unit["User"], "--regid", unit["Group"], "--init-groups"]
+        command += ["--no-new-privs", "--bounding-set", "-all", *unit.command_line(environment)]
+        with (scratch / "service.log").open("a") as log:
+            self._process = subprocess.Popen(
+                command,
+                env=environment,
+                cwd=unit["WorkingDirectory"],
+                umask=int(unit["UMask"], 8),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+        self._await("READY=1")
+        self._pid = child_of(self._process.pid)
+        status = Path(f"/proc/{self._pid}/status").read_text()
+        assert f"\nUid:\t{pwd.getpwnam(unit['User']).pw_uid}\t" in status, status
+
+    def _await(self, notice):
+        while notice not in self._notices.recv(4096).decode().splitlines():
+            pass
+
+    def kill(self):
+        os.kill(self._pid, signal.SIGKILL)
+        self._finish()
+
+    def stop(self):
+        os.kill(self._pid, signal.SIGTERM)
+        self._await("STOPPING=1")
+        assert self._finish() == 0
+
+    def _finish(self):
+        """Waits for the end, and checks that the unit's filters allow everything that the process did."""
+        self._notices.close()
+        status = self._process.wait(WAIT_SECONDS_MAX)
+        program = self._unit.command_line({})[0]
+        trace = self._trace.read_text().partition(f'execve("{program}"')[2]
+        calls = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
+        assert "fsync" in calls, calls
+        refused = calls - self._unit.allowed_system_calls()
+        assert not refused, f"SystemCallFilter refuses {refused}"
+        families = set(re.findall(r" socket(?:pair)?\((\w+)", trace))
+        assert families <= set(self._unit["RestrictAddressFamilies"].split()), families
+        assert not re.search(r"PROT_WRITE\|PROT_EXEC|mprotect\(.*PROT_EXEC", trace), "MemoryDenyWriteExecute"
+        return status
