@@ -9,6 +9,7 @@
 //! | `log` | Holdfast's Raft log, its archives and data directories |
 //! | `timeline` | the bases and committed entries of a data directory, archive or backup |
 //! | `backup` | backups in a directory or in S3 |
+//! | `shards` | a snapshot of each shard, as SHARD BACKUP writes them |
 //! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
 
@@ -20,4 +21,5 @@ pub(crate) mod newer;
 pub(crate) mod open;
 pub mod payload;
 pub mod rdb;
+pub(crate) mod shards;
 pub(crate) mod timeline;

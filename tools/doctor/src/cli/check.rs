@@ -18,7 +18,7 @@ use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::timeline::ranges::Restorable;
-use crate::inputs::{aof, backup, log, payload, rdb};
+use crate::inputs::{aof, backup, log, payload, rdb, shards};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,6 +63,11 @@ pub(crate) fn run(
 ) -> Result<Outcome, DoctorError> {
     if backup::is_backup(&arguments.input) {
         return check_backup(arguments, interrupt);
+    }
+    if let Some(files) = shards::files_of(&arguments.input) {
+        let (report, lost_keys) = shards::assess(&arguments.input, &files, interrupt)?;
+        print(&render(arguments, &report, lost_keys, None))?;
+        return Ok(report.outcome());
     }
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
