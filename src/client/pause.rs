@@ -19,13 +19,24 @@ pub(crate) enum PauseScope {
 #[derive(Debug, Default)]
 pub struct Pause {
     active: Option<(PauseScope, Instant)>,
+    /// SHARD BACKUP holds writes, whatever clients pause or unpause.
+    is_for_backup: bool,
     waiting: BTreeSet<SessionId>,
 }
 
 impl Pause {
     /// Whether writes are paused. Expiry and eviction pause with them.
     pub fn is_active(&self) -> bool {
-        self.active.is_some()
+        self.active.is_some() | self.is_for_backup
+    }
+
+    /// Whether only SHARD BACKUP holds writes.
+    pub(crate) const fn is_only_for_backup(&self) -> bool {
+        self.is_for_backup && self.active.is_none()
+    }
+
+    pub(crate) const fn set_for_backup(&mut self, is_for_backup: bool) {
+        self.is_for_backup = is_for_backup;
     }
 
     /// Whether reads are paused too.
@@ -53,7 +64,8 @@ impl Pause {
     /// Whether the pause holds a command that only a pause of at least `scope` would hold. If so,
     /// the session is registered as waiting.
     pub(crate) fn holds(&mut self, scope: PauseScope, id: SessionId) -> bool {
-        let is_held = !self.is_overdue() && self.active.is_some_and(|(active, _)| active >= scope);
+        let is_held = !self.is_overdue() && self.active.is_some_and(|(active, _)| active >= scope)
+            || self.is_for_backup && scope == PauseScope::Writes;
         if is_held {
             self.waiting.insert(id);
         } else {

@@ -3,8 +3,10 @@
 //! - here: the table, FAILOVER, and the subcommands that do not apply
 //! - `topology`: INFO, SLOTS, SHARDS, NODES and the ids
 //! - `keys`: the keys in each slot
+//! - `migration`: the commands of Redis and Valkey that move slots
 
 mod keys;
+pub(super) mod migration;
 mod topology;
 
 use std::borrow::Cow;
@@ -66,6 +68,7 @@ const CLUSTER: Command<ServerHandler> =
             refused("addslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
             refused("addslotsrange", AtLeast(4), CHANGE, "7.0.0", SLOT_RANGES),
             refused("bumpepoch", Exactly(2), CHANGE, "3.0.0", &[]).tips(RANDOM),
+            migration::CANCELSLOTMIGRATIONS,
             refused("count-failure-reports", Exactly(3), REPORT, "3.0.0", NODE).tips(RANDOM),
             COUNTKEYSINSLOT,
             refused("delslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
@@ -74,6 +77,7 @@ const CLUSTER: Command<ServerHandler> =
             refused("flushslots", Exactly(2), CHANGE, "3.0.0", &[]),
             refused("forget", Exactly(3), CHANGE, "3.0.0", NODE),
             GETKEYSINSLOT,
+            migration::GETSLOTMIGRATIONS,
             HELP,
             view(
                 "info",
@@ -91,6 +95,8 @@ const CLUSTER: Command<ServerHandler> =
             )
             .tips(RANDOM),
             refused("meet", AtLeast(4), CHANGE, "3.0.0", MEET_ARGUMENTS),
+            migration::MIGRATESLOTS,
+            migration::MIGRATION,
             view("myid", topology::my_id, "3.0.0", "Returns this node's id."),
             view(
                 "myshardid",
@@ -322,11 +328,13 @@ fn refuse(core: &mut Core, _: &mut Session, args: &mut Args<'_>) -> Result<(), C
     let name = args.all().get(1).copied().unwrap_or_default();
     let name = String::from_utf8_lossy(name).to_ascii_uppercase();
     let advice = match name.as_str() {
-        "MEET" | "REPLICATE" => "add a node with RAFT ADD and RAFT PROMOTE",
-        "FORGET" | "RESET" => "remove a node with RAFT REMOVE",
+        "MEET" | "REPLICATE" => {
+            "add a shard with SHARD ADD, or a node with RAFT ADD and RAFT PROMOTE"
+        }
+        "FORGET" | "RESET" => "remove a shard with SHARD REMOVE, or a node with RAFT REMOVE",
         "BUMPEPOCH" | "SET-CONFIG-EPOCH" => "the epoch is the Raft term; see RAFT STATUS",
         "COUNT-FAILURE-REPORTS" => "CLUSTER NODES shows which nodes have failed",
-        _ => "one shard owns all slots; see SHARD STATUS",
+        _ => "every slot has an owner; move slots with SHARD MOVE or SHARD REBALANCE",
     };
     let name = name.into();
     Err(ClusterError::Unsupported { name, advice }.into())
@@ -395,6 +403,12 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    Returns keys in a slot.",
         "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY KEY-COUNT [LIMIT <count>] [ASC|DESC])",
         "    Returns the number of keys in each of several slots.",
+        "MIGRATION (IMPORT <start> <end> ... | (CANCEL|STATUS) (ID <task-id> | ALL))",
+        "    Starts, cancels or lists moves of slots to this shard, as in Redis.",
+        "MIGRATESLOTS SLOTSRANGE <start> <end> ... NODE <node-id> ...",
+        "    Starts to move slots from this shard to others, as in Valkey.",
+        "GETSLOTMIGRATIONS | CANCELSLOTMIGRATIONS",
+        "    List or cancel those moves.",
         "FAILOVER [FORCE]",
         "    Starts a leadership transfer to this follower.",
         "LINKS",

@@ -1,9 +1,6 @@
 //! The HOLDFAST command: import, export, and purging the history. Paths are relative to
 //! `holdfast-files-dir` and cannot leave it. Without that option, import and export are disabled.
 
-use std::path::{Component, Path, PathBuf};
-
-use holdfast_config::Config;
 use holdfast_config::{ExportOptions, ExportTarget};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -13,9 +10,9 @@ use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-use crate::node::transfers::jobs::{ImportOptions, Job, Present};
+use crate::node::sharding::plans::import::start_here;
+use crate::node::transfers::jobs::{ImportOptions, Job, Present, resolve_path};
 use crate::shard::purges;
-use crate::shard::replication::Phase;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
@@ -89,27 +86,6 @@ const HELP: Command<ServerHandler> = command("help", help)
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
     .doc("0.1.0", "O(1)", "Lists the subcommands.", &[]);
 
-/// Resolves a client's path inside `holdfast-files-dir`.
-fn resolve_path(config: &Config, name: &[u8]) -> Result<PathBuf, CommandError> {
-    let dir = config.transfers.dir.as_ref();
-    let dir = dir.ok_or(CommandError::NoFilesDir)?;
-    let name = std::str::from_utf8(name).map_err(|_| CommandError::PathOutside)?;
-    let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
-    if name.is_empty() || !Path::new(name).components().all(is_plain) {
-        return Err(CommandError::PathOutside);
-    }
-    // Resolve symbolic links, which could point outside the directory.
-    let root = config.dir.join(dir);
-    let root = root.canonicalize().unwrap_or(root);
-    let path = root.join(name);
-    let existing = path.ancestors().find_map(|part| part.canonicalize().ok());
-    if existing.is_some_and(|existing| existing.starts_with(&root)) {
-        Ok(path)
-    } else {
-        Err(CommandError::PathOutside)
-    }
-}
-
 fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let path = resolve_path(&core.config, args.next()?)?;
     let target = if args.accept("TARGET") {
@@ -131,24 +107,9 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let path = resolve_path(&core.config, args.next()?)?;
-    let present = if args.accept("FLUSH") {
-        Present::Flushed
-    } else if args.accept("REPLACE") {
-        Present::Replaced
-    } else {
-        Present::Absent
-    };
+    let present = Present::accept(args);
     args.finish()?;
-    if core.shard.phase() != Phase::Leading || core.has_primary() {
-        return Err(CommandError::ImportFollows);
-    }
-    if present == Present::Absent && !core.shard.keyspace().is_empty() {
-        return Err(CommandError::ImportNotEmpty);
-    }
-    let options = ImportOptions { path, present };
-    if !core.transfers.jobs_mut().begin(Job::Import(options)) {
-        return Err(CommandError::TransferUnderway);
-    }
+    start_here(core, ImportOptions { path, present })?;
     session.out.reply.simple("Background import started");
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! - `each`: one command on all shards
 //! - `loss`: shards and slots that are lost
 //! - `peer`: the requests of other shards
+//! - `plans`, `status`: moving slots, backups and imports; how far that has come
 
 mod add;
 mod each;
@@ -11,6 +12,8 @@ mod join;
 mod loss;
 mod moves;
 mod peer;
+pub(super) mod plans;
+pub(super) mod status;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -27,7 +30,6 @@ use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::{sharding, topology};
-use crate::shard::replication::Phase;
 
 /// The commands of this module.
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[SHARD];
@@ -38,6 +40,12 @@ const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
         INIT,
         MODE,
         add::ADD,
+        plans::MOVE,
+        plans::REBALANCE,
+        plans::REMOVE,
+        plans::CANCEL,
+        plans::BACKUP,
+        plans::IMPORT,
         each::EACH,
         loss::FORGET,
         loss::CLAIM,
@@ -83,14 +91,14 @@ const MODE: Command<ServerHandler> = command("mode", mode).arity(Exactly(3)).fla
     )],
 );
 
-const STATUS: Command<ServerHandler> = command("status", status)
+const STATUS: Command<ServerHandler> = command("status", status::status)
     .arity(Exactly(2))
     .flags(ADMIN.with(Flags::STALE).with(Flags::LOCAL))
     .flags(Flags::READS_OWN_WRITES)
     .doc(
         "0.1.0",
-        "O(1)",
-        "Returns this node's view of the mode and the slots.",
+        "O(N) in the shards",
+        "Returns the mode, the slots, the shards and the progress of their plans.",
         &[],
     );
 
@@ -168,36 +176,6 @@ fn log(core: &mut Core, session: &mut Session, map: SlotMap) {
     session.out.reply.ok();
 }
 
-fn status(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    if core.shard.phase() == Phase::Leading {
-        core.shard.keyspace().observe_all();
-    }
-    let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
-    let reply = &mut session.out.reply;
-    reply.map(4);
-    reply.bulk(b"deployment");
-    reply.bulk_display(format_args!("{:032x}", map.deployment));
-    reply.bulk(b"shard");
-    reply.integer(map.shard.into());
-    reply.bulk(b"mode");
-    reply.bulk(map.mode.name().as_bytes());
-    reply.bulk(b"slots");
-    reply.array(map.ranges().len());
-    for range in map.ranges() {
-        reply.map(4);
-        for (name, value) in [
-            ("first", range.first.into()),
-            ("last", range.last.into()),
-            ("shard", range.owner.into()),
-            ("epoch", i64::try_from(range.epoch).unwrap_or(i64::MAX)),
-        ] {
-            reply.bulk(name.as_bytes());
-            reply.integer(value);
-        }
-    }
-    Ok(())
-}
-
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "INIT",
@@ -206,6 +184,18 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    OPEN serves plain and cluster clients. STRICT enforces the rules of Redis Cluster.",
         "ADD <host:port[:peer-port]> [...] [NOREBALANCE]",
         "    Makes empty groups shards of this deployment. Name one node of each.",
+        "MOVE <first> <last> <shard>",
+        "    Starts to move a range of slots to a shard.",
+        "REBALANCE [WEIGHT <shard> <weight> ...]",
+        "    Starts to give each shard its share of the slots.",
+        "REMOVE <shard>",
+        "    Makes a shard give away its slots and leave the deployment.",
+        "CANCEL",
+        "    Stops the plans of all shards after their current moves.",
+        "BACKUP <path>",
+        "    Saves a snapshot of every shard, all of the same moment, in holdfast-files-dir.",
+        "IMPORT <path> [FLUSH|REPLACE]",
+        "    Imports such a backup, or the dumps of a Redis Cluster, into all shards.",
         "EACH <command> [<argument> ...]",
         "    Runs an ACL, FUNCTION, SCRIPT or CONFIG command on every shard.",
         "FORGET <shard> [...] DATALOSS",
@@ -213,7 +203,7 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "CLAIM <first> <last> DATALOSS",
         "    Takes the slots of a range that no shard owns.",
         "STATUS",
-        "    Returns this node's view of the mode and the slots.",
+        "    Returns the mode, the slots, the shards and the progress of their plans.",
     ];
     write_help(session, "SHARD", &lines);
     Ok(())

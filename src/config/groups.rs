@@ -176,6 +176,12 @@ pub struct Announced {
 pub struct ShardingOptions {
     /// `cluster-enabled`.
     pub is_enabled: bool,
+    /// `holdfast-rebalance-slot-keys-max`.
+    pub rebalance_slot_keys_max: usize,
+    /// `holdfast-backup-wait-max-ms`.
+    pub backup_wait_max: Duration,
+    /// `holdfast-backup-pause-max-ms`.
+    pub backup_pause_max: Duration,
     /// `cluster-announce-ip`.
     pub ip: String,
     /// `cluster-announce-hostname`.

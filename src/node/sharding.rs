@@ -6,6 +6,7 @@
 //! - `link`: requests to other shards
 //! - `peers`: what is known about other shards, and how it spreads
 //! - `moves`: moving slots to another shard
+//! - `plans`: rebalancing, removing shards, and backups and imports of all shards
 //! - `relay`: PUBLISH across shards
 //! - `claims`: outdated claims to slots, and slots without an owner
 
@@ -15,6 +16,7 @@ pub(crate) mod link;
 pub(crate) mod members;
 pub(crate) mod moves;
 pub(crate) mod peers;
+pub(crate) mod plans;
 pub(crate) mod relay;
 pub(crate) mod strict;
 
@@ -43,6 +45,7 @@ pub(crate) struct Sharding {
     pub(crate) moves: moves::Moves,
     pub(crate) relay: relay::Relay,
     peers: peers::Peers,
+    plans: plans::Plans,
     /// See [`is_fenced`].
     pub(crate) is_fenced: bool,
     /// Lets a command start a task.
@@ -53,6 +56,7 @@ pub(crate) struct Sharding {
 pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
     shared.borrow_mut().sharding.core = Rc::downgrade(shared);
     local.spawn_local(relay::run(Rc::clone(shared)));
+    local.spawn_local(plans::driver::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
         local.spawn_local(moves::run(Rc::clone(shared)));
         local.spawn_local(peers::run(Rc::clone(shared)));

@@ -306,7 +306,7 @@ fn a_single_node_describes_itself() {
             ("CLUSTER LINKS", "[]"),
             (
                 "CLUSTER addslots 1",
-                "ERR CLUSTER ADDSLOTS is not supported: one shard owns all slots; see SHARD STATUS",
+                "ERR CLUSTER ADDSLOTS is not supported: every slot has an owner; move slots with SHARD MOVE or SHARD REBALANCE",
             ),
         ],
     );

@@ -2,7 +2,11 @@
 //! names a command that it does not know.
 
 /// The commands that release 0.1.0 does not have.
-const NEWER_COMMANDS: [&str; 14] = [
+const NEWER_COMMANDS: [&str; 18] = [
+    "cluster|cancelslotmigrations",
+    "cluster|getslotmigrations",
+    "cluster|migrateslots",
+    "cluster|migration",
     "cluster|slot-stats",
     "config|set-local",
     "config|unset",

@@ -77,7 +77,7 @@ fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     deferred::start(core, session, move |shared| async move {
         let ids = add_all(&shared, deployment, &targets).await?;
         if rebalances {
-            rebalance_after_add(&mut shared.borrow_mut());
+            crate::node::sharding::plans::rebalance_after_add(&mut shared.borrow_mut());
         }
         Ok(Answer::Array(
             ids.into_iter().map(Answer::Integer).collect(),
@@ -85,8 +85,6 @@ fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     });
     Ok(())
 }
-
-fn rebalance_after_add(_: &mut Core) {}
 
 /// The map with which this shard can take others in.
 fn prepared_map(core: &mut Core) -> Result<SlotMap, ClusterError> {

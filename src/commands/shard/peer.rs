@@ -19,6 +19,7 @@ use crate::node::sharding::peers::maps;
 const VERBS: &[(&str, ServerHandler)] = &[
     ("enroll", join::enroll),
     ("exchange", exchange),
+    ("plan", super::plans::serve),
     ("publish", publish),
     ("move", moves::start),
     ("progress", moves::progress),

@@ -22,6 +22,27 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-rebalance-slot-keys-max", 0, LONG_MAX, "100000").sets(
+        "A rebalance leaves a slot with more keys in place, because moving it would stall both shards.",
+        |config, value| {
+            config.sharding.rebalance_slot_keys_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-backup-wait-max-ms", 1, INT_MAX, "60000").sets(
+        "Milliseconds for which SHARD BACKUP waits for open moves and running snapshots. Then it fails.",
+        |config, value| {
+            config.sharding.backup_wait_max = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("holdfast-backup-pause-max-ms", 1, INT_MAX, "5000").sets(
+        "Milliseconds for which SHARD BACKUP may pause writes. Then it fails.",
+        |config, value| {
+            config.sharding.backup_pause_max = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
     text("cluster-announce-ip", "").sets(
         "This node's address in CLUSTER replies and redirects; empty uses `announce-ip` or the host in `cluster`.",
         |config, value| {

@@ -119,6 +119,8 @@ pub enum ClusterError {
     NoShard,
     #[error("ERR this needs format level 2; upgrade all nodes, then run RAFT UPGRADE")]
     FormatLevel,
+    #[error("ERR {0}")]
+    Plan(Box<str>),
     #[error("{0}")]
     NotWritable(&'static str),
     #[error("ERR an import is running; try again when it has finished")]

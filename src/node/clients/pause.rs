@@ -31,6 +31,10 @@ fn holds_while_active(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
+    // The backup's own requests come over links.
+    if session.link.is_some() && core.clients.pause().is_only_for_backup() {
+        return false;
+    }
     if command.has(Flags::CALLS_FUNCTION) || command.has(Flags::RUNS_TRANSACTION) {
         // A library that cannot be compiled for lack of memory counts as one that writes.
         drop(scripts::sync_libraries(core));
@@ -54,6 +58,24 @@ fn holds_while_active(
 /// Ends the pause and resumes the commands that it held.
 pub(crate) fn end(core: &mut Core) {
     core.clients.pause_mut().end();
-    core.shard.keyspace_mut().hides_only = core.is_receiving_data();
+    resume(core);
+}
+
+/// Holds writes, expiry and eviction for SHARD BACKUP.
+pub(crate) fn begin_for_backup(core: &mut Core) {
+    core.clients.pause_mut().set_for_backup(true);
+    core.shard.keyspace_mut().hides_only = true;
+}
+
+/// Ends that pause, but not one that a client has asked for.
+pub(crate) fn end_for_backup(core: &mut Core) {
+    core.clients.pause_mut().set_for_backup(false);
+    resume(core);
+    core.clients.wake_pending();
+}
+
+fn resume(core: &mut Core) {
+    core.shard.keyspace_mut().hides_only =
+        core.is_receiving_data() || core.clients.pause().is_active();
     core.clients.wake_paused();
 }

@@ -1,12 +1,13 @@
 //! The imports and exports that clients request: one at a time, and the results that INFO shows.
 
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
-use holdfast_config::ExportOptions;
+use holdfast_config::{Config, ExportOptions};
 use holdfast_engine::digest::Digest;
+use holdfast_engine::{Args, CommandError};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::platform::mailbox::Mailbox;
@@ -69,6 +70,27 @@ impl Jobs {
     }
 }
 
+/// Resolves a client's path inside `holdfast-files-dir`.
+pub(crate) fn resolve_path(config: &Config, name: &[u8]) -> Result<PathBuf, CommandError> {
+    let dir = config.transfers.dir.as_ref();
+    let dir = dir.ok_or(CommandError::NoFilesDir)?;
+    let name = std::str::from_utf8(name).map_err(|_| CommandError::PathOutside)?;
+    let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
+    if name.is_empty() || !Path::new(name).components().all(is_plain) {
+        return Err(CommandError::PathOutside);
+    }
+    // Resolve symbolic links, which could point outside the directory.
+    let root = config.dir.join(dir);
+    let root = root.canonicalize().unwrap_or(root);
+    let path = root.join(name);
+    let existing = path.ancestors().find_map(|part| part.canonicalize().ok());
+    if existing.is_some_and(|existing| existing.starts_with(&root)) {
+        Ok(path)
+    } else {
+        Err(CommandError::PathOutside)
+    }
+}
+
 /// What an import does with existing data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Present {
@@ -79,6 +101,19 @@ pub enum Present {
     Flushed,
     /// Existing data stays, but imported keys replace keys of the same name.
     Replaced,
+}
+
+impl Present {
+    /// Takes FLUSH or REPLACE from the arguments, if one comes next.
+    pub(crate) fn accept(args: &mut Args<'_>) -> Self {
+        if args.accept("FLUSH") {
+            Self::Flushed
+        } else if args.accept("REPLACE") {
+            Self::Replaced
+        } else {
+            Self::Absent
+        }
+    }
 }
 
 /// The arguments of HOLDFAST IMPORT.

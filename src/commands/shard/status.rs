@@ -1,0 +1,142 @@
+//! SHARD STATUS: the slots, the shards and their plans, as each shard's leader reports them now.
+
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::{Args, CommandError};
+
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::sharding::link::Answer;
+use crate::node::sharding::plans::report::{self, Report, Reports, Scope};
+use crate::node::sharding::plans::{self, fields, number, text};
+use crate::node::sharding::{self, deferred};
+use crate::shard::replication::Phase;
+
+pub(super) fn status(
+    core: &mut Core,
+    session: &mut Session,
+    _: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    reply_from_reports(core, session, describe)
+}
+
+/// Replies with what `render` makes of the reports of all shards. A transaction cannot wait for
+/// them, and has only this node's.
+pub(in crate::commands) fn reply_from_reports(
+    core: &mut Core,
+    session: &mut Session,
+    render: impl FnOnce(&SlotMap, &Reports) -> Answer + 'static,
+) -> Result<(), CommandError> {
+    if core.shard.phase() == Phase::Leading {
+        core.shard.keyspace().observe_all();
+    }
+    let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
+    let shards = plans::all_shards(&map);
+    if shards.len() > 1 && session.may_block {
+        deferred::start(core, session, |shared| async move {
+            let (map, reports) = report::gather(&shared, Scope::Brief).await?;
+            Ok(render(&map, &reports))
+        });
+        return Ok(());
+    }
+    let unasked = |id| (id, Err(format!("shard {id} is not asked in a transaction")));
+    let mut reports: Reports = shards.into_iter().map(unasked).collect();
+    reports.insert(map.shard, Ok(Report::own(core, &map)));
+    render(&map, &reports).write(&mut session.out.reply);
+    Ok(())
+}
+
+fn describe(map: &SlotMap, reports: &Reports) -> Answer {
+    let slots = map.ranges().iter().map(|range| {
+        fields([
+            ("first", number(range.first)),
+            ("last", number(range.last)),
+            ("shard", number(range.owner)),
+            ("epoch", number(range.epoch)),
+        ])
+    });
+    let shards = reports
+        .iter()
+        .map(|(id, it)| shard(map, *id, it.as_ref().ok()));
+    let plans = reports
+        .iter()
+        .filter_map(|(id, it)| plan(*id, it.as_ref().ok()?));
+    fields([
+        ("deployment", text(format!("{:032x}", map.deployment))),
+        ("shard", number(map.shard)),
+        ("mode", text(map.mode.name())),
+        ("slots", Answer::Array(slots.collect())),
+        ("state", text(state(map, reports))),
+        ("shards", Answer::Array(shards.collect())),
+        ("plans", Answer::Array(plans.collect())),
+        ("warnings", Answer::Array(warnings(reports))),
+    ])
+}
+
+fn state(map: &SlotMap, reports: &Reports) -> &'static str {
+    let own = reports.get(&map.shard).and_then(|it| it.as_ref().ok());
+    if own.is_some_and(|own| own.state == "retired" && !own.is_active()) {
+        "retired"
+    } else if reports.values().flatten().any(Report::is_active) {
+        "moving"
+    } else if reports.values().any(Result::is_err) {
+        "unknown"
+    } else {
+        "stable"
+    }
+}
+
+fn shard(map: &SlotMap, id: u32, report: Option<&Report>) -> Answer {
+    let owned = map.ranges().iter().filter(|range| range.owner == id);
+    let slots_count: u16 = owned.map(|range| range.last - range.first + 1).sum();
+    let state = report.map_or("unreachable", |report| report.state.as_str());
+    let keys_count = report.map_or(Answer::Null, |report| number(report.keys_count));
+    fields([
+        ("shard", number(id)),
+        ("state", text(state)),
+        ("slots", number(slots_count)),
+        ("keys", keys_count),
+    ])
+}
+
+fn plan(shard: u32, report: &Report) -> Option<Answer> {
+    let plan = report.plan()?;
+    let (moved_count, total_count) = plan.progress();
+    let note = match plan.is_running() {
+        true => &report.note,
+        false => &plan.reason,
+    };
+    Some(fields([
+        ("shard", number(shard)),
+        ("id", text(format!("{:016x}", plan.id))),
+        ("kind", text(plan.kind.name())),
+        ("state", text(plan.state.name())),
+        ("slots-total", number(total_count)),
+        ("slots-moved", number(moved_count)),
+        ("keys-moved", number(plan.keys_moved)),
+        ("note", text(note)),
+    ]))
+}
+
+fn warnings(reports: &Reports) -> Vec<Answer> {
+    let errors = reports.values().filter_map(|it| it.as_ref().err());
+    let mut warnings: Vec<_> = errors.map(text).collect();
+    let mut answered = reports
+        .iter()
+        .filter_map(|(id, report)| Some((id, report.as_ref().ok()?)));
+    let Some((first_id, first)) = answered.next() else {
+        return warnings;
+    };
+    for (id, report) in answered {
+        for (what, differ) in [
+            ("users", report.users != first.users),
+            ("functions", report.libraries != first.libraries),
+        ] {
+            if differ {
+                let warning = format!("shards {first_id} and {id} have different {what}");
+                warnings.push(text(warning));
+            }
+        }
+    }
+    warnings
+}

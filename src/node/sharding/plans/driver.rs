@@ -1,0 +1,371 @@
+//! The leader's task that carries out the logged plan.
+//!
+//! Each round reads the plan, does one thing and logs the result, so any leader can do the next
+//! round. A move names the owner and the epoch that it expects, and its source decides. A stale or
+//! rival plan can therefore fail, but cannot do harm.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_engine::slots::members::ShardState;
+use holdfast_engine::slots::plan::{Plan, PlanKind, PlanState, Step};
+use holdfast_engine::slots::{SlotMap, SlotRange};
+use tracing::{info, warn};
+
+use super::report::{self, Reports, Scope};
+use super::{balance, describe, takers, without_code};
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::{self, Answer, LinkError};
+use crate::node::sharding::{self, peers};
+use crate::platform::random::random_u64;
+
+/// How often the source of a move is asked whether it has ended, and this node whether it can log.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How many refusals in a row fail a SHARD MOVE. Other plans wait for the operator.
+const REFUSALS_MAX: u32 = 3;
+
+/// Why a round achieved nothing.
+enum Obstacle {
+    /// It may pass by itself.
+    Transient(String),
+    /// An operator has to act.
+    Refusal(String),
+    /// The slots or the shards are no longer as planned.
+    Conflict(String),
+    /// The goal cannot be reached.
+    Fatal(String),
+}
+
+/// Drives plans until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let started = Rc::clone(&shared.borrow().sharding.plans.started);
+    let mut refusals_count = 0;
+    loop {
+        let period = shared.borrow().config.sharding.poll_period;
+        let Some((plan, map)) = due(&shared.borrow()) else {
+            refusals_count = 0;
+            drop(tokio::time::timeout(period, started.notified()).await);
+            continue;
+        };
+        let outcome = round(&shared, &plan, &map).await;
+        shared.borrow_mut().sharding.plans.is_moving = false;
+        let note = match outcome {
+            Ok(()) => {
+                refusals_count = 0;
+                shared.borrow_mut().sharding.plans.note.clear();
+                continue;
+            }
+            Err(Obstacle::Transient(note)) => note,
+            Err(Obstacle::Refusal(note))
+                if plan.kind != PlanKind::Move || refusals_count + 1 < REFUSALS_MAX =>
+            {
+                refusals_count += 1;
+                note
+            }
+            Err(Obstacle::Conflict(note)) if plan.kind == PlanKind::Remove => {
+                update(&shared, &plan, |_, _, plan| plan.is_draft = true).await;
+                note
+            }
+            Err(Obstacle::Refusal(why) | Obstacle::Conflict(why) | Obstacle::Fatal(why)) => {
+                refusals_count = 0;
+                end(&shared, &plan, PlanState::Failed, &why).await;
+                continue;
+            }
+        };
+        set_note(&mut shared.borrow_mut(), note);
+        // A random pause keeps two plans from refusing each other's moves forever.
+        let share = (random_u64() % 16) as u32;
+        tokio::time::sleep(period / 2 + period * share / 16).await;
+    }
+}
+
+fn set_note(core: &mut Core, note: String) {
+    if core.sharding.plans.note != note {
+        warn!(reason = note, "the plan has to wait");
+        core.sharding.plans.note = note;
+    }
+}
+
+/// The running plan, if this node leads.
+fn due(core: &Core) -> Option<(Plan, SlotMap)> {
+    core.shard.leading_term()?;
+    let map = core.shard.keyspace().slots.as_ref()?;
+    let plan = map.plan.as_ref().filter(|plan| plan.is_running())?;
+    Some((plan.clone(), map.clone()))
+}
+
+async fn round(shared: &Shared, plan: &Plan, map: &SlotMap) -> Result<(), Obstacle> {
+    if sharding::is_fenced(&shared.borrow()) {
+        let note = "this shard has to hear from all others first";
+        return Err(Obstacle::Transient(note.to_owned()));
+    }
+    if !link::committed(shared).await {
+        return Err(Obstacle::Transient("the leader has changed".to_owned()));
+    }
+    let mut steps = plan.steps.iter();
+    let next = steps.find_map(|step| Some((step, step.rest()?)));
+    match next {
+        _ if plan.is_draft && !sharding::is_retired(map) => compute_steps(shared, plan).await,
+        Some((step, rest)) => move_some(shared, plan, map, step, rest).await,
+        None if plan.kind == PlanKind::Remove => retire(shared, plan, map).await,
+        None => {
+            // Polls would spread the new owners too, but only after the plan is shown as done.
+            let is_up = |id: &u32| peers::view(&shared.borrow(), *id).is_none_or(|it| !it.is_down);
+            let reachable: Vec<_> = sharding::other_shards(map).filter(is_up).collect();
+            drop(exchange_with(shared, &reachable).await);
+            end(shared, plan, PlanState::Done, "").await;
+            Ok(())
+        }
+    }
+}
+
+/// Replaces the steps that have not run with those that the current owners call for.
+async fn compute_steps(shared: &Shared, plan: &Plan) -> Result<(), Obstacle> {
+    let gathered = report::gather(shared, Scope::Sizes).await;
+    let (map, reports) = gathered.map_err(Obstacle::Transient)?;
+    let steps = match plan.kind {
+        PlanKind::Move => Some(plan.steps.iter().flat_map(|it| refresh(&map, it)).collect()),
+        PlanKind::Rebalance => {
+            let weight = |shard| (shard, plan.weights.get(&shard).copied().unwrap_or(1));
+            let weights = settled_takers(&reports)?.into_iter().map(weight).collect();
+            let huge = reports.values().flatten().flat_map(|it| &it.huge_slots);
+            balance::rebalance(&map, &weights, &huge.copied().collect::<BTreeSet<_>>())
+        }
+        PlanKind::Remove => balance::drain(&map, map.shard, &settled_takers(&reports)?),
+    };
+    let no_taker = || Obstacle::Fatal("no shard can take the slots".to_owned());
+    let steps: Vec<Step> = steps.ok_or_else(no_taker)?;
+    info!(kind = plan.kind.name(), steps = steps.len(), "planned");
+    update(shared, plan, |_, current, plan| {
+        // A shard that was added meanwhile is in no report.
+        if super::all_shards(current).iter().eq(reports.keys()) {
+            plan.steps.retain_mut(keep_moved_part);
+            plan.steps.extend(steps);
+            plan.is_draft = false;
+        }
+    })
+    .await;
+    Ok(())
+}
+
+/// The steps that bring the slots of `step` to its target from where they are now.
+fn refresh<'a>(map: &'a SlotMap, step: &Step) -> impl Iterator<Item = Step> + use<'a> {
+    let target = step.target;
+    let ranges = map.ranges_in(step.range.first, step.range.last);
+    let elsewhere = ranges.filter(move |range| range.owner != target);
+    elsewhere.map(move |range| Step::new(range, target))
+}
+
+/// Cuts a step down to the slots that have moved. Returns whether there are any.
+fn keep_moved_part(step: &mut Step) -> bool {
+    step.range.last = step.range.first + step.moved_count.saturating_sub(1);
+    step.moved_count > 0
+}
+
+/// The shards that take slots, provided that all have answered and none is moving slots.
+fn settled_takers(reports: &Reports) -> Result<Vec<u32>, Obstacle> {
+    let mut takers = Vec::new();
+    for (shard, report) in reports {
+        match report {
+            Err(error) => return Err(Obstacle::Transient(error.clone())),
+            Ok(report) if report.is_moving || report.state == ShardState::Joining.name() => {
+                return Err(Obstacle::Transient(format!("shard {shard} is busy")));
+            }
+            Ok(report) if report.state == ShardState::Active.name() => takers.push(*shard),
+            Ok(_) => {}
+        }
+    }
+    Ok(takers)
+}
+
+/// What the source of a move knows about a slot, once it is not busy.
+struct Progress {
+    /// The range from that slot on.
+    range: SlotRange,
+    keys_count: u64,
+    error: String,
+}
+
+/// Moves the first slots of `rest`, or notes that they have moved.
+async fn move_some(
+    shared: &Shared,
+    plan: &Plan,
+    map: &SlotMap,
+    step: &Step,
+    rest: SlotRange,
+) -> Result<(), Obstacle> {
+    let (source, target, first) = (rest.owner, step.target, rest.first);
+    if !super::all_shards(map).contains(&source) {
+        return Err(Obstacle::Conflict(format!("shard {source} was removed")));
+    }
+    let is_as_planned = |now: &SlotRange| (now.owner, now.epoch) == (source, rest.epoch);
+    let mut now = await_source(shared, rest).await?;
+    now.keys_count = 0;
+    if is_as_planned(&now.range) {
+        if !takers(map).contains(&target) {
+            let why = format!("shard {target} no longer takes slots");
+            return Err(Obstacle::Conflict(why));
+        }
+        if due(&shared.borrow()).is_none_or(|(current, _)| current.id != plan.id) {
+            return Ok(());
+        }
+        shared.borrow_mut().sharding.plans.is_moving = true;
+        let words = [first.into(), rest.last.into(), target.into(), rest.epoch];
+        let [first, last, to, epoch] = words.map(|word: u64| word.to_string().into_bytes());
+        let started = link::call(shared, source, &[b"MOVE", &first, &last, &to, &epoch]).await;
+        started.map_err(|error| obstacle(source, &error))?;
+        now = await_source(shared, rest).await?;
+    }
+    if is_as_planned(&now.range) {
+        let why = match without_code(&now.error) {
+            "" => "the leader has changed",
+            why => why,
+        };
+        let note = format!("cannot move slot {first} from shard {source} to {target}: {why}");
+        return Err(match now.error.starts_with("ERR") {
+            true => Obstacle::Refusal(note),
+            false => Obstacle::Transient(note),
+        });
+    }
+    if now.range.owner != target {
+        let why = format!("another plan has moved slot {first}");
+        return Err(Obstacle::Conflict(why));
+    }
+    update(shared, plan, |_, map, plan| {
+        map.learn(&[now.range]);
+        if let Some(step) = plan.steps.iter_mut().find(|it| *it == step) {
+            step.moved_count = now.range.last.min(rest.last) - step.range.first + 1;
+            plan.keys_moved += now.keys_count;
+        }
+    })
+    .await;
+    Ok(())
+}
+
+/// Waits until the owner of `rest` takes part in no move.
+async fn await_source(shared: &Shared, rest: SlotRange) -> Result<Progress, Obstacle> {
+    let (source, slot) = (rest.owner, rest.first.to_string());
+    loop {
+        let answer = link::call(shared, source, &[b"PROGRESS", slot.as_bytes()]).await;
+        let answer = answer.map_err(|error| Obstacle::Transient(describe(source, &error)))?;
+        match answer.items() {
+            Some([Answer::Integer(1), ..]) if shared.borrow().shard.leading_term().is_some() => {
+                let note = &mut shared.borrow_mut().sharding.plans.note;
+                if note.is_empty() {
+                    *note = format!("shard {source} is moving slots");
+                }
+            }
+            fields => {
+                let progress = fields.and_then(|fields| Progress::parse(rest.first, fields));
+                let unknown = || Obstacle::Transient(format!("shard {source} is busy"));
+                return progress.ok_or_else(unknown);
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl Progress {
+    fn parse(first: u16, fields: &[Answer]) -> Option<Self> {
+        let [Answer::Integer(0), owner, epoch, last, _, keys, error] = fields else {
+            return None;
+        };
+        let (last, owner, epoch) = (last.integer()?, owner.integer()?, epoch.integer()?);
+        Some(Self {
+            range: SlotRange::parse(&format!("{first}-{last}:{owner}:{epoch}"))?,
+            keys_count: keys.integer()?.try_into().ok()?,
+            error: error.text()?.to_owned(),
+        })
+    }
+}
+
+fn obstacle(shard: u32, error: &LinkError) -> Obstacle {
+    match error {
+        LinkError::Refused(text) if text.starts_with("ERR") => {
+            Obstacle::Refusal(describe(shard, error))
+        }
+        _ => Obstacle::Transient(describe(shard, error)),
+    }
+}
+
+/// The last stages of a removal. The shard retires once no other sends clients to it, and the plan
+/// is done once all know that.
+async fn retire(shared: &Shared, plan: &Plan, map: &SlotMap) -> Result<(), Obstacle> {
+    let own = map.shard;
+    let is_empty = |core: &Core, map: &SlotMap| {
+        map.own_ranges().next().is_none() && !sharding::moves::is_busy(core)
+    };
+    if !is_empty(&shared.borrow(), map) {
+        return Err(Obstacle::Conflict("this shard still has slots".to_owned()));
+    }
+    let others: Vec<_> = sharding::other_shards(map).collect();
+    for theirs in exchange_with(shared, &others).await? {
+        let state = theirs.shards.get(own).map(|record| record.state);
+        if theirs.ranges().iter().any(|range| range.owner == own)
+            || sharding::is_retired(map) && state != Some(ShardState::Retired)
+        {
+            let note = format!("shard {} has not logged the change yet", theirs.shard);
+            return Err(Obstacle::Transient(note));
+        }
+    }
+    if sharding::is_retired(map) {
+        end(shared, plan, PlanState::Done, "").await;
+        return Ok(());
+    }
+    update(shared, plan, |core, map, plan| {
+        if plan.is_running() && is_empty(core, map) {
+            map.shards.set_state(own, ShardState::Retired);
+        }
+    })
+    .await;
+    Ok(())
+}
+
+/// Exchanges maps with several shards at once, and returns theirs.
+async fn exchange_with(shared: &Shared, shards: &[u32]) -> Result<Vec<SlotMap>, Obstacle> {
+    let outcomes = super::for_each(shards, |shard| {
+        let shared = Rc::clone(shared);
+        async move {
+            let theirs = peers::maps::exchange(&shared, shard).await;
+            theirs.map_err(|error| Obstacle::Transient(describe(shard, &error)))
+        }
+    });
+    outcomes.await.into_values().collect()
+}
+
+/// Ends a plan, unless it has changed since the round began.
+async fn end(shared: &Shared, plan: &Plan, state: PlanState, reason: &str) {
+    change_map(shared, |core, map| {
+        if map.plan.as_ref() == Some(plan) {
+            super::end(core, map, state, reason);
+        }
+    })
+    .await;
+}
+
+/// Changes a plan, unless another one has replaced it.
+async fn update(shared: &Shared, plan: &Plan, change: impl FnOnce(&Core, &mut SlotMap, &mut Plan)) {
+    change_map(shared, |core, map| {
+        if let Some(mut current) = map.plan.take_if(|current| current.id == plan.id) {
+            change(core, map, &mut current);
+            map.plan = Some(current);
+        }
+    })
+    .await;
+}
+
+/// Changes the current map and logs it as soon as this node may. Does nothing once it does not lead.
+async fn change_map(shared: &Shared, change: impl FnOnce(&Core, &mut SlotMap)) {
+    while !sharding::may_log(&shared.borrow()) {
+        if shared.borrow().shard.leading_term().is_none() {
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let core = &mut *shared.borrow_mut();
+    if let Some(mut map) = core.shard.keyspace().slots.clone() {
+        change(core, &mut map);
+        sharding::log_and_propagate(core, map);
+    }
+}

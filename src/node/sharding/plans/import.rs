@@ -1,0 +1,115 @@
+//! SHARD IMPORT: every shard's leader imports the same files, and keeps the keys of its own slots.
+//!
+//! No slot moves to or from a shard while it imports. One could move between the end of one shard's
+//! import and the start of another's, so each names its slots as it starts, and together they must
+//! name every slot once.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use holdfast_engine::CommandError;
+
+use super::report::{self, Scope};
+use super::{all_ok, ask_each, fields, number, refusal};
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::Answer;
+use crate::node::sharding::{self, moves};
+use crate::node::transfers::jobs::{ImportOptions, Job, Present, resolve_path};
+use crate::platform::random::random_hex;
+use crate::shard::replication::Phase;
+
+/// How often the coordinator asks whether the imports have ended.
+const ASK_INTERVAL: Duration = Duration::from_millis(50);
+
+const MODES: [(Present, &[u8]); 3] = [
+    (Present::Absent, b"EMPTY"),
+    (Present::Flushed, b"FLUSH"),
+    (Present::Replaced, b"REPLACE"),
+];
+
+/// Starts an import on this node.
+pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), CommandError> {
+    if core.shard.phase() != Phase::Leading || core.has_primary() {
+        return Err(CommandError::ImportFollows);
+    }
+    if moves::is_busy(core) || sharding::is_fenced(core) {
+        return Err(refusal("this shard's slots are changing; see SHARD STATUS").into());
+    }
+    if options.present == Present::Absent && !core.shard.keyspace().is_empty() {
+        return Err(CommandError::ImportNotEmpty);
+    }
+    if !core.transfers.jobs_mut().begin(Job::Import(options)) {
+        return Err(CommandError::TransferUnderway);
+    }
+    core.sharding.plans.import.clear();
+    Ok(())
+}
+
+/// Coordinates the import of `name`, and replies with each shard's counts.
+pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Result<Answer, String> {
+    let (_, reports) = report::gather(&shared, Scope::Brief).await?;
+    for report in reports.values() {
+        let report = report.as_ref().map_err(|error| format!("ERR {error}"))?;
+        if report.is_active() {
+            return Err("ERR slots are moving; try again when SHARD STATUS is stable".to_owned());
+        } else if present == Present::Absent && report.keys_count > 0 {
+            return Err(CommandError::ImportNotEmpty.to_string());
+        }
+    }
+    let shards: Vec<_> = reports.into_keys().collect();
+    let id = random_hex().into_bytes();
+    let mode = MODES.iter().find(|(mode, _)| *mode == present);
+    let mode = mode.map_or(&b""[..], |(_, word)| *word);
+    let started = ask_each(&shared, &shards, &[b"IMPORT", &id, &name, mode]).await;
+    // Also after a failure, the reply waits for the imports that have started.
+    let ended = loop {
+        let ended = ask_each(&shared, &shards, &[b"IMPORTED", &id]).await;
+        if !ended.values().flatten().any(|it| *it == Answer::Null) {
+            break ended;
+        }
+        tokio::time::sleep(ASK_INTERVAL).await;
+    };
+    report::check_coverage(&all_ok(started)?)?;
+    let counts = all_ok(ended)?.into_iter().map(|(shard, counts)| {
+        let count = |at: usize| counts.items().and_then(|it| it.get(at)).cloned();
+        fields([
+            ("shard", number(shard)),
+            ("keys", count(0).unwrap_or(Answer::Null)),
+            ("other-shards", count(1).unwrap_or(Answer::Null)),
+        ])
+    });
+    Ok(Answer::Array(counts.collect()))
+}
+
+/// Answers `IMPORT id name mode` with this shard's slots.
+pub(super) fn begin(
+    core: &mut Core,
+    id: &[u8],
+    name: &[u8],
+    mode: &[u8],
+) -> Result<Answer, String> {
+    let mut start = || {
+        let found = MODES.iter().find(|(_, word)| *word == mode);
+        let present = found.ok_or(CommandError::Syntax)?.0;
+        let path = resolve_path(&core.config, name)?;
+        start_here(core, ImportOptions { path, present })
+    };
+    start().map_err(|error| error.to_string())?;
+    core.sharding.plans.import = id.to_vec();
+    Ok(report::own_slots(core))
+}
+
+/// Answers `IMPORTED id`: Null while it runs, and then the keys that were taken and skipped.
+pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
+    let jobs = core.transfers.jobs();
+    let is_known = core.sharding.plans.import == id;
+    match &jobs.last_import {
+        _ if is_known && jobs.is_importing() => Ok(Answer::Null),
+        Some(Ok(done)) if is_known => Ok(Answer::Array(vec![
+            number(done.counts.keys),
+            number(jobs.foreign_count.load(Ordering::Relaxed)),
+        ])),
+        Some(Err(error)) if is_known => Err(format!("ERR {error}")),
+        _ => Err("ERR the leader changed during the import".to_owned()),
+    }
+}

@@ -1,0 +1,169 @@
+//! What a shard says about itself for SHARD STATUS and for planning. Polls give only hints, so a
+//! report is requested from each leader when it is needed.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::slots::plan::Plan;
+use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
+use serde::{Deserialize, Serialize};
+
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::Answer;
+use crate::node::sharding::{self, moves, peers};
+
+/// How long a shard is awaited that the polls have found to be down.
+const DOWN_WAIT: Duration = Duration::from_millis(500);
+
+/// One shard's report. It travels as JSON.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// Its own slots, each range in its text form.
+    ranges: Vec<String>,
+    plan: Option<String>,
+    /// Why its plan waits.
+    pub(crate) note: String,
+    /// Its name in `ShardState`.
+    pub(crate) state: String,
+    /// It takes part in a move, or its plan waits for one to end.
+    pub(crate) is_moving: bool,
+    pub(crate) keys_count: u64,
+    /// The digests of its users and of its function libraries.
+    pub(crate) users: u64,
+    pub(crate) libraries: u64,
+    /// The slots that a rebalance leaves in place. Only with [`Scope::Sizes`].
+    pub(super) huge_slots: Vec<u16>,
+}
+
+/// Each shard's report, or why there is none.
+pub(crate) type Reports = BTreeMap<u32, Result<Report, String>>;
+
+/// How much a report holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Brief,
+    Sizes,
+}
+
+impl Scope {
+    const fn word(self) -> &'static [u8] {
+        match self {
+            Self::Brief => b"BRIEF",
+            Self::Sizes => b"SIZES",
+        }
+    }
+}
+
+impl Report {
+    /// This node's report, given its map.
+    pub(crate) fn own(core: &Core, map: &SlotMap) -> Self {
+        let (keyspace, plans) = (core.shard.keyspace(), &core.sharding.plans);
+        let users = keyspace.users.iter();
+        let libraries = keyspace.scripts.libraries();
+        let record = map.shards.get(map.shard);
+        Self {
+            ranges: map.own_ranges().map(SlotRange::to_string).collect(),
+            plan: map.plan.as_ref().map(Plan::to_string),
+            note: plans.note.clone(),
+            state: record.map_or("active", |it| it.state.name()).to_owned(),
+            is_moving: plans.is_moving || moves::is_busy(core),
+            keys_count: keyspace.len(DatabaseIndex(0)) as u64,
+            users: sharding::digest(users.flat_map(|(name, rules)| [name, &**rules])),
+            libraries: sharding::digest(libraries.map(|library| &*library.code)),
+            huge_slots: Vec::new(),
+        }
+    }
+
+    pub(crate) fn plan(&self) -> Option<Plan> {
+        Plan::parse(self.plan.as_ref()?)
+    }
+
+    /// Whether slots are moving, or are planned to.
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_moving || self.plan().is_some_and(|plan| plan.is_running())
+    }
+
+    fn ranges(&self) -> impl Iterator<Item = SlotRange> {
+        self.ranges.iter().filter_map(|it| SlotRange::parse(it))
+    }
+}
+
+/// Answers `REPORT scope`.
+pub(super) fn encode(core: &Core, scope: &[u8]) -> Result<Answer, String> {
+    let map = sharding::slot_map(core).ok_or_else(|| ClusterError::NoShard.to_string())?;
+    let mut report = Report::own(core, &map);
+    if scope == Scope::Sizes.word() {
+        let keys_max = core.config.sharding.rebalance_slot_keys_max;
+        let is_huge =
+            |slot: &u16| core.shard.keyspace().slot_len(DatabaseIndex(0), *slot) > keys_max;
+        report.huge_slots = (0..=LAST_SLOT).filter(is_huge).collect();
+    }
+    let json = serde_json::to_vec(&report).expect("a report has no odd keys");
+    Ok(Answer::Bulk(json))
+}
+
+/// Asks every shard for its report. Also returns this node's map, updated with what they own.
+pub(crate) async fn gather(shared: &Shared, scope: Scope) -> Result<(SlotMap, Reports), String> {
+    let shards = super::all_shards(&super::current_map(shared)?);
+    let reports = super::for_each(&shards, |shard| fetch(Rc::clone(shared), shard, scope)).await;
+    let mut map = super::current_map(shared)?;
+    for owned in reports.values().flatten().flat_map(Report::ranges) {
+        let known = map.ranges_in(owned.first, owned.last);
+        let outdated: Vec<_> = known.filter(|known| known.epoch < owned.epoch).collect();
+        for SlotRange { first, last, .. } in outdated {
+            map.assign(SlotRange {
+                first,
+                last,
+                ..owned
+            });
+        }
+    }
+    Ok((map, reports))
+}
+
+async fn fetch(shared: Shared, shard: u32, scope: Scope) -> Result<Report, String> {
+    let is_down = peers::view(&shared.borrow(), shard).is_some_and(|view| view.is_down);
+    let request: [&[u8]; 2] = [b"REPORT", scope.word()];
+    let asked = super::ask(&shared, shard, &request);
+    let answer = if is_down {
+        let answer = tokio::time::timeout(DOWN_WAIT, asked).await;
+        answer.map_err(|_| format!("shard {shard} does not answer"))?
+    } else {
+        asked.await
+    };
+    let answer = answer.map_err(|error| super::describe(shard, &error))?;
+    serde_json::from_slice(answer.bytes().unwrap_or_default())
+        .map_err(|error| format!("shard {shard} sent a malformed report: {error}"))
+}
+
+/// This shard's slots, for [`check_coverage`].
+pub(super) fn own_slots(core: &Core) -> Answer {
+    let map = sharding::slot_map(core);
+    let ranges = map.iter().flat_map(|map| map.own_ranges());
+    Answer::Array(ranges.map(|it| super::text(it.to_string())).collect())
+}
+
+/// Checks that every slot is in exactly one of the shards' answers.
+pub(super) fn check_coverage(answers: &BTreeMap<u32, Answer>) -> Result<(), String> {
+    let words = answers.values().filter_map(Answer::items).flatten();
+    let mut ranges: Vec<_> = words
+        .filter_map(|it| SlotRange::parse(it.text()?))
+        .collect();
+    ranges.sort_by_key(|range| range.first);
+    let mut next = 0;
+    for range in ranges {
+        if range.first != next {
+            next = next.min(range.first);
+            break;
+        }
+        next = range.last + 1;
+    }
+    if next <= LAST_SLOT {
+        return Err(format!("ERR slot {next} does not have exactly one owner"));
+    }
+    Ok(())
+}
