@@ -35,18 +35,17 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
 fn only_line(bytes: &[u8]) -> Result<&str, &'static str> {
     const NOT_TEXT: &str = "is not plain UTF-8 text; save it as UTF-8, or encode it in base64";
     let text = str::from_utf8(bytes).map_err(|_| NOT_TEXT)?;
-    let line = text
-        .trim_start_matches('\u{feff}')
-        .trim_matches(['\r', '\n']);
-    if line.contains(|it: char| it.is_control() && !it.is_whitespace()) {
-        Err(NOT_TEXT)
-    } else if line.trim().is_empty() {
-        Err("is empty")
-    } else if line.contains(['\r', '\n']) {
-        Err("has several lines; it must hold only the secret")
-    } else if line.trim() != line {
-        Err("has a space before or after the secret; remove it")
-    } else {
-        Ok(line)
+    if text.contains(|it: char| it.is_control() && !it.is_whitespace()) {
+        return Err(NOT_TEXT);
+    }
+    let lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']);
+    let mut lines = lines.filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (None, _) => Err("is empty"),
+        (Some(_), Some(_)) => Err("has several lines; it must hold only the secret"),
+        (Some(line), None) if line.trim() != line => {
+            Err("has a space before or after the secret; remove it")
+        }
+        (Some(line), None) => Ok(line),
     }
 }

@@ -159,6 +159,15 @@ pub(crate) fn shown_leader(core: &Core, status: &Status) -> Option<u64> {
         .filter(|_| is_single_node || !lacks_quorum(core))
 }
 
+/// The leader, if it is this node or has been heard from since `began`. After a restart, Raft names
+/// the last leader that it knew, which may be gone.
+pub(crate) fn confirmed_leader(core: &Core, began: Instant) -> Option<u64> {
+    // The silence is counted in whole milliseconds.
+    let silence = core.shard.raft().leader_silence() + Duration::from_millis(2);
+    let is_confirmed = core.shard.phase() == Phase::Leading || silence < began.elapsed();
+    members::leader_id(core).filter(|_| is_confirmed)
+}
+
 /// Notes since when members are down, and logs what has changed.
 fn report(core: &mut Core, status: &Status) {
     for health in members(core, status) {
@@ -183,13 +192,15 @@ fn report(core: &mut Core, status: &Status) {
 
 /// Updates what this node answers to probes.
 fn describe(core: &Core) {
-    if !core.config.cluster.is_empty() {
-        let peers = core.shard.raft().status().peers;
+    // Until it is a member, a node does not know the address that the cluster has for it.
+    let raft = core.shard.raft();
+    if raft.membership().nodes.contains_key(&raft.id()) {
+        let peers = raft.status().peers;
         let mut description = Description::own(core);
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
         let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
-        core.shard.raft().describe(json.into());
+        raft.describe(json.into());
     }
 }
 

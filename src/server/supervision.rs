@@ -4,11 +4,10 @@
 //! first node of a cluster would time out, and an operator who starts them in turn would be stuck.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::node::core::{Core, Shared};
 use crate::node::probes;
-use crate::node::sharding::members::leader_id;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::shard::loading;
 use crate::shard::replication::Phase;
@@ -22,8 +21,9 @@ const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// Reports each change, until the task is aborted.
 pub(super) async fn run(shared: Shared, systemd: Rc<Systemd>) {
     let (mut stage, mut status) = (Stage::Loading, String::new());
+    let began = Instant::now();
     loop {
-        let next = state(&shared.borrow(), stage);
+        let next = state(&shared.borrow(), stage, began);
         if (stage, &status) != (next.0, &next.1) {
             (stage, status) = next;
             systemd.report(stage, &status);
@@ -51,7 +51,7 @@ pub(super) fn report_stopping(shared: Shared, systemd: Rc<Systemd>) {
 }
 
 /// The stage and the status line. `stage` is the one reported last: a start finishes only once.
-fn state(core: &Core, stage: Stage) -> (Stage, String) {
+fn state(core: &Core, stage: Stage, began: Instant) -> (Stage, String) {
     let shard = &core.shard;
     let snapshot = shard.loading().snapshot_read();
     let is_single_node = core.config.cluster.is_empty();
@@ -77,11 +77,12 @@ fn state(core: &Core, stage: Stage) -> (Stage, String) {
         _ if core.transfers.is_loading_import() => ready("Waiting for the import"),
         _ if is_single_node => ready("Ready to accept commands"),
         Phase::Leading => ready("Ready to accept commands, as the leader"),
-        Phase::Following | Phase::Frozen => match leader_id(core) {
+        Phase::Following | Phase::Frozen => match probes::confirmed_leader(core, began) {
             Some(id) if !probes::lacks_quorum(core) => ready(&format!(
                 "Ready to accept commands, as a follower of node {id}"
             )),
-            _ => ready("Waiting for a quorum"),
+            _ if is_waiting => ready("Waiting for a quorum"),
+            _ => (stage, "Waiting for a quorum".to_owned()),
         },
     }
 }

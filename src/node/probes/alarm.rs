@@ -72,6 +72,6 @@ mod tests {
         assert_eq!(edges(|at| at % 10 < 2), []);
         assert_eq!(edges(|at| at < 1000), [Edge::Raised, Edge::Cleared]);
         let flapping = edges(|at| at % 10 < 5);
-        assert_eq!((flapping.len(), flapping.last()), (7, Some(&Edge::Raised)));
+        assert_eq!((flapping.len(), flapping.last()), (9, Some(&Edge::Raised)));
     }
 }

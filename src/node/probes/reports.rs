@@ -10,7 +10,6 @@ use super::MemberHealth;
 use super::alarm::{Alarm, Edge};
 use crate::node::core::Core;
 use crate::node::journal::Journal;
-use crate::node::sharding::members::leader_id;
 use crate::shard::replication::Phase;
 
 /// How long a member must be down, after the failure detector has said so.
@@ -29,6 +28,8 @@ pub(super) struct Reports {
     sole_voter: Alarm,
     /// The voters and the learners, from the first update on.
     membership: Option<(Vec<u64>, Vec<u64>)>,
+    /// The time of the first update as a member.
+    began: Option<Instant>,
     leader: Option<u64>,
     was_ready: bool,
     /// The commit index at the previous update.
@@ -183,7 +184,8 @@ impl Reports {
     }
 
     fn report_leader(&mut self, view: &View<'_>, journal: &mut Journal) {
-        let Some(leader) = leader_id(view.core) else {
+        let began = *self.began.get_or_insert(view.now);
+        let Some(leader) = super::confirmed_leader(view.core, began) else {
             return;
         };
         if self.leader.replace(leader) != Some(leader) {

@@ -71,7 +71,7 @@ fn a_bad_variable_is_named_and_no_secret_is_shown() {
 #[test]
 fn a_secret_file_is_read_as_editors_save_it_or_refused() {
     let mut host = Host::new("export HOLDFAST_REQUIREPASS_FILE=secret");
-    for text in ["#a b", "#a b\n", "#a b\r\n\r\n", "\u{feff}#a b\r\n"] {
+    for text in ["#a b", "#a b\n", "#a b\r\n  \r\n", "\u{feff}#a b\r\n"] {
         host.put("secret", text);
         host.spawn(&[]);
         let mut client = host.client();

@@ -68,3 +68,17 @@ fn a_single_node_that_becomes_a_cluster_is_told_each_next_step() {
     first.await_log("learner 2 has caught up; RAFT PROMOTE 2");
     second.await_log("ready to accept commands, as a follower of node 1");
 }
+
+#[test]
+fn a_node_that_restarts_alone_does_not_claim_to_be_ready() {
+    let mut hosts = Host::cluster("true", &WITH_LOG);
+    for host in &hosts {
+        host.await_log("ready to accept commands");
+    }
+    hosts.iter_mut().for_each(Host::kill);
+    let [_, follower, _] = &mut hosts;
+    follower.put("server.log", "");
+    follower.spawn(&[]);
+    follower.await_log("no quorum: ");
+    assert!(!follower.log().contains("ready to"), "{}", follower.log());
+}

@@ -1,21 +1,35 @@
 //! `cluster-secret` is introduced and rotated by rolling restarts, while a client writes.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use super::Host;
 use crate::node::eventually;
 
+/// Whether a write was acknowledged. On a busy machine an election may fail it, and close its connection.
+fn write(socket: &Path, line: &str) -> bool {
+    let mut reply = String::new();
+    let answered = UnixStream::connect(socket).and_then(|mut stream| {
+        stream.write_all(format!("{line}\r\n").as_bytes())?;
+        BufReader::new(stream).read_line(&mut reply)
+    });
+    answered.is_ok() && reply.starts_with(':')
+}
+
 /// Restarts `hosts[at]` with these options, while the next node takes writes. Returns how many were acknowledged.
 fn restart_under_writes(hosts: &mut [Host; 3], at: usize, options: &str) -> usize {
-    let mut writer = hosts[(at + 1) % 3].client();
-    let is_done = std::sync::Arc::new(AtomicBool::new(false));
-    let stop = std::sync::Arc::clone(&is_done);
+    let socket = hosts[(at + 1) % 3].path("socket");
+    let is_done = Arc::new(AtomicBool::new(false));
+    let stop = Arc::clone(&is_done);
     let writing = std::thread::spawn(move || {
         let mut count = 0;
         while !stop.load(Ordering::Relaxed) {
-            // A busy machine may cause an election, and so an error.
-            count += usize::from(writer.ask("INCR count").parse::<usize>().is_ok());
-            std::thread::sleep(std::time::Duration::from_millis(10));
+            count += usize::from(write(&socket, "INCR count"));
+            std::thread::sleep(Duration::from_millis(10));
         }
         count
     });
@@ -23,14 +37,16 @@ fn restart_under_writes(hosts: &mut [Host; 3], at: usize, options: &str) -> usiz
     hosts[at].await_exit();
     hosts[at].spawn(&options.split(' ').collect::<Vec<_>>());
     for host in &*hosts {
-        let mut client = host.client();
         eventually("all nodes write, and reach each other", || {
-            client.ask("SET probe 1") == "OK"
-                && client.ask("INFO raft").contains("raft_members_down:\r\n")
+            write(&host.path("socket"), "INCR probe")
+                && host
+                    .client()
+                    .ask("INFO raft")
+                    .contains("raft_members_down:\r\n")
         });
     }
     is_done.store(true, Ordering::Relaxed);
-    writing.join().expect("the writer's connection lasts")
+    writing.join().expect("no panic")
 }
 
 #[test]
@@ -55,9 +71,8 @@ fn nodes_serve_together_at_every_step_of_a_rotation() {
             acknowledged += restart_under_writes(&mut hosts, at, options);
         }
     }
-    let mut client = hosts[0].client();
     eventually("no write is lost", || {
-        let count = client.ask("GET count").parse::<usize>();
+        let count = hosts[0].client().ask("GET count").parse::<usize>();
         count.is_ok_and(|count| count >= acknowledged)
     });
     for host in &hosts {
