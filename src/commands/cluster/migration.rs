@@ -173,7 +173,8 @@ fn migrate(
     let shards = Members::of_all(core, &session.stream, &map);
     let mut plan = plans::draft(core, PlanKind::Move);
     while !args.is_done() {
-        if !args.accept("SLOTSRANGE") {
+        // valkey-cli 9.1 sends the word with the NUL that ends it in C.
+        if !args.accept("SLOTSRANGE") && !args.accept("SLOTSRANGE\0") {
             return Err(CommandError::Syntax);
         }
         let mut steps = next_ranges(&map, args)?;
