@@ -58,7 +58,7 @@ class Board:
             names = self._of_kind[kind]
             if len(names) < _OBJECTS_OF_A_KIND:
                 self._numbers += 1
-                names.append(f"{kind}:{self._numbers}")
+                names.append(self._name(kind, self._numbers))
                 self._left[names[-1]] = _OPERATIONS_MAX
             name = random_.choice(names)
             self._left[name] -= 1
@@ -66,6 +66,9 @@ class Board:
                 names.remove(name)
                 self.retired.append(name)
             return name, False
+
+    def _name(self, kind, number):
+        return f"{kind}:{number}"
 
     def all_names(self):
         """Every object that was ever used."""

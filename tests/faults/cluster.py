@@ -49,7 +49,7 @@ class Node:
         if self.is_alive():
             return
         self.may_die = False
-        members = " ".join(f"{number}={self.cluster.network.host(number)}:{PORT}" for number in self.cluster.network.nodes)
+        members = " ".join(f"{number}={self.cluster.network.host(number)}:{PORT}" for number in self.cluster.group_of(self.number))
         options = [
             *("--port", str(PORT), "--bind", self.host, "--dir", str(self.directory), "--protected-mode", "no"),
             *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults"),
@@ -144,6 +144,10 @@ class Cluster:
     def node(self, number):
         """The node of this number."""
         return self.nodes[number - 1]
+
+    def group_of(self, _number):
+        """The numbers of the nodes in this node's Raft group."""
+        return self.network.nodes
 
     def start(self):
         """Starts what does not run."""

@@ -17,7 +17,7 @@ SLOTS_COUNT = 16384
 WAIT_SECONDS_MAX = 120
 _FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", "7821")) + 100
 _PORTS_OF_A_KIND = 20
-_POLL_SECONDS = 0.02
+_POLL_SECONDS = 0.05
 
 
 def slot_of_tag(tag):
