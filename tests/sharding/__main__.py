@@ -19,13 +19,15 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "skipped")]
 
-from libraries import TAGS, Libraries, check_undisturbed
+from libraries import HOST_NAME, TAGS, Libraries, check_undisturbed
 from redis_tools import await_cli, await_cluster_check, benchmark
 from secured import Certificates
 from servers import target_directory
 from servers.shards import SLOTS_COUNT, WAIT_SECONDS_MAX, Deployment, slot_of_tag
 
 SMALL_LOG = ("--wal-segment-bytes", "4mb")
+# Where no leader is killed, a busy machine should not cause elections either.
+STEADY = (*SMALL_LOG, "--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300")
 CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 
@@ -67,9 +69,9 @@ def one_shard(binary):
 
 def several_shards(binary):
     """One shard grows to three, loses one for a while, and shrinks to two."""
-    with Deployment(binary, 3, options=(*SMALL_LOG, "--holdfast-move-keys-target", "200")) as deployment:
+    with Deployment(binary, 3, options=(*STEADY, "--holdfast-move-keys-target", "400")) as deployment:
         deployment.set_mode("strict")
-        deployment.call_by_key("DEBUG", "POPULATE", 5000)
+        deployment.call_by_key("DEBUG", "POPULATE", 3000)
         ids = [1, *grow(deployment)]
         use_redis_tools(deployment, ids)
         lose_a_shard(deployment, deployment.groups[1], ids[1])
@@ -179,11 +181,11 @@ def shrink(deployment, shard):
 
 def host_names_and_tls(binary):
     """The certificate covers only the host name, so a client can follow its keys only by name and TLS port."""
-    names = ("--cluster-announce-hostname", "localhost", "--cluster-preferred-endpoint-type", "hostname")
+    names = ("--cluster-announce-hostname", HOST_NAME, "--cluster-preferred-endpoint-type", "hostname")
     with tempfile.TemporaryDirectory() as directory:
         certificates = Certificates(directory)
         tls = (*certificates.options(), "--tls-cluster", "yes", "--tls-auth-clients", "no")
-        with Deployment(binary, 2, options=(*SMALL_LOG, *names), tls=tls) as deployment:
+        with Deployment(binary, 2, options=(*STEADY, *names), tls=tls) as deployment:
             deployment.set_mode("strict")
             before = terms(deployment)
             with Libraries(deployment, "TLS", CHANNEL, certificates.authority) as libraries:

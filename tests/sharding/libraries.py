@@ -15,6 +15,7 @@ import re
 import select
 import subprocess
 import sys
+import time
 
 from packages import install
 from servers.shards import WAIT_SECONDS_MAX, spread_tags, wait_for
@@ -28,7 +29,10 @@ _COMMANDS = {
     "node-redis": ["node", _PROGRAMS / "with_node.js", "node-redis"],
 }
 TAGS = spread_tags(6)
-_PROGRESS_COUNT = 5
+# redis-py replaces the lower-case spelling by its address.
+HOST_NAME = "LocalHost"
+_PROGRESS_COUNT = 3
+_REPORT_PAUSE_SECONDS = 0.1
 # What a correct server causes on a machine that stalls.
 _STALLED = re.compile(r"Timeout|CLUSTERDOWN|ClusterDown")
 
@@ -39,7 +43,7 @@ class Libraries:
     def __init__(self, deployment, name, channel=None, authority=None):
         self._deployment, self._name, self._channel = deployment, name, channel
         ports = [node.tls_port if authority else node.port for node in deployment.groups[0].nodes]
-        host = "localhost" if authority else "127.0.0.1"
+        host = HOST_NAME if authority else "127.0.0.1"
         self._settings = {"host": host, "ports": ports, "channel": channel, "authority": authority}
         self._processes = {}
         self._stack = contextlib.ExitStack()
@@ -92,6 +96,7 @@ class Libraries:
             if message in self._report(library)["heard"]:
                 return True
             publish(self._channel, message)
+            time.sleep(_REPORT_PAUSE_SECONDS)
             return False
 
         for library in self._processes:

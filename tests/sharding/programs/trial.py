@@ -6,7 +6,7 @@ import sys
 import threading
 import types
 
-PAUSE_SECONDS = 0.04
+PAUSE_SECONDS = 0.1
 
 trial = types.SimpleNamespace(**json.loads(os.environ["TRIAL"]))
 stopping = threading.Event()

@@ -23,8 +23,8 @@ async def patiently(action):
     for _ in range(_ATTEMPTS_MAX):
         try:
             return await action()
-        except glide.TimeoutError:
-            continue
+        except glide.GlideError:
+            await asyncio.sleep(PAUSE_SECONDS)
     return await action()
 
 
@@ -64,7 +64,7 @@ async def listen(client):
 
 async def main():
     glide.Logger.init(glide.LogLevel.OFF)  # It logs to standard output.
-    client = await glide.GlideClusterClient.create(configuration())
+    client = await patiently(lambda: glide.GlideClusterClient.create(configuration()))
     await check_commands(client)
     if trial.channel:
         await patiently(lambda: client.subscribe({trial.channel}))

@@ -8,7 +8,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
 const nodeRedis = require("redis");
 
-const PAUSE_MS = 40;
+const PAUSE_MS = 100;
 const trial = JSON.parse(process.env.TRIAL);
 const addresses = trial.ports.map((port) => ({ host: trial.host, port }));
 const ca = trial.authority && fs.readFileSync(trial.authority);

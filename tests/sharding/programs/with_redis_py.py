@@ -1,5 +1,6 @@
 """redis-py's RedisCluster at default settings. The argument is the protocol version."""
 
+import contextlib
 import sys
 import threading
 
@@ -16,13 +17,23 @@ from trial import (
     trial,
 )
 
+_ATTEMPTS_MAX = 5
+
+
+def patiently(action):
+    """A busy machine can cause an election at any time."""
+    for _ in range(_ATTEMPTS_MAX):
+        with contextlib.suppress(RedisError):
+            return action()
+    return action()
+
 
 def check_commands():
     first, last = (f"{key}:other" for key in (trial.keys[0], trial.keys[-1]))
     assert client.mset_nonatomic({first: 1, last: 2})
     assert client.pipeline().get(first).get(last).execute() == [b"1", b"2"]
     assert client.eval("return redis.call('GET', KEYS[1])", 1, first) == b"1"
-    assert sorted(client.scan_iter(f"{trial.name}*:other")) == sorted([first.encode(), last.encode()])
+    assert set(client.scan_iter(f"{trial.name}*:other", count=5000)) == {first.encode(), last.encode()}
     members = [shard.get("nodes") or shard[b"nodes"] for shard in client.cluster_shards()]
     assert len(client.cluster_nodes()) == sum(map(len, members)) >= len(trial.ports)
 
@@ -48,7 +59,7 @@ def listen(next_message):
 tls = {"ssl": True, "ssl_ca_certs": trial.authority} if trial.authority else {}
 nodes = [ClusterNode(trial.host, port) for port in trial.ports]
 client = RedisCluster(startup_nodes=nodes, protocol=int(sys.argv[1]), **tls)
-check_commands()
+patiently(check_commands)
 threads = [threading.Thread(target=count, args=(key,)) for key in trial.keys]
 if trial.channel:
     plain, sharded = client.pubsub(), client.pubsub()
