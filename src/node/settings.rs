@@ -20,6 +20,7 @@ use crate::node::clients::tracking;
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::reconfigure;
+use crate::node::sharding::members;
 use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::shard::replication::Phase;
@@ -164,6 +165,10 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
     sync(core);
     if are_replicated(core) && core.may_write_in_background() && announce(core) {
         completion::propagate(core);
+    }
+    // A new leader needs a moment to announce its values.
+    if members::leader_id(core).is_none() {
+        core.process.settings_mut().differing_since = clock::now();
     }
     let (differing, own) = (differing(core), core.process.settings());
     if own.reported == differing || clock::elapsed(own.differing_since) < REPORT_DELAY {

@@ -103,6 +103,17 @@ pub(crate) fn route(
     if session.is_forwarded() {
         return Some(decline_dedicated(core, session));
     }
+    route_by_name(core, session, command, arguments, has_pending)
+}
+
+/// Routes a command of this node's own client that the leader may have to run.
+fn route_by_name(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
     match command.full_name {
         "exec" if !must_forward_exec(core, session) => return None,
         "exec" if let Some(name) = unforwardable_in_transaction(core, session) => {

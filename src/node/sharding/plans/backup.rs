@@ -210,18 +210,18 @@ async fn watch(shared: Shared, cut: Vec<u8>) {
         let is_valid = core.shard.leading_term() == part.term && clock::now() < part.deadline;
         match part.stage {
             Stage::Ended(_) => return,
+            _ if !is_valid => {}
+            Stage::Marked { .. } if core.shard.snapshots().is_requested() => continue,
             Stage::Marked {
                 changes_count,
                 ends_at,
-            } if is_valid && !core.shard.snapshots().is_requested() => {
-                if changes_count == now_count {
-                    let path = part.path.clone();
-                    resume(core, Stage::Saving);
-                    break (path, ends_at);
-                }
+            } if changes_count == now_count => {
+                let path = part.path.clone();
+                resume(core, Stage::Saving);
+                break (path, ends_at);
             }
-            _ if is_valid => continue,
-            _ => {}
+            Stage::Marked { .. } => {}
+            _ => continue,
         }
         return resume(core, Stage::Ended(Err(INTERRUPTED.to_owned())));
     };
