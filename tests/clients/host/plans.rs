@@ -13,7 +13,12 @@ const KEYS_COUNT: usize = 60;
 
 /// Shard 1 gets `keys_count` keys, and then the others are added with `option`.
 fn deployment<const N: usize>(keys_count: usize, option: &str) -> [Host; N] {
-    let options = ["--holdfast-files-dir", "../files"];
+    let options = [
+        "--holdfast-files-dir",
+        "../files",
+        "--holdfast-backup-pause-max-ms",
+        "50000",
+    ];
     let groups: [Group; N] = std::array::from_fn(|at| Group::start(at + 1, 1, &options));
     let mut client = groups[0].client();
     for number in 0..keys_count {

@@ -200,7 +200,7 @@ async fn move_some(
         return Err(Obstacle::Conflict(format!("shard {source} was removed")));
     }
     let is_as_planned = |now: &SlotRange| (now.owner, now.epoch) == (source, rest.epoch);
-    let mut now = await_source(shared, rest).await?;
+    let mut now = await_source(shared, plan, rest).await?;
     now.keys_count = 0;
     if is_as_planned(&now.range) {
         if !takers(map).contains(&target) {
@@ -215,7 +215,7 @@ async fn move_some(
         let [first, last, to, epoch] = words.map(|word: u64| word.to_string().into_bytes());
         let started = link::call(shared, source, &[b"MOVE", &first, &last, &to, &epoch]).await;
         started.map_err(|error| obstacle(source, &error))?;
-        now = await_source(shared, rest).await?;
+        now = await_source(shared, plan, rest).await?;
     }
     if is_as_planned(&now.range) {
         let why = match without_code(&now.error) {
@@ -243,14 +243,15 @@ async fn move_some(
     Ok(())
 }
 
-/// Waits until the owner of `rest` takes part in no move.
-async fn await_source(shared: &Shared, rest: SlotRange) -> Result<Progress, Obstacle> {
+/// Waits until the owner of `rest` takes part in no move. That may take as long as another shard is
+/// down, so it gives up once a later plan has replaced `plan`.
+async fn await_source(shared: &Shared, plan: &Plan, rest: SlotRange) -> Result<Progress, Obstacle> {
     let (source, slot) = (rest.owner, rest.first.to_string());
     loop {
         let answer = link::call(shared, source, &[b"PROGRESS", slot.as_bytes()]).await;
         let answer = answer.map_err(|error| Obstacle::Transient(describe(source, &error)))?;
         match answer.items() {
-            Some([Answer::Integer(1), ..]) if shared.borrow().shard.leading_term().is_some() => {
+            Some([Answer::Integer(1), ..]) if is_latest(&shared.borrow(), plan) => {
                 let note = &mut shared.borrow_mut().sharding.plans.note;
                 if note.is_empty() {
                     *note = format!("shard {source} is moving slots");
@@ -264,6 +265,13 @@ async fn await_source(shared: &Shared, rest: SlotRange) -> Result<Progress, Obst
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Whether this node leads, and has logged no plan after this one.
+fn is_latest(core: &Core, plan: &Plan) -> bool {
+    let map = core.shard.keyspace().slots.as_ref();
+    let latest = map.and_then(|map| map.plan.as_ref());
+    core.shard.leading_term().is_some() && latest.is_some_and(|latest| latest.id == plan.id)
 }
 
 impl Progress {

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -15,8 +14,8 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves, peers};
 
-/// How long a shard is awaited that the polls have found to be down.
-const DOWN_WAIT: Duration = Duration::from_millis(500);
+/// A shard that the polls have found to be down gets only this fraction of the link timeout.
+const DOWN_WAIT_DIVISOR: u32 = 10;
 
 /// One shard's report. It travels as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -130,7 +129,8 @@ async fn fetch(shared: Shared, shard: u32, scope: Scope) -> Result<Report, Strin
     let request: [&[u8]; 2] = [b"REPORT", scope.word()];
     let asked = super::ask(&shared, shard, &request);
     let answer = if is_down {
-        let answer = tokio::time::timeout(DOWN_WAIT, asked).await;
+        let limit = shared.borrow().config.sharding.link_timeout / DOWN_WAIT_DIVISOR;
+        let answer = tokio::time::timeout(limit, asked).await;
         answer.map_err(|_| format!("shard {shard} does not answer"))?
     } else {
         asked.await
