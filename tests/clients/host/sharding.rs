@@ -231,7 +231,9 @@ fn the_mode_and_the_ids_survive_a_restart_from_the_log_and_from_a_snapshot() {
     );
     let lines = ["SHARD STATUS", "CLUSTER MYID", "CLUSTER MYSHARDID"];
     let before = lines.map(|line| client.ask(line));
-    assert!(before[0].ends_with(" mode strict slots [[first 0 last 16383 shard 1 epoch 1]]]"));
+    let end = " mode strict slots [[first 0 last 16383 shard 1 epoch 1]] state stable \
+               shards [[shard 1 state active slots 16384 keys 0]] plans [] warnings []]";
+    assert!(before[0].ends_with(end), "{}", before[0]);
     for line in ["PING", "SAVE", "DEBUG RELOAD"] {
         assert!(
             ["PONG", "OK"].contains(&client.ask(line).as_str()),
