@@ -59,13 +59,12 @@ pub(crate) fn peer_port_of(config: &Config, id: u64) -> Option<u16> {
     peer_port(config, list.iter().find(|listed| listed.id == id)?)
 }
 
-/// The Raft membership. A former single node is in it without addresses until a second node is
-/// added, so its entry in `cluster` supplies them.
+/// The Raft membership. The addresses of a sole member come from `cluster`: Raft learns addresses
+/// from handshakes between members, so it may have none for it, or old ones.
 pub(crate) fn addressed_members(config: &Config, raft: &Raft) -> BTreeMap<u64, Node> {
     let mut nodes = raft.membership().nodes;
-    if let Some(own) = nodes
-        .get_mut(&raft.id())
-        .filter(|own| own.address.is_empty())
+    if nodes.len() == 1
+        && let Some(own) = nodes.get_mut(&raft.id())
         && let Ok(list) = parse_members(config, peer_port_offset(config, raft.id()))
         && let Some(listed) = list.into_iter().find(|listed| listed.id == raft.id())
     {

@@ -158,6 +158,26 @@ fn foreign_keys_are_redirected_to_the_current_leader_of_their_shard() {
 }
 
 #[test]
+fn a_shard_is_found_again_after_all_its_addresses_have_changed() {
+    let [mut one, mut two] = deployment(&[]);
+    one.hosts[0].kill();
+    two.hosts[0].kill();
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let listed = format!(
+        "1=127.0.0.1:19:{}",
+        socket.local_addr().expect("bound").port()
+    );
+    drop(socket);
+    one.hosts[0]
+        .options
+        .extend(["--cluster".to_owned(), listed]);
+    one.hosts[0].start(&[]);
+    two.hosts[0].start(&[]);
+    two.await_reply("GET a", "MOVED 15495 127.0.0.1:19");
+    two.await_reply("SHARD EACH ACL USERS", "[1 [default] 2 [default]]");
+}
+
+#[test]
 fn messages_and_each_reach_all_shards() {
     let [one, two] = deployment(&[]);
     let mut subscriber = two.client();
