@@ -3,15 +3,15 @@
 //! - here: whether the mode is on, and changes of the replicated [`SlotMap`]
 //! - `members`: the nodes and their addresses, as cluster clients see them
 //! - `strict`: what strict mode refuses, and open mode counts
-//! - `link`: requests to other shards
+//! - `link`, `background`: requests to other shards, and the commands that wait for them
 //! - `peers`: what is known about other shards, and how it spreads
 //! - `moves`: moving slots to another shard
 //! - `plans`: rebalancing, removing shards, and backups and imports of all shards
 //! - `relay`: PUBLISH across shards
 //! - `claims`: outdated claims to slots, and slots without an owner
 
+pub(crate) mod background;
 pub(crate) mod claims;
-pub(crate) mod deferred;
 pub(crate) mod link;
 pub(crate) mod members;
 pub(crate) mod moves;

@@ -26,7 +26,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::Wire;
 use crate::node::sharding::link::{self, Answer, LinkError};
 use crate::node::sharding::peers::maps;
-use crate::node::sharding::{self, deferred};
+use crate::node::sharding::{self, background};
 use crate::platform::simulation;
 use crate::shard::cluster;
 
@@ -74,7 +74,7 @@ fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         return Err(CommandError::Syntax);
     }
     let deployment = prepared_map(core)?.deployment;
-    deferred::start(core, session, move |shared| async move {
+    background::start(core, session, move |shared| async move {
         let ids = add_all(&shared, deployment, &targets).await?;
         if rebalances {
             crate::node::sharding::plans::rebalance_after_add(&mut shared.borrow_mut());

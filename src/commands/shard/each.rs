@@ -17,7 +17,7 @@ use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{admission, call};
 use crate::node::sharding::link::{self, Answer};
-use crate::node::sharding::{self, deferred};
+use crate::node::sharding::{self, background};
 
 pub(super) const EACH: Command<ServerHandler> = command("each", each)
     .arity(AtLeast(4))
@@ -65,7 +65,7 @@ fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     admitted.map_err(|refusal| ClusterError::Refused(refusal.to_string().into()))?;
     let answers = vec![(own, run_here(core, session, command, &line))];
     let line = line.iter().map(|&word| word.into()).collect();
-    deferred::start(core, session, |shared| {
+    background::start(core, session, |shared| {
         run_elsewhere(shared, others, line, answers)
     });
     Ok(())

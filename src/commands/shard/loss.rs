@@ -11,7 +11,7 @@ use super::{ASKS_OTHERS, check_may_log, command};
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
-use crate::node::sharding::{self, claims, deferred, peers};
+use crate::node::sharding::{self, background, claims, peers};
 
 const CONSENT: Argument = Argument::word("dataloss", "DATALOSS");
 
@@ -55,7 +55,7 @@ fn forget(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if gone.is_empty() {
         return Err(CommandError::Syntax);
     }
-    deferred::start(core, session, |shared| claims::forget(shared, gone));
+    background::start(core, session, |shared| claims::forget(shared, gone));
     Ok(())
 }
 
@@ -72,7 +72,7 @@ fn claim(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if first > last {
         return Err(ClusterError::SlotOrder(first, last).into());
     }
-    deferred::start(core, session, |shared| claims::claim(shared, first, last));
+    background::start(core, session, |shared| claims::claim(shared, first, last));
     Ok(())
 }
 

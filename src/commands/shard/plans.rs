@@ -14,7 +14,7 @@ use crate::commands::cluster::migration::next_slot;
 use crate::node::core::Core;
 use crate::node::sharding::link::{Answer, LinkError};
 use crate::node::sharding::plans::{self, backup, import, refusal};
-use crate::node::sharding::{self, deferred};
+use crate::node::sharding::{self, background};
 use crate::node::transfers::jobs::{Present, resolve_path};
 
 pub(super) const MOVE: Command<ServerHandler> = command("move", move_slots)
@@ -165,7 +165,7 @@ fn rebalance(
 
 fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let shard = next_shard(args, &plans::all_shards(&observed_map(core)?))?;
-    deferred::start(core, session, move |shared| async move {
+    background::start(core, session, move |shared| async move {
         let asked = plans::ask(&shared, shard, &[b"REMOVE"]).await;
         asked.map_err(|error| match error {
             LinkError::Refused(text) => text,
@@ -179,7 +179,7 @@ fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn cancel(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let shards = plans::all_shards(&observed_map(core)?);
-    deferred::start(core, session, move |shared| async move {
+    background::start(core, session, move |shared| async move {
         let answers = plans::all_ok(plans::ask_each(&shared, &shards, &[b"CANCEL"]).await)
             .map_err(|error| format!("{error}; the shards that answered have cancelled"))?;
         let counts = answers.values().filter_map(Answer::integer);
@@ -194,7 +194,7 @@ fn back_up(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let name = next_name(core, args)?;
-    deferred::start(core, session, |shared| backup::run(shared, name));
+    background::start(core, session, |shared| backup::run(shared, name));
     Ok(())
 }
 
@@ -206,7 +206,7 @@ fn import_all(
     let name = next_name(core, args)?;
     let present = Present::accept(args);
     args.finish()?;
-    deferred::start(core, session, |shared| import::run(shared, name, present));
+    background::start(core, session, |shared| import::run(shared, name, present));
     Ok(())
 }
 

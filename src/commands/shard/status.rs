@@ -9,7 +9,7 @@ use crate::node::core::Core;
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::plans::report::{self, Report, Reports, Scope};
 use crate::node::sharding::plans::{self, fields, number, text};
-use crate::node::sharding::{self, deferred};
+use crate::node::sharding::{self, background};
 use crate::shard::replication::Phase;
 
 pub(super) fn status(
@@ -33,7 +33,7 @@ pub(in crate::commands) fn reply_from_reports(
     let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
     let shards = plans::all_shards(&map);
     if shards.len() > 1 && session.may_block {
-        deferred::start(core, session, |shared| async move {
+        background::start(core, session, |shared| async move {
             let (map, reports) = report::gather(&shared, Scope::Brief).await?;
             Ok(render(&map, &reports))
         });
