@@ -129,6 +129,9 @@ fn mode(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     }
     map.mode = mode;
     log(core, session, map);
+    if mode == SlotMode::Strict {
+        sharding::strict::refuse_blocked(core);
+    }
     Ok(())
 }
 

@@ -195,6 +195,8 @@ fn prepare(core: &mut Core) -> Result<(), ClusterError> {
     }
     let map = prepared_map(core)?;
     sharding::log_and_propagate(core, map);
+    sharding::strict::refuse_blocked(core);
+    core.clients.wake_pending();
     Ok(())
 }
 

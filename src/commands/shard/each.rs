@@ -63,7 +63,12 @@ fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     };
     let admitted = admit(core, session, command, &line);
     admitted.map_err(|refusal| ClusterError::Refused(refusal.to_string().into()))?;
-    let answers = vec![(own, run_here(core, session, command, &line))];
+    let answer = run_here(core, session, command, &line);
+    // Only this node can judge whether the client may change a protected option.
+    if let ("config|set", Answer::Error(text)) = (command.full_name, &answer) {
+        return Err(ClusterError::Refused(text.as_str().into()).into());
+    }
+    let answers = vec![(own, answer)];
     let line = line.iter().map(|&word| word.into()).collect();
     background::start(core, session, |shared| {
         run_elsewhere(shared, others, line, answers)

@@ -21,12 +21,16 @@ const SEIZURE_STEP: u64 = 2;
 
 const INTERRUPTED: &str = "TRYAGAIN this node cannot write now; nothing was changed";
 
-/// Fences a node that starts to lead, if its claims were made by another cluster.
-pub(super) fn check(core: &mut Core) {
+/// Whether this shard's claims were made by another cluster.
+pub(super) fn are_unverified(core: &Core) -> bool {
     let map = core.shard.keyspace().slots.as_ref();
     let record = map.and_then(|map| map.shards.get(map.shard));
-    let group = sharding::group_id(&core.shard);
-    core.sharding.is_fenced = record.is_some_and(|it| it.group != group && it.state.is_live());
+    record.is_some_and(|it| it.group != sharding::group_id(&core.shard) && it.state.is_live())
+}
+
+/// Fences a node that starts to lead, unless its claims are verified.
+pub(super) fn check(core: &mut Core) {
+    core.sharding.is_fenced = are_unverified(core);
     if core.sharding.is_fenced {
         warn!("this shard was recovered, and serves no keys until all other shards have answered");
     }
@@ -131,7 +135,17 @@ pub(crate) async fn forget(shared: Shared, gone: Vec<u32>) -> Result<Answer, Str
     let core = &mut *shared.borrow_mut();
     let mut map = current_map(core, &others, &gone).ok_or(INTERRUPTED)?;
     let ranges = map.ranges().iter().filter(|it| gone.contains(&it.owner));
-    let ranges: Vec<_> = ranges.copied().collect();
+    let mut ranges: Vec<_> = ranges.copied().collect();
+    // Slots that a forgotten shard has given away, but whose target will never hear of that.
+    for theirs in &others {
+        let open = theirs
+            .open_move()
+            .filter(|it| theirs.is_staging() && gone.contains(&it.peer));
+        if let Some(open) = open {
+            let given = map.ranges_in(open.first, open.last);
+            ranges.extend(given.filter(|it| (it.owner, it.epoch) == (theirs.shard, open.epoch)));
+        }
+    }
     for shard in &gone {
         map.shards.set_state(*shard, ShardState::Retired);
     }

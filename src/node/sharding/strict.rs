@@ -14,7 +14,7 @@ use crate::client::keys;
 use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::{Reads, Session};
 use crate::node::core::Core;
-use crate::node::exec::{inspect, once};
+use crate::node::exec::{blocking, inspect, once};
 use crate::shard::replication::Phase;
 
 /// The slot that everything checked so far belongs to.
@@ -137,6 +137,25 @@ pub(crate) fn check(
     }
 }
 
+/// Ends the waits that strict mode would not have let begin. A woken command is not checked again,
+/// and one with keys in two slots could write to a slot that has moved away.
+pub(crate) fn refuse_blocked(core: &mut Core) {
+    for id in core.clients.sessions().ids() {
+        let refusal = core.clients.sessions().get(id).and_then(|session| {
+            let blocked = session.blocked.as_ref().filter(|it| !it.keys.is_empty())?;
+            let line: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
+            let Found::Command(command) = core.execution.registry().find(&line) else {
+                return None;
+            };
+            check(core, session, command, &line).err()
+        });
+        // A move redirects its own clients, once the target serves them.
+        if let Some(error) = refusal.filter(|it| !matches!(it, ClusterError::Moved { .. })) {
+            blocking::unblock_with_error(core, id, &error.to_string());
+        }
+    }
+}
+
 fn is_foreign(core: &Core, slot: u16) -> bool {
     let map = core.shard.keyspace().slots.as_ref();
     map.is_some_and(|map| !map.owns(slot))
@@ -166,7 +185,11 @@ fn check_node(
         inspect::may_write(core, command, line)
             || command.has(Flags::RUNS_TRANSACTION) && inspect::transaction_writes(core, session)
     };
-    if session.reads != Reads::Leader && !command.has(Flags::WRAPS_COMMAND) && !writes() {
+    if session.reads != Reads::Leader
+        && !command.has(Flags::WRAPS_COMMAND)
+        && !writes()
+        && !super::claims::are_unverified(core)
+    {
         return Ok(());
     }
     Err(Member::new(core, &session.stream, *id, node).moved(core, slot))

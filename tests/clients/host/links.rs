@@ -104,6 +104,21 @@ fn a_single_node_with_data_becomes_the_first_shard() {
 }
 
 #[test]
+fn a_wait_on_two_slots_ends_when_strict_mode_begins() {
+    let [one, two, three] = [1, 2, 3].map(|at| Group::start(at, 1, &["--cluster-enabled", "yes"]));
+    for (group, line, reply) in [
+        (&one, "SHARD MODE STRICT", "OK"),
+        (&two, &add(&three), "[2]"),
+    ] {
+        let mut blocked = group.client();
+        blocked.tell("BLMOVE a b LEFT RIGHT 0");
+        super::failover::await_blocked(&group.hosts[0], 1);
+        expect(&mut group.client(), &[(line, reply)]);
+        assert!(blocked.next().starts_with("CROSSSLOT "), "{line}");
+    }
+}
+
+#[test]
 fn rival_adds_at_different_shards_agree_on_the_ids() {
     let [one, two] = deployment(&[]);
     let [three, four] = [3, 4].map(|number| Group::start(number, 1, &[]));
