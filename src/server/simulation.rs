@@ -19,6 +19,7 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
 use holdfast_raft::simulation::{Relay, Started};
 use holdfast_raft::{Accept, Dial, Event, Loss, Options};
@@ -31,6 +32,7 @@ use super::directory::Claim;
 use super::startup::{self, StartPoint};
 use super::{listeners, tasks};
 use crate::node::core::{Core, Shared};
+use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::shard::leadership::{self, TransferRequest};
 use crate::shard::replication::Phase;
@@ -98,7 +100,10 @@ impl Setup {
         let members: Vec<&[u8]> = self.members.iter().map(String::as_bytes).collect();
         config.set(b"cluster", &members, Origin::First)?;
         config.cluster_secret = "simulated".to_owned();
-        config.databases_count = 1;
+        // The second one holds the keys of an incoming move.
+        config.databases_count = 2;
+        // Short enough for many faults to outlast it.
+        config.sharding.link_timeout = Duration::from_millis(1500);
         // The snapshot writer and the log measure real time.
         config.snapshot_rate_bytes_max = 0;
         config.laggards.leader_sync_max = Duration::ZERO;
@@ -199,6 +204,35 @@ impl Node {
         self.with_core(|core| leadership::request_transfer(&mut core.shard, request));
     }
 
+    /// Sends `SHARD PEER` with these arguments to another shard, and ignores the reply.
+    pub fn call_shard(&self, shard: u32, arguments: Vec<Vec<u8>>) {
+        let shared = Rc::clone(&self.shared);
+        self.tasks.spawn_local(async move {
+            let arguments: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
+            let answer = link::call(&shared, shard, &arguments).await;
+            tracing::debug!(shard, ?answer, "a repeated request is answered");
+        });
+    }
+
+    /// The state of cluster mode, if one is logged.
+    #[must_use]
+    pub fn slot_map(&self) -> Option<SlotMap> {
+        self.shared.borrow().shard.keyspace().slots.clone()
+    }
+
+    /// The stage of the slot move that this node takes part in, as in `INFO cluster`.
+    #[must_use]
+    pub fn move_stage(&self) -> Option<&'static str> {
+        self.with_core(|core| moves::stage(core))
+    }
+
+    /// The number of keys in databases 0 and 1.
+    #[must_use]
+    pub fn key_counts(&self) -> [usize; 2] {
+        let shard = &self.shared.borrow().shard;
+        [0, 1].map(|index| shard.keyspace().len(DatabaseIndex(index)))
+    }
+
     /// This node's role in the group.
     #[must_use]
     pub fn phase(&self) -> Phase {
@@ -232,22 +266,24 @@ impl Node {
         core.process.shutdown().map(|it| it.reason.clone())
     }
 
-    /// The digest of these keys' slots and the total key count, if the keyspace holds only
-    /// committed data.
+    /// The digest of these keys' slots, the key counts and the state of cluster mode, if the
+    /// keyspace holds only committed data.
     #[must_use]
     pub fn committed_digest(&self, keys: &[&[u8]]) -> Option<String> {
         let shard = &self.shared.borrow().shard;
         if shard.replication().uncommitted_bytes() > 0 || shard.phase() == Phase::Loading {
             return None;
         }
-        let database = DatabaseIndex(0);
+        let keyspace = shard.keyspace();
         let slots: BTreeSet<u16> = keys.iter().map(|key| hash_slot(key)).collect();
-        let digest = slots
-            .into_iter()
-            .map(|slot| digest::of_slot(shard.keyspace(), database, slot))
-            .fold(Digest::default(), Digest::plus);
-        let count = shard.keyspace().len(database);
-        Some(format!("{digest} of {count} keys"))
+        let [owned, staged] = [0, 1].map(|index| {
+            let of_slot = |slot: &u16| digest::of_slot(keyspace, DatabaseIndex(index), *slot);
+            let digests = slots.iter().map(of_slot);
+            digests.fold(Digest::default(), Digest::plus)
+        });
+        let counts = self.key_counts();
+        let map = keyspace.slots.as_ref().map(SlotMap::to_string);
+        Some(format!("{owned} and {staged} of {counts:?} keys, {map:?}"))
     }
 }
 

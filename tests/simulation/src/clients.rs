@@ -1,8 +1,10 @@
 //! The simulated clients. Each has one connection to one node, and speaks RESP over it.
 //!
 //! A client sends its next commands once the earlier ones are answered. The outcome of a command is
-//! unknown if its connection ends or the client gives up waiting.
+//! unknown if its connection ends or the client gives up waiting. With shards, a client that gets
+//! MOVED sends its next commands to the node that it names.
 
+mod console;
 mod replies;
 mod workload;
 
@@ -15,9 +17,12 @@ use holdfast_resp::encode_command;
 
 use crate::chance::Chance;
 use crate::history::{Answer, Operation};
+use crate::hosts::group_of;
 use crate::machine::Machine;
 use crate::network::Stream;
-use replies::Reply;
+pub(crate) use console::Console;
+pub(crate) use replies::Reply;
+pub(crate) use workload::TAGS;
 use workload::Workload;
 pub use workload::{KEYS, Request};
 
@@ -25,6 +30,8 @@ pub use workload::{KEYS, Request};
 const PATIENCE_MS: u64 = 5000;
 /// How often a client that may move does so without a reason, per hundred requests.
 const MOVES_PERCENT: u64 = 3;
+/// How long a client waits before it follows a MOVED, at most.
+const REDIRECT_PAUSE_MS: u64 = 10;
 
 /// How a client behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +77,8 @@ pub struct Client {
     pause_ms: (u64, u64),
     /// Whether it sends its next request to another node.
     should_move: bool,
+    /// The node that the last MOVED has named, until the client has gone there.
+    redirect: Option<u64>,
     workload: Workload,
     chance: Chance,
 }
@@ -97,9 +106,15 @@ impl Client {
             next_ms: 0,
             pause_ms,
             should_move: false,
+            redirect: None,
             workload: Workload::new(number, habit, chance.fork()),
             chance,
         }
+    }
+
+    /// Makes it a cluster client, whose keys have this hash tag at first.
+    pub(crate) const fn use_tag(&mut self, tag: &'static [u8]) {
+        self.workload.tag = tag;
     }
 
     /// The node that it uses.
@@ -138,6 +153,9 @@ impl Client {
 
     /// Moves to one of these nodes, if it has a reason to and its habit allows it.
     pub fn consider(&mut self, nodes: &[u64]) {
+        if let Some(node) = self.redirect {
+            return self.follow(node, nodes);
+        }
         let may_move = matches!(self.habit, Habit::Roams | Habit::Retries);
         if may_move
             && (self.should_move || self.chance.percent(MOVES_PERCENT))
@@ -147,10 +165,19 @@ impl Client {
         }
     }
 
+    /// Follows a MOVED. A client that reads at followers takes any node of that shard.
+    fn follow(&mut self, named: u64, nodes: &[u64]) {
+        let is_near =
+            |node: &u64| self.habit == Habit::ReadsHere && group_of(*node) == group_of(named);
+        let near: Vec<u64> = nodes.iter().copied().filter(is_near).collect();
+        let node = self.chance.one_of(&near).unwrap_or(named);
+        self.go_to(node);
+    }
+
     /// Moves to this node.
     pub fn go_to(&mut self, node: u64) {
         self.hang_up();
-        (self.node, self.should_move) = (node, false);
+        (self.node, self.should_move, self.redirect) = (node, false, None);
     }
 
     /// Sends its next requests to its node's machine, and adds them to the history.
@@ -275,6 +302,13 @@ impl Client {
         let Some(mut pending) = self.pending.pop_front() else {
             return Err(format!("{reply:?} answers nothing"));
         };
+        if let Some(node) = reply.redirect()? {
+            if self.workload.tag.is_empty() {
+                return Err(format!("{reply:?} answers a client without shards"));
+            }
+            self.redirect = Some(node);
+            self.next_ms = self.next_ms.min(now_ms + REDIRECT_PAUSE_MS);
+        }
         if pending.preceding_count > 0 {
             pending.preceding_count -= 1;
             self.pending.push_front(pending);

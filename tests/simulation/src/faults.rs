@@ -128,14 +128,24 @@ pub fn choose_kinds(chance: &mut Chance) -> Vec<Kind> {
 
 /// The links that a fault of the network changes.
 pub fn links_of(kind: Kind, nodes: &[u64], chance: &mut Chance) -> Vec<((u64, u64), Link)> {
-    let cut = Link {
-        is_cut: true,
-        ..Link::default()
-    };
     let mut shuffled = nodes.to_vec();
     chance.shuffle(&mut shuffled);
     let some = usize::try_from(chance.between(1, nodes.len() as u64 / 2)).unwrap_or(1);
     let (few, rest) = shuffled.split_at(some.min(shuffled.len()));
+    links_between(kind, nodes, [few, rest], chance)
+}
+
+/// The same, for a fault that divides the nodes into these sides if it divides them.
+pub(crate) fn links_between(
+    kind: Kind,
+    nodes: &[u64],
+    [few, rest]: [&[u64]; 2],
+    chance: &mut Chance,
+) -> Vec<((u64, u64), Link)> {
+    let cut = Link {
+        is_cut: true,
+        ..Link::default()
+    };
     let mut links = Vec::new();
     match kind {
         Kind::Partition => {
@@ -154,7 +164,7 @@ pub fn links_of(kind: Kind, nodes: &[u64], chance: &mut Chance) -> Vec<((u64, u6
             }
         }
         Kind::PairCut => {
-            if let [one, other, ..] = shuffled.as_slice() {
+            if let [one, other, ..] = [few, rest].concat().as_slice() {
                 links = cut_between(*one, *other);
             }
         }

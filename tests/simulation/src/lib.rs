@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `world` | one run, from the first tick to the final checks |
 //! | `faults` | the fault schedule |
-//! | `machine` | a node with its process, disk and clock |
+//! | `machine`, `hosts` | a node with its process, disk and clock, and how nodes are numbered |
 //! | `network` | the connections of nodes and clients |
 //! | `clients` | the client workload |
 //! | `members` | membership changes |
@@ -19,6 +19,7 @@ pub mod chance;
 pub mod clients;
 pub mod faults;
 pub mod history;
+mod hosts;
 pub mod machine;
 mod members;
 pub mod network;
@@ -26,4 +27,6 @@ pub mod oracle;
 pub mod trace;
 pub mod world;
 
-pub use world::{Report, Run, Scenario, run};
+pub use world::{
+    Hazard, Report, Run, Scenario, TopologyTraffic, measure_topology, run, run_sharded,
+};

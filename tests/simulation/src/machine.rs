@@ -21,6 +21,7 @@ use holdfast_wal::{Method, Seal, Stepper, Wal};
 use tokio::time::Instant;
 
 use crate::chance::Chance;
+use crate::hosts::member_of;
 use crate::network::{Network, Parting, SimulatedAccept, Stream, address_of};
 
 /// The time at which all clocks begin, in milliseconds since 1970.
@@ -55,8 +56,8 @@ struct Process {
     events: Events,
     raft: Raft,
     log: Log,
-    /// When it began, on the world's clock.
-    began_ms: u64,
+    /// The world's clock and its own, when it began or its clock's rate last changed.
+    anchor_ms: (u64, u64),
     /// How far its own clock is.
     clock_ms: u64,
     began: Instant,
@@ -76,7 +77,7 @@ struct Log {
 
 /// See the module.
 pub struct Machine {
-    /// Its node's id.
+    /// Its number, which also tells its group and its node's id.
     pub id: u64,
     /// A thousandth of a world's millisecond per tick of its clock.
     pub rate_permille: u64,
@@ -86,7 +87,7 @@ pub struct Machine {
     pub paused_until_ms: u64,
     /// How long its syncs take.
     pub sync_ms: (u64, u64),
-    /// The nodes that it is started with.
+    /// The hosts that it is started with.
     pub list: Vec<u64>,
     network: Network,
     settings: Settings,
@@ -160,7 +161,8 @@ impl Machine {
     }
 
     fn identity(&self) -> Identity {
-        server::identity_of(self.dir.path(), self.id).expect("the real disk has room for a file")
+        server::identity_of(self.dir.path(), member_of(self.id))
+            .expect("the real disk has room for a file")
     }
 
     /// Whether its process is there, stopped or not.
@@ -243,9 +245,9 @@ impl Machine {
 
     fn try_start(&self, now_ms: u64) -> Result<(Process, Promise), Box<dyn Error>> {
         // The client port is never used, so it may equal the peer port.
-        let member = |id: &u64| format!("{id}={}:1", address_of(*id));
+        let member = |id: &u64| format!("{}={}:1", member_of(*id), address_of(*id));
         let setup = Setup {
-            id: self.id,
+            id: member_of(self.id),
             dir: self.dir.path().to_owned(),
             disk: self.disk.clone(),
             members: self.list.iter().map(member).collect(),
@@ -274,7 +276,7 @@ impl Machine {
                 idle_since_ms: now_ms,
                 has_failed,
             },
-            began_ms: now_ms,
+            anchor_ms: (now_ms, 0),
             clock_ms: 0,
             began,
             saved_index: None,
@@ -342,6 +344,14 @@ impl Machine {
         }
     }
 
+    /// Its clock runs at another rate from now on.
+    pub fn set_rate(&mut self, now_ms: u64, rate_permille: u64) {
+        if let Some(process) = &mut self.process {
+            process.anchor_ms = (now_ms, process.clock_at(now_ms, self.rate_permille));
+        }
+        self.rate_permille = rate_permille;
+    }
+
     /// The sync that comes next fails.
     pub fn fail_sync(&self) {
         self.disk.fail_sync_after(0);
@@ -365,7 +375,7 @@ impl Machine {
         let Some(process) = &mut self.process else {
             return;
         };
-        let clock_ms = (now_ms - process.began_ms) * 1000 / self.rate_permille;
+        let clock_ms = process.clock_at(now_ms, self.rate_permille);
         let passed = Duration::from_millis(clock_ms.saturating_sub(process.clock_ms));
         process.clock_ms = process.clock_ms.max(clock_ms);
         if was_paused {
@@ -444,6 +454,11 @@ impl Log {
 }
 
 impl Process {
+    const fn clock_at(&self, now_ms: u64, rate_permille: u64) -> u64 {
+        let (world_ms, own_ms) = self.anchor_ms;
+        own_ms + (now_ms - world_ms) * 1000 / rate_permille
+    }
+
     /// Runs the node's tasks. While its core lags, Raft's events stay queued.
     fn run(&mut self, until: Instant, is_lagging: bool, mut sees: impl FnMut(&Event)) {
         let (node, events) = (&self.node, &mut self.events);

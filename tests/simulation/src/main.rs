@@ -8,7 +8,8 @@ use std::time::Instant;
 use clap::Parser;
 use holdfast::platform::allocator::Counting;
 use holdfast_simulation::faults::{self, Counts};
-use holdfast_simulation::{Report, Run, Scenario, run};
+use holdfast_simulation::oracle::MoveCounts;
+use holdfast_simulation::{Report, Run, Scenario, measure_topology, run_sharded};
 use holdfast_wal::mutants;
 
 #[global_allocator]
@@ -23,13 +24,19 @@ struct Arguments {
     /// The first of them.
     #[arg(long, default_value_t = 1)]
     from: u64,
+    /// How many Raft groups a run has. Several become shards, whose slots move all the time.
+    #[arg(long, default_value_t = 1)]
+    shards: usize,
+    /// Prints the traffic between idle shards, for these numbers of shards, and runs no seeds.
+    #[arg(long, value_delimiter = ',')]
+    topology: Vec<usize>,
     /// What the nodes do wrongly: a name of `wal/src/mutants.rs`.
     #[arg(long)]
     mutant: Option<String>,
     /// The only kind of fault, in its worst form.
     #[arg(long)]
     only: Option<String>,
-    /// Faults in a fixed order instead of chance: a name of `world/staged.rs`. The seeds are the moments, in milliseconds.
+    /// Faults in a fixed order instead of chance: a name of `world/staged.rs` or `world/moves.rs`. The seeds are the moments, in milliseconds.
     #[arg(long)]
     staged: Option<String>,
     /// How many run at a time.
@@ -52,6 +59,7 @@ const PAIRS_TOLD_MAX: usize = 20;
 #[derive(Debug, Default)]
 struct Total {
     counts: Counts,
+    moves: MoveCounts,
     runs_count: u64,
     bad: Vec<u64>,
     operations_count: usize,
@@ -69,7 +77,10 @@ struct Total {
 }
 
 impl Total {
-    fn add(&mut self, report: &Report) {
+    fn add(&mut self, report: &Report, moves: MoveCounts) {
+        self.moves.taken_count += moves.taken_count;
+        self.moves.dropped_count += moves.dropped_count;
+        self.moves.keys_count += moves.keys_count;
         self.counts.add(&report.counts);
         self.runs_count += 1;
         self.operations_count += report.operations_count;
@@ -112,6 +123,12 @@ impl Total {
             "{} trunks resolved from the log, {} jobs taken",
             self.end_marks_count, self.jobs_count
         );
+        if self.moves != MoveCounts::default() {
+            println!(
+                "{} slot moves with {} keys, {} aborted",
+                self.moves.taken_count, self.moves.keys_count, self.moves.dropped_count
+            );
+        }
         for kind in faults::ALL {
             let count = self.counts.kinds.get(kind).copied().unwrap_or(0);
             println!("{:12} {count}", format!("{kind:?}"));
@@ -137,7 +154,6 @@ impl Total {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let (wanted, scenario) = arguments.wanted();
     if !arguments.loud {
         // A violation says what a panic said.
         std::panic::set_hook(Box::new(|_| {}));
@@ -149,6 +165,36 @@ fn main() -> ExitCode {
             .without_time()
             .init();
     }
+    if arguments.topology.is_empty() {
+        run_seeds(&arguments)
+    } else {
+        print_topology(&arguments.topology)
+    }
+}
+
+fn print_topology(sizes: &[usize]) -> ExitCode {
+    println!("sent to other shards per second, by the mean node and by the busiest one");
+    println!("shards    bytes messages    bytes messages");
+    for size in sizes {
+        match measure_topology(*size) {
+            Ok(traffic) => {
+                let (mean, busiest) = (traffic.mean, traffic.busiest);
+                println!(
+                    "{size:6} {:8} {:8} {:8} {:8}",
+                    mean.bytes, mean.messages_count, busiest.bytes, busiest.messages_count
+                );
+            }
+            Err(violations) => {
+                println!("{size} shards: {}", violations.join("\n"));
+                return ExitCode::FAILURE;
+            }
+        }
+    }
+    ExitCode::SUCCESS
+}
+
+fn run_seeds(arguments: &Arguments) -> ExitCode {
+    let (wanted, scenario) = arguments.wanted();
     let next = AtomicU64::new(arguments.from);
     let end = arguments.from.saturating_add(arguments.seeds);
     let total = Mutex::new(Total::default());
@@ -159,13 +205,14 @@ fn main() -> ExitCode {
             if seed >= end {
                 return;
             }
-            let report = run(Run {
+            let run = Run {
                 seed,
                 staged: scenario.map(|scenario| (scenario, seed)),
                 ..wanted
-            });
+            };
+            let (report, moves) = run_sharded(run, arguments.shards);
             let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-            total.add(&report);
+            total.add(&report, moves);
             if !report.violations.is_empty() {
                 tell(&report);
                 if arguments.first {
@@ -211,7 +258,7 @@ impl Arguments {
     fn wanted(&self) -> (Run, Option<Scenario>) {
         let scenario = named(self.staged.as_deref(), |name| {
             let mut all = Scenario::ALL.iter().copied();
-            all.find(|one| format!("{one:?}") == name)
+            all.find(|one| one.name() == name)
         });
         let wanted = Run {
             seed: self.from,

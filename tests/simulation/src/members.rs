@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use holdfast_raft::{Change, ChangeError, Membership};
 
 use crate::chance::Chance;
+use crate::hosts::{group_of, host_of, member_of};
 use crate::machine::Machine;
 use crate::network::address_of;
 
@@ -84,12 +85,14 @@ impl Operator {
 
 /// `dirs` are the nodes that run, and the directories that they have now.
 fn choose(
-    leader: u64,
+    leader_host: u64,
     members: &Membership,
     dirs: &BTreeMap<u64, [u8; 16]>,
     wish: Wish,
     chance: &mut Chance,
 ) -> Option<Change> {
+    let leader = member_of(leader_host);
+    let address_of = |id| address_of(host_of(group_of(leader_host), id));
     let votes = |id: &u64| members.voters.iter().any(|voters| voters.contains(id));
     let is_stale = |id: &u64| {
         let (known, found) = (members.nodes.get(id), dirs.get(id));

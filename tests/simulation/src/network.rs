@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use crate::chance::Chance;
+use crate::hosts::group_of;
 pub use stream::{SimulatedAccept, SimulatedDial, Stream};
 
 /// The host of all clients. Its links have no delay and are never cut.
@@ -110,6 +111,19 @@ struct State {
     connections: BTreeMap<u64, Connection>,
     next_id: u64,
     listeners: BTreeMap<u64, Listener>,
+    /// What each node has sent to other groups.
+    sent: BTreeMap<u64, Sent>,
+    /// The writes to other groups, while they are recorded.
+    recorded: Option<Vec<Vec<u8>>>,
+}
+
+/// An amount of traffic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Sent {
+    /// The payload, without the headers of TCP and IP.
+    pub bytes: u64,
+    /// Writes to a connection.
+    pub messages_count: u64,
 }
 
 /// The network. Clones are the same.
@@ -131,7 +145,7 @@ pub fn address_of(node: u64) -> String {
     format!("node-{node}:1")
 }
 
-fn node_of(address: &str) -> Option<u64> {
+pub(crate) fn node_of(address: &str) -> Option<u64> {
     let name = address.strip_prefix("node-")?;
     name.strip_suffix(":1")?.parse().ok()
 }
@@ -147,6 +161,8 @@ impl Network {
             connections: BTreeMap::new(),
             next_id: 1,
             listeners: BTreeMap::new(),
+            sent: BTreeMap::new(),
+            recorded: None,
         })))
     }
 
@@ -175,6 +191,21 @@ impl Network {
     fn stream(&self, id: u64, end: usize) -> Stream {
         let network = self.clone();
         Stream { network, id, end }
+    }
+
+    /// What each node has sent to nodes of other groups since the last call.
+    pub(crate) fn take_sent(&self) -> BTreeMap<u64, Sent> {
+        std::mem::take(&mut self.lock().sent)
+    }
+
+    /// Starts to record what groups send to each other.
+    pub(crate) fn record(&self) {
+        self.lock().recorded = Some(Vec::new());
+    }
+
+    /// Ends the recording. Returns each write, oldest first.
+    pub(crate) fn take_recorded(&self) -> Vec<Vec<u8>> {
+        self.lock().recorded.take().unwrap_or_default()
     }
 
     /// Makes all links well.
@@ -393,6 +424,14 @@ impl State {
         let before = pipe.flying.back().map_or(0, |(due, _)| *due);
         if let Piece::Bytes(bytes) = &piece {
             pipe.flying_bytes += bytes.len();
+            if !nodes.contains(&CLIENTS) && group_of(nodes[0]) != group_of(nodes[1]) {
+                let sent = self.sent.entry(nodes[end]).or_default();
+                sent.bytes += bytes.len() as u64;
+                sent.messages_count += 1;
+                if let Some(recorded) = &mut self.recorded {
+                    recorded.push(bytes.clone());
+                }
+            }
         }
         pipe.flying.push_back((due.max(before), piece));
     }

@@ -1,10 +1,15 @@
 //! One run: a cluster, its clients and all that goes wrong for a minute, then a time without faults in which everything must
 //! come together, and the verdict.
 
+mod calm;
 mod disturbing;
 mod forwarding;
+mod membership;
+mod moves;
 mod observer;
+mod shards;
 mod staged;
+mod topology;
 mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +22,17 @@ use crate::chance::Chance;
 use crate::clients::{self, Client, Habit, Request};
 use crate::faults::{self, Active, Counts, Kind};
 use crate::history::{self, Act, Answer, Operation};
+use crate::hosts::{Group, group_of, host_of, member_of};
 use crate::machine::{Machine, Settings, Witness};
 use crate::members::{Operator, Wish};
 use crate::network::{CLIENTS, Link, Network, Parting, address_of};
-use crate::oracle::Oracle;
+use crate::oracle::{MoveCounts, Oracle};
 use crate::trace::Trace;
+pub use moves::Hazard;
 use observer::Observer;
+use shards::Resharding;
 pub use staged::Scenario;
+pub use topology::{TopologyTraffic, measure_topology};
 
 /// For how long faults come.
 const FAULTS_MS: u64 = 60_000;
@@ -89,10 +98,37 @@ pub struct Report {
 /// Runs one seed to its end. A panic of the nodes' code ends it, and is a violation.
 #[must_use]
 pub fn run(run: Run) -> Report {
+    run_sharded(run, 1).0
+}
+
+/// Runs one seed with this many Raft groups. Several groups become shards, whose slots move all the
+/// time. A staged run has as many groups as its scenario needs.
+#[must_use]
+pub fn run_sharded(run: Run, groups_count: usize) -> (Report, MoveCounts) {
+    let groups_count = match run.staged {
+        Some((Scenario::Moves(_), _)) => moves::GROUPS_COUNT,
+        Some(_) => 1,
+        None => groups_count.max(1),
+    };
+    let spares_count_max = match run.staged {
+        _ if groups_count == 1 => 2,
+        Some(_) => 0,
+        None => 1,
+    };
+    in_world(run, groups_count, spares_count_max, World::run)
+}
+
+/// Makes a world, and reports what `act` has done in it.
+fn in_world(
+    run: Run,
+    groups_count: usize,
+    spares_count_max: u64,
+    act: impl FnOnce(&mut World),
+) -> (Report, MoveCounts) {
     holdfast_raft::simulation::seed(Some(run.seed));
     mutants::choose_for_this_thread(run.mutant);
-    let mut world = World::new(run);
-    let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.run()));
+    let mut world = World::new(run, groups_count, spares_count_max);
+    let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| act(&mut world)));
     if let Err(panic) = ended {
         let text = panic
             .downcast_ref::<String>()
@@ -101,7 +137,7 @@ pub fn run(run: Run) -> Report {
         let what = format!("a panic: {}", text.unwrap_or("without words"));
         world.observer.oracle.violated(what);
     }
-    let report = world.report();
+    let report = (world.report(), world.observer.oracle.ownership.counts);
     // What is left of the nodes is not asked: after a panic their ends may panic, too.
     let dropped = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(world)));
     drop(dropped);
@@ -120,7 +156,9 @@ struct World {
     clients: Vec<Client>,
     operations: Vec<Operation>,
     followers_reads_count: u64,
-    operator: Operator,
+    /// One for each group.
+    operators: Vec<Operator>,
+    resharding: Resharding,
     kinds: Vec<Kind>,
     active: Vec<Active>,
     counts: Counts,
@@ -145,7 +183,7 @@ enum Sequel {
 }
 
 impl World {
-    fn new(run: Run) -> Self {
+    fn new(run: Run, groups_count: usize, spares_count_max: u64) -> Self {
         let mut chance = Chance::new(run.seed);
         let network = Network::new(chance.fork());
         let kinds = match run.only {
@@ -159,46 +197,37 @@ impl World {
             events_bytes_max: 1 << chance.between(12, 22),
         };
         let lag_percent = chance.below(40);
-        let spares_count = chance.between(1, 2);
+        let spares_count = chance.between(1, 2).min(spares_count_max);
         let mut machines = BTreeMap::new();
-        for id in 1..=FOUNDERS_COUNT + spares_count {
-            let spare = (id > FOUNDERS_COUNT).then_some(id);
-            let list = (1..=FOUNDERS_COUNT).chain(spare).collect();
+        let hosts = |group| (1..=FOUNDERS_COUNT + spares_count).map(move |id| host_of(group, id));
+        for id in (0..groups_count).flat_map(hosts) {
+            let founders = (1..=FOUNDERS_COUNT).map(|member| host_of(group_of(id), member));
+            let spare = (member_of(id) > FOUNDERS_COUNT).then_some(id);
+            let list = founders.chain(spare).collect();
             let settings = settings.clone();
             let mut machine = Machine::new(id, network.clone(), list, settings, chance.fork());
             machine.lag_percent = lag_percent;
-            if has_skew {
+            if has_skew && groups_count == 1 {
                 machine.rate_permille = chance.between(850, 1190);
             }
             machines.insert(id, machine);
         }
         let clients = traffic::clients(run.only.is_some(), &mut chance);
-        let observer = Observer {
-            now_ms: 0,
-            oracle: Oracle::default(),
-            trace: Trace::new(run.is_loud),
-            endings: Vec::new(),
-            members: Membership::default(),
-            members_index: 0,
-            rested: BTreeMap::new(),
-            leaders: BTreeSet::new(),
-            installs_count: 0,
-        };
-        let counts = Counts::default();
         let mut world = Self {
             run,
             now_ms: 0,
             tick_ms: chance.between(2, 5),
             network,
             machines,
-            observer,
+            observer: Observer::new(groups_count, Trace::new(run.is_loud)),
             clients,
             operations: Vec::new(),
             followers_reads_count: 0,
-            operator: Operator::default(),
+            operators: (0..groups_count).map(|_| Operator::default()).collect(),
+            resharding: Resharding::default(),
             kinds,
             active: Vec::new(),
-            counts,
+            counts: Counts::default(),
             next_fault_ms: 2000,
             fault_pause_ms: chance.between(200, 2500),
             next_member_ms: 3000,
@@ -216,15 +245,47 @@ impl World {
         self.machines.keys().copied().collect()
     }
 
+    fn groups(&self) -> std::ops::Range<Group> {
+        0..self.operators.len()
+    }
+
+    fn is_sharded(&self) -> bool {
+        self.groups().len() > 1
+    }
+
+    fn some_group(&mut self) -> Group {
+        if !self.is_sharded() {
+            return 0;
+        }
+        let groups: Vec<Group> = self.groups().collect();
+        self.chance.one_of(&groups).unwrap_or(0)
+    }
+
+    fn machines_of(&self, group: Group) -> impl Iterator<Item = &Machine> {
+        let hosts = host_of(group, 0)..host_of(group + 1, 0);
+        self.machines.range(hosts).map(|(_, machine)| machine)
+    }
+
+    /// The node that leads a group and holds a lease.
+    fn leader_of(&self, group: Group) -> Option<u64> {
+        let leader = self.machines_of(group).find(|machine| machine.may_serve());
+        leader.map(|machine| machine.id)
+    }
+
+    fn start(&mut self) {
+        for machine in self.machines.values_mut() {
+            machine.start(0, &mut self.observer);
+        }
+    }
+
     fn run(&mut self) {
         if self.has_skew {
             self.counts.note(Kind::Skew, []);
         }
-        for machine in self.machines.values_mut() {
-            machine.start(0, &mut self.observer);
-        }
+        self.start();
         match self.run.staged {
             Some((scenario, late_ms)) => self.stage(scenario, late_ms),
+            None if self.is_sharded() => self.disturb_shards(),
             None => self.disturb(),
         }
         self.calm_down();
@@ -239,7 +300,7 @@ impl World {
     fn disturb(&mut self) {
         while self.now_ms < FAULTS_MS && self.is_well() {
             self.change_faults();
-            self.change_members(Wish::Complete);
+            self.complete_members();
             self.send(|_| true);
             self.tick();
         }
@@ -300,190 +361,6 @@ impl World {
 
     fn note(&mut self, what: std::fmt::Arguments<'_>) {
         self.observer.trace.add(self.now_ms, what);
-    }
-
-    // ---- faults --------------------------------------------------------------------------------
-
-    fn change_members(&mut self, wish: Wish) {
-        if let Some((change, outcome)) = self.operator.outcome(self.now_ms) {
-            self.note(format_args!("{change:?}: {outcome}"));
-        }
-        if self.now_ms < self.next_member_ms {
-            return;
-        }
-        self.next_member_ms = self.now_ms + self.chance.between(300, 1500);
-        self.renew_the_removed();
-        self.change_members_now(wish);
-    }
-
-    fn change_members_now(&mut self, wish: Wish) -> bool {
-        if self.operator.is_busy() {
-            return false;
-        }
-        let dirs = self
-            .machines
-            .values()
-            .filter(|machine| machine.is_up())
-            .map(|machine| (machine.id, machine.dir_id()))
-            .collect();
-        let leader = self.machines.values().find(|machine| machine.may_serve());
-        let Some(leader) = leader else {
-            return false;
-        };
-        let given = self
-            .operator
-            .command(self.now_ms, leader, &dirs, wish, &mut self.chance);
-        let Some(change) = given else {
-            return false;
-        };
-        self.note(format_args!("the operator says {change:?}"));
-        if wish == Wish::Complete && matches!(change, Change::Replace { .. } | Change::Add { .. }) {
-            self.counts.note(
-                Kind::Membership,
-                self.active.iter().map(|active| active.kind),
-            );
-        }
-        true
-    }
-
-    /// Who has left for good gets an empty disk, so that it can join again.
-    fn renew_the_removed(&mut self) {
-        let members = &self.observer.members;
-        if members.voters.len() != 1 {
-            return;
-        }
-        let is_out = |machine: &&Machine| {
-            machine.is_up() && machine.has_cluster() && !members.nodes.contains_key(&machine.id)
-        };
-        let out: Vec<u64> = self
-            .machines
-            .values()
-            .filter(is_out)
-            .map(|machine| machine.id)
-            .collect();
-        for node in out {
-            self.note(format_args!("n{node} has left, and gets an empty disk"));
-            self.stop(node, Parting::Process);
-            // As an operator starts a new node: with those who are there now. Founders who have left are not to be listed.
-            let mut list: Vec<u64> = self.observer.members.nodes.keys().copied().collect();
-            list.push(node);
-            if let Some(machine) = self.machines.get_mut(&node) {
-                machine.wipe();
-                machine.list = list;
-                self.observer.oracle.restarted(node);
-                self.observer.rested.remove(&node);
-                machine.start(self.now_ms, &mut self.observer);
-            }
-        }
-    }
-
-    // ---- the end -------------------------------------------------------------------------------
-
-    /// All faults end; then everything must come together.
-    fn calm_down(&mut self) {
-        let ended = std::mem::take(&mut self.active);
-        self.end_faults(&ended);
-        for machine in self.machines.values_mut() {
-            machine.paused_until_ms = machine.paused_until_ms.min(self.now_ms);
-            machine.sync_ms = (0, 4);
-        }
-        for client in &mut self.clients {
-            client.set_pace((10, 100));
-        }
-        self.note(format_args!("calm"));
-        let deadline_ms = self.now_ms + CALM_MS;
-        let mut reads_begun = false;
-        while self.is_well() {
-            if self.now_ms > deadline_ms {
-                let what = self.what_is_apart();
-                self.observer
-                    .oracle
-                    .violated(format!("after {CALM_MS} ms without faults {what}"));
-                return;
-            }
-            let expired = std::mem::take(&mut self.active);
-            let (over, active) = expired
-                .into_iter()
-                .partition(|fault| fault.until_ms <= self.now_ms);
-            self.active = active;
-            self.end_faults(&over);
-            self.change_members(Wish::Complete);
-            self.send(|client| !client.rests());
-            if !reads_begun {
-                reads_begun = self.begin_last_reads();
-            }
-            self.tick();
-            let is_read = reads_begun && self.clients.iter().all(Client::rests);
-            if is_read && self.are_together() {
-                let refused = self.operations.last().is_none_or(|operation| {
-                    matches!(operation.answer, Answer::Refused(_) | Answer::Unknown)
-                });
-                if !refused {
-                    return;
-                }
-                reads_begun = false;
-            }
-        }
-    }
-
-    /// Reads every key at the leader, once all clients are done; and writes once more before that.
-    fn begin_last_reads(&mut self) -> bool {
-        let leader = self.machines.values().find(|machine| machine.may_serve());
-        let Some(leader) = leader.map(|machine| machine.id) else {
-            return false;
-        };
-        if self.clients.len() > 1 && !self.clients.iter().all(Client::rests) {
-            return false;
-        }
-        let keys: Vec<Vec<u8>> = self.observer.oracle.keys().map(<[u8]>::to_vec).collect();
-        let write = Act::Write {
-            keys: vec![b"last".to_vec()],
-            value: format!("last.{}", self.now_ms).into_bytes(),
-        };
-        let acts =
-            std::iter::once(write).chain(keys.into_iter().map(|key| Act::Read { keys: vec![key] }));
-        self.tell(0, leader, acts.map(Request::Plain).collect());
-        true
-    }
-
-    fn members_here(&self) -> Vec<&Machine> {
-        let members = &self.observer.members.nodes;
-        let is_member = |machine: &&Machine| {
-            members
-                .get(&machine.id)
-                .is_some_and(|node| node.dir_id == machine.dir_id())
-        };
-        self.machines.values().filter(is_member).collect()
-    }
-
-    /// Whether all members have all that is committed.
-    fn are_together(&self) -> bool {
-        let count = self.observer.oracle.entries_count() as u64;
-        self.members_here().iter().all(|machine| {
-            machine.applied_index().map(|index| index + 1) == Some(count)
-                && self.observer.rested.get(&machine.id).copied() == count.checked_sub(1)
-        })
-    }
-
-    fn what_is_apart(&self) -> String {
-        let count = self.observer.oracle.entries_count();
-        let places: Vec<String> = self
-            .machines
-            .values()
-            .map(|machine| {
-                let applied = machine.applied_index();
-                format!(
-                    "n{} is at {applied:?}, leads: {}",
-                    machine.id,
-                    machine.leads()
-                )
-            })
-            .collect();
-        format!(
-            "{count} entries are committed, and {}; members {:?}",
-            places.join(", "),
-            self.observer.members.voters
-        )
     }
 
     fn report(&self) -> Report {

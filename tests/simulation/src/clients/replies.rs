@@ -1,16 +1,19 @@
 //! Parses RESP2 replies, and says what they mean for the history.
 
+use std::fmt;
+
 use bytes::{Buf as _, BytesMut};
 
 use super::Request;
 use crate::history::{Act, Answer};
+use crate::network::node_of;
 
 /// The error codes which promise that a command was not executed.
-const DEFINITE_ERRORS: &[&str] = &["CLUSTERDOWN", "LOADING", "UNBLOCKED", "EXECABORT"];
+const DEFINITE_ERRORS: &[&str] = &["CLUSTERDOWN", "LOADING", "UNBLOCKED", "EXECABORT", "MOVED"];
 
 /// One reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(crate) enum Reply {
     Status(String),
     Error(String),
     Number(i64),
@@ -66,6 +69,29 @@ impl Reply {
         }))
     }
 
+    /// The node that a MOVED names.
+    pub(super) fn redirect(&self) -> Result<Option<u64>, String> {
+        match self {
+            Self::Error(text) if text.starts_with("MOVED ") => {
+                let node = text.split(' ').nth(2).and_then(node_of);
+                node.map(Some)
+                    .ok_or_else(|| format!("{text} names no node"))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The value of a field, if this is a map in the form of RESP2.
+    pub(crate) fn field(&self, name: &str) -> Option<&Self> {
+        let Self::Array(all) = self else {
+            return None;
+        };
+        all.chunks(2).find_map(|pair| match pair {
+            [Self::Value(Some(key)), value] if key == name.as_bytes() => Some(value),
+            _ => None,
+        })
+    }
+
     /// The answer, if this is an error that faults may cause.
     pub(super) fn failure(&self) -> Option<Answer> {
         let Self::Error(text) = self else {
@@ -92,6 +118,21 @@ impl Reply {
             (_, reply) => vec![reply],
         };
         replies.iter().zip(acts).map(answer).collect()
+    }
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status(text) | Self::Error(text) => formatter.write_str(text),
+            Self::Number(number) => write!(formatter, "{number}"),
+            Self::Value(None) => formatter.write_str("nil"),
+            Self::Value(Some(value)) => write!(formatter, "{}", value.escape_ascii()),
+            Self::Array(all) => {
+                let all: Vec<String> = all.iter().map(Self::to_string).collect();
+                write!(formatter, "[{}]", all.join(" "))
+            }
+        }
     }
 }
 

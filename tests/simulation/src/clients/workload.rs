@@ -27,6 +27,11 @@ pub const KEYS: &[&[u8]] = &[
     b"last",
 ];
 
+/// The hash tags of a run with shards. Each has its own copy of all keys.
+pub(crate) const TAGS: &[&[u8]] = &[b"{a}", b"{b}", b"{c}", b"{d}"];
+
+/// How often a client that roams turns to another hash tag, per hundred pipelines.
+const TAG_CHANGES_PERCENT: u64 = 15;
 /// The counter that only ONCE changes. No outcome stays unknown there, so its final value is exact.
 const EXACT_COUNTER: u64 = 2;
 /// The TTL of a ONCE record, which is longer than any run.
@@ -114,6 +119,8 @@ pub(super) struct Workload {
     client: usize,
     habit: Habit,
     names_count: u64,
+    /// The prefix of its keys: a hash tag, or nothing without shards.
+    pub(super) tag: &'static [u8],
     chance: Chance,
 }
 
@@ -123,12 +130,14 @@ impl Workload {
             client,
             habit,
             names_count: 0,
+            tag: b"",
             chance,
         }
     }
 
     /// The requests that are sent together.
     pub(super) fn next_pipeline(&mut self) -> Vec<Request> {
+        self.consider_tag();
         match (self.habit, self.chance.below(100)) {
             (Habit::ReadsHere, _) => vec![Request::Plain(self.read())],
             (Habit::Retries, _) => vec![self.once()],
@@ -143,9 +152,22 @@ impl Workload {
             }
             (_, 8..28) => {
                 let count = self.chance.between(2, 4);
-                (0..count).map(|_| self.request()).collect()
+                let request = |_| {
+                    self.consider_tag();
+                    self.request()
+                };
+                (0..count).map(request).collect()
             }
             _ => vec![self.request()],
+        }
+    }
+
+    fn consider_tag(&mut self) {
+        if !self.tag.is_empty()
+            && matches!(self.habit, Habit::Roams | Habit::Retries)
+            && self.chance.percent(TAG_CHANGES_PERCENT)
+        {
+            self.tag = self.chance.one_of(TAGS).unwrap_or(self.tag);
         }
     }
 
@@ -163,10 +185,11 @@ impl Workload {
             1 => self.push(),
             2 => self.append(),
             _ => Act::Count {
-                key: key("count", EXACT_COUNTER),
+                key: self.tagged("count", EXACT_COUNTER),
             },
         };
-        Request::Once(format!("{{once}}{}", self.name()), act)
+        let tag = String::from_utf8_lossy(self.tag);
+        Request::Once(format!("{tag}{{once}}{}", self.name()), act)
     }
 
     fn act(&mut self) -> Act {
@@ -180,7 +203,7 @@ impl Workload {
             },
             2 | 3 => self.append(),
             4 => Act::Write {
-                keys: vec![key("pair", 0), key("pair", 1)],
+                keys: vec![self.tagged("pair", 0), self.tagged("pair", 1)],
                 value: self.name().into_bytes(),
             },
             5 => Act::Remove {
@@ -194,7 +217,7 @@ impl Workload {
     fn read(&mut self) -> Act {
         let keys = match self.chance.below(6) {
             0 => vec![self.key("list", 2)],
-            1 => vec![key("pair", 0), key("pair", 1)],
+            1 => vec![self.tagged("pair", 0), self.tagged("pair", 1)],
             2 => vec![self.key("count", 3)],
             _ => vec![self.key("register", 4)],
         };
@@ -220,14 +243,14 @@ impl Workload {
 
     fn push(&mut self) -> Act {
         Act::Push {
-            key: b"jobs".to_vec(),
+            key: [self.tag, b"jobs"].concat(),
             job: self.name().into_bytes(),
         }
     }
 
     fn pop(&mut self) -> Act {
         Act::Pop {
-            key: b"jobs".to_vec(),
+            key: [self.tag, b"jobs"].concat(),
             timeout_ms: self.chance.between(10, 1500),
         }
     }
@@ -240,10 +263,11 @@ impl Workload {
 
     /// One of `count` keys with this prefix.
     fn key(&mut self, prefix: &str, count: u64) -> Vec<u8> {
-        key(prefix, self.chance.below(count))
+        let number = self.chance.below(count);
+        self.tagged(prefix, number)
     }
-}
 
-fn key(prefix: &str, number: u64) -> Vec<u8> {
-    format!("{prefix}{number}").into_bytes()
+    fn tagged(&self, prefix: &str, number: u64) -> Vec<u8> {
+        [self.tag, format!("{prefix}{number}").as_bytes()].concat()
+    }
 }

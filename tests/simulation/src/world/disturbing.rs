@@ -121,11 +121,9 @@ impl World {
     /// The leader rather than another node, in half of the cases.
     pub(super) fn victim(&mut self) -> Option<u64> {
         let up = self.up();
-        let leader = self
-            .machines
-            .values()
-            .find(|machine| machine.leads())
-            .map(|machine| machine.id);
+        let group = self.some_group();
+        let leader = self.machines_of(group).find(|machine| machine.leads());
+        let leader = leader.map(|machine| machine.id);
         match leader {
             Some(leader) if self.chance.percent(50) => Some(leader),
             _ => self.chance.one_of(&up),
@@ -153,8 +151,7 @@ impl World {
             | Kind::Loss
             | Kind::Delay
             | Kind::Reorder => {
-                let nodes = self.nodes();
-                fault.links = faults::links_of(kind, &nodes, &mut self.chance);
+                fault.links = self.some_links(kind);
                 true
             }
             Kind::Skew => false,
@@ -165,8 +162,8 @@ impl World {
                 fault.until_ms = self.now_ms + self.chance.between(1, 1500);
                 true
             }
-            Kind::Membership => self.change_members_now(Wish::Change),
-            Kind::Transfer => self.change_members_now(Wish::Transfer),
+            Kind::Membership => self.change_some_members(Wish::Change),
+            Kind::Transfer => self.change_some_members(Wish::Transfer),
             _ => self.begin_at_node(&mut fault, lasts_ms),
         };
         if !has_begun {
@@ -178,10 +175,26 @@ impl World {
         self.add(kind, fault.until_ms, fault.node, fault.links);
     }
 
+    /// The links of a network fault. With shards it is inside one group, between one group and the
+    /// others, or anywhere.
+    fn some_links(&mut self, kind: Kind) -> Vec<((u64, u64), Link)> {
+        let nodes = self.nodes();
+        if !self.is_sharded() || self.chance.percent(25) {
+            return faults::links_of(kind, &nodes, &mut self.chance);
+        }
+        let group = self.some_group();
+        let (inside, outside): (Vec<u64>, Vec<u64>) =
+            nodes.iter().partition(|node| group_of(**node) == group);
+        if self.chance.percent(50) {
+            return faults::links_of(kind, &inside, &mut self.chance);
+        }
+        faults::links_between(kind, &nodes, [&inside, &outside], &mut self.chance)
+    }
+
     /// Makes of a fault the beginning of something that is known to be dangerous.
     pub(super) fn make_worse(&mut self, fault: &mut Active) {
-        let leader = self.machines.values().find(|machine| machine.may_serve());
-        let Some(leader) = leader.map(|machine| machine.id) else {
+        let group = self.some_group();
+        let Some(leader) = self.leader_of(group) else {
             return;
         };
         let now_ms = self.now_ms;
@@ -197,8 +210,9 @@ impl World {
                 }
             }
             (Kind::PairCut, None) => {
-                let voters = self.observer.members.voters.iter().flatten();
-                let mut others: Vec<u64> = voters.copied().filter(|id| *id != leader).collect();
+                let voters = self.observer.members(group).voters.iter().flatten();
+                let voters = voters.map(|id| host_of(group, *id));
+                let mut others: Vec<u64> = voters.filter(|id| *id != leader).collect();
                 self.chance.shuffle(&mut others);
                 if let [one, node, ..] = others.as_slice() {
                     fault.links = faults::cut_between(leader, *one);
@@ -269,10 +283,14 @@ impl World {
     /// A disk may be lost while all others are there, those of learners too, as one may be about to vote: two lost disks of
     /// three are more than any cluster survives.
     pub(super) fn lose_disk(&mut self, node: u64, fault: &mut Active) -> bool {
-        let members = &self.observer.members;
+        let group = group_of(node);
+        let members = self.observer.members(group);
         let voters: Vec<u64> = members.voters.iter().flatten().copied().collect();
         let is_sound = |id: &u64| {
-            let (machine, known) = (self.machines.get(id), members.nodes.get(id));
+            let (machine, known) = (
+                self.machines.get(&host_of(group, *id)),
+                members.nodes.get(id),
+            );
             matches!((machine, known), (Some(machine), Some(known)) if machine.dir_id() == known.dir_id)
         };
         if members.voters.len() != 1 || voters.len() < 3 || !members.nodes.keys().all(is_sound) {

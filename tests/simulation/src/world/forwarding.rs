@@ -23,7 +23,7 @@ const TRANSFER_MS: u64 = 1000;
 impl World {
     /// The leader goes while all clients are busy.
     pub(super) fn leader_dies(&mut self, leader: u64, parting: Parting, late_ms: u64) {
-        self.begin_traffic();
+        self.set_pace(BUSY_PAUSE_MS);
         self.pass_busy(WARM_UP_MS + late_ms);
         self.stop(leader, parting);
         let kind = match parting {
@@ -41,7 +41,7 @@ impl World {
         for machine in self.machines.values_mut() {
             machine.sync_ms = SLOW_SYNC_MS;
         }
-        self.begin_traffic();
+        self.set_pace(BUSY_PAUSE_MS);
         self.pass_busy(WARM_UP_MS + late_ms);
         for follower in (1..=FOUNDERS_COUNT).filter(|id| *id != leader) {
             for _ in 0..RESETS_COUNT {
@@ -101,13 +101,7 @@ impl World {
         }
     }
 
-    fn begin_traffic(&mut self) {
-        for client in &mut self.clients {
-            client.set_pace(BUSY_PAUSE_MS);
-        }
-    }
-
-    fn pass_busy(&mut self, time_ms: u64) {
+    pub(super) fn pass_busy(&mut self, time_ms: u64) {
         let until_ms = self.now_ms + time_ms;
         while self.now_ms < until_ms && self.is_well() {
             self.send(|_| true);

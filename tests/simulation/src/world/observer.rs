@@ -9,13 +9,49 @@ pub(super) struct Observer {
     pub(super) trace: Trace,
     /// Nodes that cannot go on, and why.
     pub(super) endings: Vec<(u64, String)>,
-    /// The newest membership that is committed.
-    pub(super) members: Membership,
-    pub(super) members_index: u64,
+    /// Per group: the newest membership that is committed, and its index.
+    members: Vec<(Membership, u64)>,
+    /// A key of each slot that the digests cover.
+    keys: &'static [&'static [u8]],
     /// Where each node was when its digest was last taken.
     pub(super) rested: BTreeMap<u64, u64>,
-    pub(super) leaders: BTreeSet<u64>,
+    pub(super) leaders: BTreeSet<(Group, u64)>,
     pub(super) installs_count: u64,
+}
+
+impl Observer {
+    pub(super) fn new(groups_count: usize, trace: Trace) -> Self {
+        Self {
+            now_ms: 0,
+            oracle: Oracle::default(),
+            trace,
+            endings: Vec::new(),
+            members: vec![Default::default(); groups_count],
+            keys: match groups_count {
+                1 => clients::KEYS,
+                _ => clients::TAGS,
+            },
+            rested: BTreeMap::new(),
+            leaders: BTreeSet::new(),
+            installs_count: 0,
+        }
+    }
+
+    pub(super) fn members(&self, group: Group) -> &Membership {
+        &self.members[group].0
+    }
+
+    /// The hosts of a group's members.
+    pub(super) fn member_hosts(&self, group: Group) -> Vec<u64> {
+        let ids = self.members(group).nodes.keys();
+        ids.map(|id| host_of(group, *id)).collect()
+    }
+
+    /// The disk that the membership expects on a host, if its node is a member.
+    pub(super) fn dir_id_of(&self, host: u64) -> Option<[u8; 16]> {
+        let node = self.members(group_of(host)).nodes.get(&member_of(host));
+        node.map(|node| node.dir_id)
+    }
 }
 
 impl Witness for Observer {
@@ -30,14 +66,13 @@ impl Witness for Observer {
                     format_args!("n{node} learns {} of term {}", entry.index, entry.term),
                 );
                 if let EntryKind::Membership(members) = &entry.kind
-                    && entry.index >= self.members_index
+                    && entry.index >= self.members[group_of(node)].1
                 {
-                    self.members = members.clone();
-                    self.members_index = entry.index;
+                    self.members[group_of(node)] = (members.clone(), entry.index);
                 }
             }
             Event::LeaderStarted { term } => {
-                self.leaders.insert(*term);
+                self.leaders.insert((group_of(node), *term));
                 self.trace
                     .add(now_ms, format_args!("n{node} leads in term {term}"));
             }
@@ -68,9 +103,10 @@ impl Witness for Observer {
         if self.rested.get(&node) == Some(&index) {
             return;
         }
-        if let Some(digest) = core.committed_digest(clients::KEYS) {
+        if let Some(digest) = core.committed_digest(self.keys) {
             self.rested.insert(node, index);
             self.oracle.digest(node, index, digest);
+            self.oracle.key_counts(node, index, core.key_counts());
         }
     }
 

@@ -36,6 +36,8 @@ pub enum Scenario {
     ConnectionsBreak,
     /// A forwarded write reaches a leader in its next term, after another leader has executed it.
     LeaderReturns,
+    /// Slots move between two shards.
+    Moves(Hazard),
 }
 
 impl Scenario {
@@ -49,7 +51,24 @@ impl Scenario {
         Self::LeaderLosesPower,
         Self::ConnectionsBreak,
         Self::LeaderReturns,
+        Self::Moves(Hazard::SourceDies),
+        Self::Moves(Hazard::TargetDies),
+        Self::Moves(Hazard::WritesDuringMove),
+        Self::Moves(Hazard::OfferRepeated),
+        Self::Moves(Hazard::TargetLosesQuorum),
+        Self::Moves(Hazard::SourceLosesQuorum),
+        Self::Moves(Hazard::GiveCommitsLate),
+        Self::Moves(Hazard::ShardsCutOff),
     ];
+
+    /// Its name on the command line.
+    #[must_use]
+    pub fn name(self) -> String {
+        match self {
+            Self::Moves(hazard) => format!("{hazard:?}"),
+            _ => format!("{self:?}"),
+        }
+    }
 }
 
 impl World {
@@ -67,9 +86,11 @@ impl World {
 
     /// Runs a scenario whose decisive moment comes `late_ms` later than the earliest.
     pub(super) fn stage(&mut self, scenario: Scenario, late_ms: u64) {
+        if let Scenario::Moves(hazard) = scenario {
+            return self.stage_moves(hazard, late_ms);
+        }
         self.pass(FORMATION_MS + REST_MS);
-        let leader = self.machines.values().find(|machine| machine.may_serve());
-        let Some(leader) = leader.map(|machine| machine.id) else {
+        let Some(leader) = self.leader_of(0) else {
             return self.observer.oracle.violated("nobody leads".to_owned());
         };
         self.write(0, leader, "before");
@@ -83,6 +104,7 @@ impl World {
             Scenario::LeaderLosesPower => self.leader_dies(leader, Parting::Machine, late_ms),
             Scenario::ConnectionsBreak => self.connections_break(leader, late_ms),
             Scenario::LeaderReturns => self.leader_returns(leader, late_ms),
+            Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);
     }
@@ -175,8 +197,10 @@ impl World {
         self.heal();
     }
 
-    fn isolate(&mut self, node: u64) {
-        let others = (1..=FOUNDERS_COUNT).filter(|id| *id != node);
+    /// Cuts a node off from the other founders of its group.
+    pub(super) fn isolate(&mut self, node: u64) {
+        let founders = (1..=FOUNDERS_COUNT).map(|id| host_of(group_of(node), id));
+        let others = founders.filter(|id| *id != node);
         let cuts = others.flat_map(|other| faults::cut_between(node, other));
         self.add(Kind::Partition, u64::MAX, None, cuts.collect());
     }

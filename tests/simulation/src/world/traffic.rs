@@ -35,13 +35,25 @@ impl World {
             }
             // Now and then a client tries a node that is not a member.
             let is_lost = self.chance.percent(10) && self.run.staged.is_none();
-            let is_member = |id: &u64| is_lost || self.observer.members.nodes.contains_key(id);
+            let is_member = |id: &u64| is_lost || self.observer.dir_id_of(*id).is_some();
+            // A group that has not joined would take any write, and then could not join.
+            let ownership = &self.observer.oracle.ownership;
+            let has_joined =
+                |id: &u64| group_of(*id) == 0 || ownership.shard_of(group_of(*id)).is_some();
             let up = self.machines.values().filter(|machine| machine.is_up());
-            let nodes: Vec<u64> = up.map(|machine| machine.id).filter(is_member).collect();
+            let ids = up.map(|machine| machine.id);
+            let nodes: Vec<u64> = ids.filter(is_member).filter(has_joined).collect();
             client.consider(&nodes);
             if let Some(machine) = self.machines.get_mut(&client.node()) {
                 client.send(self.now_ms, machine, &mut self.operations);
             }
+        }
+    }
+
+    /// All clients send with these pauses from now on.
+    pub(super) fn set_pace(&mut self, pause_ms: (u64, u64)) {
+        for client in &mut self.clients {
+            client.set_pace(pause_ms);
         }
     }
 

@@ -1,0 +1,49 @@
+//! The connection of an operator, who gives one command at a time.
+
+use bytes::BytesMut;
+use holdfast_net::VirtualStream as _;
+use holdfast_resp::encode_command;
+
+use super::Reply;
+use crate::machine::Machine;
+use crate::network::Stream;
+
+/// A command that has been sent. Dropping it closes its connection.
+#[derive(Debug)]
+pub(crate) struct Console {
+    stream: Option<Stream>,
+    input: BytesMut,
+    gives_up_ms: u64,
+}
+
+impl Console {
+    /// Sends a command, whose words are separated by spaces.
+    pub(crate) fn send(machine: &mut Machine, command: &str, gives_up_ms: u64) -> Self {
+        let stream = machine.connect();
+        if let Some(stream) = &stream {
+            let mut output = BytesMut::new();
+            encode_command(&command.split(' ').collect::<Vec<_>>(), &mut output);
+            stream.send(&output);
+        }
+        Self {
+            stream,
+            input: BytesMut::new(),
+            gives_up_ms,
+        }
+    }
+
+    /// The reply, once it has come. One that will not come is the error UNKNOWN.
+    ///
+    /// # Errors
+    /// The reply is malformed.
+    pub(crate) fn receive(&mut self, now_ms: u64) -> Result<Option<Reply>, String> {
+        let has_ended = match self.stream.as_ref().map(|it| it.try_read(&mut self.input)) {
+            Some(Ok(count)) => count == 0,
+            Some(Err(error)) => error.kind() != std::io::ErrorKind::WouldBlock,
+            None => true,
+        };
+        let is_lost = has_ended || now_ms > self.gives_up_ms;
+        let lost = || is_lost.then(|| Reply::Error("UNKNOWN no reply".to_owned()));
+        Ok(Reply::take(&mut self.input)?.or_else(lost))
+    }
+}

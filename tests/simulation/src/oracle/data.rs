@@ -1,0 +1,224 @@
+//! What the keys must contain, according to the effects in the logs.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use holdfast_formats::Element;
+use holdfast_formats::rdb::{self, Part, Refused, ValueSink};
+
+/// A value, and the positions at which it came and went.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// The effect that made it.
+    pub from: Position,
+    /// What the key held from then on.
+    pub value: Option<Vec<u8>>,
+}
+
+/// Where an effect stands: its entry's number among the committed entries of all groups, and its
+/// number in the entry. With one group, the former is the index. 0, 0 is before all of them.
+pub type Position = (u64, u32);
+
+/// A job that has left its queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TakenJob {
+    /// The job.
+    pub job: Vec<u8>,
+    /// The effect that took it.
+    pub position: Position,
+    /// When that effect was first seen committed.
+    pub at_ms: u64,
+}
+
+/// The keys that exist, each with its string or the jobs of its queue.
+pub(super) type Contents<'a> = BTreeMap<&'a [u8], Vec<&'a [u8]>>;
+
+/// Keys, and all values that they have had.
+#[derive(Debug, Default)]
+pub(super) struct Data {
+    /// Per key, oldest first.
+    versions: BTreeMap<Vec<u8>, Vec<Version>>,
+    /// Where each value that a client made up came into being.
+    made: BTreeMap<Vec<u8>, Vec<Position>>,
+    /// The jobs in each queue. A version of a queue holds its first job.
+    queues: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
+    /// The records of ONCE, which are the only keys with a TTL.
+    records: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub(super) taken_jobs: Vec<TakenJob>,
+}
+
+impl Data {
+    pub(super) fn versions(&self, key: &[u8]) -> &[Version] {
+        self.versions.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Every string that was ever written.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let keys = self.versions.keys().map(Vec::as_slice);
+        keys.filter(|key| !self.queues.contains_key(*key))
+    }
+
+    pub(super) fn made(&self, value: &[u8]) -> &[Position] {
+        self.made.get(value).map_or(&[], Vec::as_slice)
+    }
+
+    /// What the chosen keys hold now.
+    pub(super) fn contents(&self, is_chosen: impl Fn(&[u8]) -> bool) -> Contents<'_> {
+        let value = |key| self.versions(key).last()?.value.as_deref();
+        let strings = self.keys().map(|key| (key, Vec::from_iter(value(key))));
+        let records = self.records.iter();
+        let records = records.map(|(key, record)| (key.as_slice(), vec![record.as_slice()]));
+        let queues = self.queues.iter();
+        let queues =
+            queues.map(|(key, jobs)| (key.as_slice(), jobs.iter().map(Vec::as_slice).collect()));
+        let all = strings.chain(records).chain(queues);
+        all.filter(|(key, value)| !value.is_empty() && is_chosen(key))
+            .collect()
+    }
+
+    fn now(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.versions(key).last()?.value.clone()
+    }
+
+    fn put(&mut self, at: Position, key: &[u8], value: Option<Vec<u8>>) {
+        let version = Version { from: at, value };
+        self.versions.entry(key.to_vec()).or_default().push(version);
+    }
+
+    /// The few effects that the clients of a simulation have.
+    pub(super) fn apply(
+        &mut self,
+        at: Position,
+        now_ms: u64,
+        words: &[&[u8]],
+    ) -> Result<(), String> {
+        let name = words.first().copied().unwrap_or_default();
+        match (name.to_ascii_uppercase().as_slice(), words) {
+            (b"SET", [_, key, value]) => {
+                self.made.entry(value.to_vec()).or_default().push(at);
+                self.put(at, key, Some(value.to_vec()));
+            }
+            (b"MSET", [_, pairs @ ..]) => {
+                // All keys are given one value.
+                if let Some(value) = pairs.get(1) {
+                    self.made.entry(value.to_vec()).or_default().push(at);
+                }
+                for pair in pairs.chunks(2) {
+                    if let [key, value] = pair {
+                        self.put(at, key, Some(value.to_vec()));
+                    }
+                }
+            }
+            (b"APPEND", [_, key, token]) => {
+                self.made.entry(token.to_vec()).or_default().push(at);
+                let mut value = self.now(key).unwrap_or_default();
+                value.extend_from_slice(token);
+                self.put(at, key, Some(value));
+            }
+            (b"INCR", [_, key]) => {
+                let value = self.now(key).unwrap_or_else(|| b"0".to_vec());
+                let text = String::from_utf8_lossy(&value).into_owned();
+                let number: i64 = text.parse().map_err(|_| format!("INCR of {text}"))?;
+                self.put(at, key, Some((number + 1).to_string().into_bytes()));
+            }
+            (b"DEL" | b"UNLINK", [_, keys @ ..]) => {
+                for key in keys {
+                    self.put(at, key, None);
+                }
+            }
+            (b"RPUSH", [_, key, job]) => {
+                self.made.entry(job.to_vec()).or_default().push(at);
+                let queue = self.queues.entry(key.to_vec()).or_default();
+                queue.push_back(job.to_vec());
+                let first = queue.front().cloned();
+                self.put(at, key, first);
+            }
+            (b"LPOP", [_, key]) => self.pop(at, now_ms, key)?,
+            // The record of ONCE. A second one means that a retry did not find the first.
+            (b"SET", [_, key, record, b"PXAT", _]) => {
+                self.records.insert(key.to_vec(), record.to_vec());
+                let made = self.made.entry(key.to_vec()).or_default();
+                made.push(at);
+                if made.len() > 1 {
+                    let key = String::from_utf8_lossy(key);
+                    return Err(format!(
+                        "ONCE {key} was executed more than once: at {made:?}"
+                    ));
+                }
+            }
+            (b"RESTORE", [_, key, expires, payload, ..]) => {
+                self.restore(at, key, expires, payload)?;
+            }
+            _ => return Err(format!("the effect {words:?} is unknown to the oracle")),
+        }
+        Ok(())
+    }
+
+    fn pop(&mut self, position: Position, at_ms: u64, key: &[u8]) -> Result<(), String> {
+        let queue = self.queues.entry(key.to_vec()).or_default();
+        let job = queue
+            .pop_front()
+            .ok_or("LPOP of an empty queue is logged")?;
+        let first = queue.front().cloned();
+        self.put(position, key, first);
+        self.taken_jobs.push(TakenJob {
+            job,
+            position,
+            at_ms,
+        });
+        Ok(())
+    }
+
+    fn restore(
+        &mut self,
+        at: Position,
+        key: &[u8],
+        expires: &[u8],
+        payload: &[u8],
+    ) -> Result<(), String> {
+        let mut value = Restored::default();
+        rdb::restore(payload, &mut value).map_err(|error| format!("RESTORE fails: {error}"))?;
+        match value.string {
+            Some(record) if expires != b"0" => {
+                self.records.insert(key.to_vec(), record);
+            }
+            Some(string) => self.put(at, key, Some(string)),
+            None => {
+                self.put(at, key, value.jobs.front().cloned());
+                self.queues.insert(key.to_vec(), value.jobs);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The keys of an effect.
+pub(super) fn keys_of<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let Some((name, arguments)) = words.split_first() else {
+        return Vec::new();
+    };
+    let arguments = arguments.iter().copied();
+    match name.to_ascii_uppercase().as_slice() {
+        b"MSET" => arguments.step_by(2).collect(),
+        b"DEL" | b"UNLINK" => arguments.collect(),
+        _ => arguments.take(1).collect(),
+    }
+}
+
+/// The value in a DUMP payload.
+#[derive(Debug, Default)]
+struct Restored {
+    string: Option<Vec<u8>>,
+    jobs: VecDeque<Vec<u8>>,
+}
+
+impl ValueSink for Restored {
+    fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        match part {
+            Part::String(string) => self.string = Some(string.to_vec()),
+            Part::ListElement(job) => self.jobs.push_back(job.to_vec()),
+            Part::ListPacked(jobs) => self.jobs.extend(jobs.iter().map(Element::to_vec)),
+            _ => return Err(Refused("clients write only strings and lists")),
+        }
+        Ok(())
+    }
+}
