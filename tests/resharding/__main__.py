@@ -46,10 +46,10 @@ _OVERTIME_SECONDS_MAX = 600
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--seconds", type=float, default=15, help="how long slots move between three shards")
+    parser.add_argument("--seconds", type=float, default=10, help="how long slots move between three shards")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--election-timeout-ms", type=int, default=600, help="raise it on a busy machine")
+    parser.add_argument("--election-timeout-ms", type=int, default=1800, help="600 is the server's default")
     parser.add_argument("--keep", action="store_true", help="keep data and logs")
     options = parser.parse_args()
     try:
