@@ -7,9 +7,11 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
-use holdfast_engine::control::is_control;
+use holdfast_engine::control::{MOVE, is_control};
 use holdfast_engine::effects::{self, next_piece};
+use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::replay::ReplayError;
+use holdfast_engine::slots::moves::{self, Step};
 use holdfast_formats::{DecimalBuffer, parse_i64};
 
 use super::key_groups::KeyGroups;
@@ -174,6 +176,10 @@ impl Spill {
             at = at.saturating_add(length);
             match piece {
                 effects::Piece::Database(index) => database = index.0.into(),
+                effects::Piece::Command if words.first() == Some(&MOVE) => {
+                    self.execute_move(words.get(1..).unwrap_or_default())?;
+                    count += 1;
+                }
                 // These change no key, and no partition has all the keys that a digest covers.
                 effects::Piece::Command if is_control(&words) => count += 1,
                 effects::Piece::Command => {
@@ -183,6 +189,18 @@ impl Spill {
             }
         }
         Ok(count)
+    }
+
+    /// Takes a step of a slot move.
+    fn execute_move(&mut self, arguments: &[&[u8]]) -> Result<(), DoctorError> {
+        match moves::parse_effect(arguments).map(|(step, _)| step) {
+            Some(Step::Expect | Step::Drop) => self.execute_in(STAGING.0.into(), &[b"FLUSHDB"]),
+            Some(Step::Done) => Ok(()),
+            Some(Step::Give | Step::Take) | None => {
+                let why = "a slot move does not name its keys, so all keys must fit";
+                Err(self.bound.exceeded(why.to_owned()))
+            }
+        }
     }
 
     fn add(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {

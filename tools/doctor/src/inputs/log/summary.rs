@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use holdfast_engine::comparison;
-use holdfast_engine::control::is_control;
+use holdfast_engine::control::{MOVE, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::archive::{FrameCursor, Step};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
@@ -233,9 +233,10 @@ fn scan(
     Ok(summary)
 }
 
-/// Whether reports show an effect. Of the control effects they show only the consistency check.
+/// Whether reports show an effect. Of the control effects they show the consistency check and the
+/// steps of slot moves.
 pub(super) fn is_shown(words: &[&[u8]]) -> bool {
-    !is_control(words) || words.first() == Some(&comparison::EFFECT)
+    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE, ..])
 }
 
 /// Whether a record may be in a frame that only seals those before it.

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
-use holdfast_engine::control::{LEVEL, is_control};
+use holdfast_engine::control::{LEVEL, MOVE, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
+use holdfast_engine::slots::moves::{self, Step};
 
 /// The batch chain check, for a reader that may start without a base. It then assumes that the
 /// first batch is valid, as all are but a few around a change of leader.
@@ -40,13 +41,27 @@ impl Chain {
 /// Gets the database and the words of an effect.
 type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;
 
-/// Visits the effects of a batch, except for control effects. Returns false if the rest of the body
-/// is malformed.
+/// Visits the effects of a batch, except for control effects that change no key. Returns false if
+/// the rest of the body is malformed.
 pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
-    for_each_effect(body, &mut |database, words| match is_control(words) {
-        true => Ok(()),
-        false => each(database, words),
+    for_each_effect(body, &mut |database, words| match words {
+        [MOVE, ..] => each(database, words),
+        _ if is_control(words) => Ok(()),
+        _ => each(database, words),
     })
+}
+
+/// The last step of a slot move in a batch.
+pub(crate) fn last_move_step(body: &[u8]) -> Option<Step> {
+    let mut last = None;
+    let note = &mut |_, words: &[&[u8]]| {
+        if let [MOVE, arguments @ ..] = words {
+            last = moves::parse_effect(arguments).map(|(step, _)| step);
+        }
+        Ok::<(), ()>(())
+    };
+    for_each_effect(body, note).ok()?;
+    last
 }
 
 /// Whether a batch raises the format level.

@@ -1,6 +1,7 @@
 //! Replays the entries of a timeline on a state, up to a target.
 
 use holdfast_engine::lineage::Verdict;
+use holdfast_engine::slots::moves::Step;
 use holdfast_engine::source;
 use holdfast_wal::Entry;
 
@@ -12,7 +13,7 @@ use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Severity, shown_path};
 use crate::inputs::log::KIND_PROPOSAL;
 use crate::inputs::newer;
-use crate::inputs::timeline::batches::raises_level;
+use crate::inputs::timeline::batches::{last_move_step, raises_level};
 use crate::inputs::timeline::{CommitWait, Entries, Next, Timeline};
 
 /// Which of the last entries of a stopped node count. On a running node only committed ones do.
@@ -169,6 +170,9 @@ impl Replayer<'_> {
                     }
                     if let Some(source) = source::last_in(&body) {
                         self.state.is_partial = source.is_partial();
+                    }
+                    if let Some(step) = last_move_step(&body) {
+                        self.state.is_staging = step == Step::Expect;
                     }
                     self.restored.batches += 1;
                     self.restored.time_ms = self.restored.time_ms.max(Some(time_ms));

@@ -4,8 +4,11 @@ use std::io::{BufReader, Seek as _};
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::digest::Digest;
+use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
+use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::slots::SlotMap;
 use holdfast_engine::source::Source;
 use holdfast_formats::rdb::{Checksum, RdbReader};
 
@@ -34,6 +37,8 @@ pub(super) struct State {
     pub(super) index: u64,
     /// Whether it lies inside an import or a full sync of a cluster.
     pub(super) is_partial: bool,
+    /// Whether the staging database holds the keys of an unfinished slot move.
+    pub(super) is_staging: bool,
 }
 
 impl State {
@@ -43,6 +48,7 @@ impl State {
             lineage: Lineage::from(BatchId::default()),
             index: 0,
             is_partial: false,
+            is_staging: false,
         }
     }
 
@@ -60,11 +66,12 @@ impl State {
         };
         let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
         match load_into(&mut build, base, interrupt) {
-            Ok(source) => Ok(Ok(Self {
+            Ok((source, is_staging)) => Ok(Ok(Self {
                 build,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
                 is_partial: source.is_partial(),
+                is_staging,
             })),
             Err(ImageError::Format(error)) => Ok(Err(error.to_string())),
             Err(ImageError::Doctor(
@@ -104,11 +111,18 @@ impl State {
     /// # Errors
     /// What `each` says; if the log is not of this state; if keys that must be together do not fit.
     pub(super) fn finish(
-        self,
+        mut self,
         timeline: &dyn Timeline,
         restored: &mut Restored,
         each: EachPart<'_>,
     ) -> Result<(), DoctorError> {
+        if self.is_staging {
+            let mut effects = Effects::default();
+            effects.push(STAGING, &[b"FLUSHDB"]);
+            self.build.execute_batch(&effects.take(), 0)?;
+            let note = "the keys of an unfinished move to this shard were omitted";
+            restored.notes.push(note.to_owned());
+        }
         let mut digest = Digest::default();
         self.build.finish()?.for_each_part(&mut |part| {
             if let Some(why) = part.first_failure() {
@@ -132,11 +146,12 @@ impl State {
     }
 }
 
+/// Returns the source of the snapshot, and whether it has staged keys.
 fn load_into(
     build: &mut Build,
     base: &BaseFile,
     interrupt: &Interrupt,
-) -> Result<Source, ImageError> {
+) -> Result<(Source, bool), ImageError> {
     let (path, mut file) = (base.path(), &base.file);
     let wrong = |what: &str| {
         ImageError::Doctor(DoctorError::NothingDone {
@@ -172,5 +187,12 @@ fn load_into(
         return Err(wrong("its keys do not match its recorded count or digest"));
     }
     let source = fields.text("hf-source").map(str::as_bytes);
-    Ok(source.and_then(Source::parse).unwrap_or_default())
+    let map = fields
+        .text("hf-slots")
+        .and_then(|text| SlotMap::parse(text.as_bytes()));
+    let is_staging = map.is_some_and(|map| map.is_staging());
+    Ok((
+        source.and_then(Source::parse).unwrap_or_default(),
+        is_staging,
+    ))
 }
