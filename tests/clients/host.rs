@@ -12,6 +12,7 @@ mod history;
 mod initial_import;
 mod links;
 mod modes;
+mod moves;
 mod plans;
 mod primary;
 mod replicas;

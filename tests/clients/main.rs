@@ -17,6 +17,7 @@ mod scripts;
 mod sentinel;
 mod settings;
 mod sharding;
+mod staging;
 
 use std::os::unix::process::ExitStatusExt as _;
 

@@ -1,0 +1,316 @@
+//! What clients see when slots move between two shards. All keys have the hash tag `{a}`.
+
+use super::Host;
+use super::failover::{await_blocked, cluster};
+use super::shards::Group;
+use crate::expect;
+use crate::node::{Client, eventually};
+
+/// The slot of `{a}`.
+const SLOT: u16 = 15_495;
+
+/// Group `number`, of one node, and the SHARD ADD that adds it.
+fn group(number: usize, options: &[&str]) -> (Host, String) {
+    let mut group = Group::start(number, 1, options);
+    let add = format!("SHARD ADD {} NOREBALANCE", group.addresses[0]);
+    (group.hosts.remove(0), add)
+}
+
+/// Makes `source` shard 1, with all slots, and a new group shard 2.
+fn with_target(source: Host, options: &[&str]) -> [Host; 2] {
+    let (target, add) = group(2, options);
+    let mut client = source.client();
+    for (line, reply) in [
+        ("SHARD INIT", "OK"),
+        ("SHARD MODE STRICT", "OK"),
+        (&*add, "[2]"),
+    ] {
+        eventually(line, || client.ask(line) == reply);
+    }
+    let hosts = [source, target];
+    for host in &hosts {
+        await_status(host, "[shard 2 state active");
+    }
+    hosts
+}
+
+fn two_shards(options: &[&str]) -> [Host; 2] {
+    with_target(group(1, options).0, options)
+}
+
+fn start(host: &mut Host) {
+    let mut client = host.start(&[]);
+    eventually("it serves", || client.ask("DBSIZE").parse::<u64>().is_ok());
+}
+
+fn await_status(host: &Host, part: &str) {
+    let mut client = host.client();
+    eventually(part, || client.ask("SHARD STATUS").contains(part));
+}
+
+/// Starts to move the slot to `hosts[to]`.
+fn begin_move(hosts: &[Host; 2], to: usize) {
+    let line = format!("SHARD MOVE {SLOT} {SLOT} {}", to + 1);
+    expect(&mut hosts[1 - to].client(), &[(&line, "OK")]);
+}
+
+fn await_move(hosts: &[Host; 2], to: usize) {
+    let mut client = hosts[to].client();
+    eventually("it serves the slot", || client.ask("EXISTS {a}none") == "0");
+    await_status(&hosts[1 - to], "state stable");
+}
+
+fn move_to(hosts: &[Host; 2], to: usize) {
+    begin_move(hosts, to);
+    await_move(hosts, to);
+}
+
+fn run(client: &mut Client, lines: &[&str]) {
+    for line in lines {
+        let reply = client.ask(line);
+        assert!(!reply.starts_with("ERR"), "{line}: {reply}");
+    }
+}
+
+fn is_moved(reply: &str) -> bool {
+    reply.starts_with(&format!("MOVED {SLOT} "))
+}
+
+/// Sends a command to the shard that serves the slot.
+fn ask_owner(clients: &mut [Client; 2], line: &str) -> String {
+    let mut reply = String::new();
+    eventually(line, || {
+        clients.iter_mut().any(|client| {
+            reply = client.ask(line);
+            !is_moved(&reply) && !reply.starts_with("CLUSTERDOWN")
+        })
+    });
+    reply
+}
+
+/// Enough data for several pieces.
+fn fill(client: &mut Client) {
+    for number in 0..20 {
+        let line = format!("SETRANGE {{a}}filler{number} 100000 x");
+        expect(client, &[(&line, "100001")]);
+    }
+}
+
+#[test]
+fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
+    let mut hosts = two_shards(&["--databases", "1"]);
+    let once = "ONCE {a}record 1000000 INCR {a}counter";
+    let writes = [
+        "SET b stays",
+        "SET {a}string text PXAT 4000000000000",
+        "RPUSH {a}list x y",
+        "SADD {a}set 1 2",
+        "ZADD {a}sorted 1 x 2 y",
+        "HSET {a}hash f 1 g 2",
+        "HPEXPIREAT {a}hash 4000000000000 FIELDS 1 f",
+        "PFADD {a}sketch x y z",
+        "BF.ADD {a}filter x",
+        "XADD {a}stream 1-1 f v",
+        "XGROUP CREATE {a}stream group 0",
+        "XREADGROUP GROUP group reader STREAMS {a}stream >",
+        "TS.CREATE {a}series LABELS kind raw",
+        "TS.CREATE {a}sums",
+        "TS.CREATERULE {a}series {a}sums AGGREGATION sum 10",
+        "TS.ADD {a}series 1 5",
+        once,
+    ];
+    let reads = [
+        "GET {a}string",
+        "PEXPIRETIME {a}string",
+        "LRANGE {a}list 0 -1",
+        "SMEMBERS {a}set",
+        "ZRANGE {a}sorted 0 -1 WITHSCORES",
+        "HPEXPIRETIME {a}hash FIELDS 2 f g",
+        "PFCOUNT {a}sketch",
+        "BF.EXISTS {a}filter x",
+        "XPENDING {a}stream group",
+        "TS.QUERYINDEX kind=raw",
+        once,
+        "GET {a}counter",
+    ];
+    let mut source = hosts[0].client();
+    run(&mut source, &writes);
+    let before = reads.map(|line| source.ask(line));
+    assert_eq!(before.last().map(String::as_str), Some("1"));
+    move_to(&hosts, 1);
+
+    assert!(is_moved(&source.ask("GET {a}string")));
+    expect(
+        &mut source,
+        &[("KEYS *", "[b]"), ("TS.QUERYINDEX kind=raw", "[]")],
+    );
+    assert_eq!(
+        (
+            source.info("shard_moves_done"),
+            source.info("shard_moved_keys")
+        ),
+        (1, 12)
+    );
+    for _ in 0..2 {
+        let mut target = hosts[1].client();
+        assert_eq!(reads.map(|line| target.ask(line)), before);
+        assert!(
+            target
+                .ask("INFO keyspace")
+                .contains("db0:keys=12,expires=2")
+        );
+        start(&mut hosts[1]);
+    }
+    let lines = [
+        ("TS.ADD {a}series 11 1", "11"),
+        ("TS.RANGE {a}sums - +", "[[0 5]]"),
+    ];
+    expect(&mut hosts[1].client(), &lines);
+}
+
+#[test]
+fn writes_during_moves_count_exactly_once() {
+    let hosts = two_shards(&[]);
+    fill(&mut hosts[0].client());
+    let mut clients = hosts.each_ref().map(Host::client);
+    let write = |clients: &mut [Client; 2], count: usize| {
+        for line in ["INCR {a}counter", "RPUSH {a}list x"] {
+            assert_eq!(ask_owner(clients, line), count.to_string());
+        }
+        assert_eq!(
+            ask_owner(clients, "COPY {a}counter {a}copy DB 0 REPLACE"),
+            "1"
+        );
+        assert_eq!(ask_owner(clients, "GET {a}copy"), count.to_string());
+        assert_eq!(
+            ask_owner(clients, &format!("SET {{a}}brief{count} x PX 1")),
+            "OK"
+        );
+    };
+    std::thread::scope(|scope| {
+        let mover = scope.spawn(|| {
+            [1, 0, 1, 0].into_iter().for_each(|to| move_to(&hosts, to));
+        });
+        let mut count = 0;
+        while !mover.is_finished() {
+            count += 1;
+            write(&mut clients, count);
+        }
+        write(&mut clients, count + 1);
+    });
+    expect(&mut clients[1], &[("DBSIZE", "0")]);
+}
+
+#[test]
+fn a_move_ends_with_all_data_whichever_side_crashes() {
+    let mut hosts = two_shards(&[]);
+    fill(&mut hosts[0].client());
+    for (round, (to, crashing)) in [(1, 0), (0, 0), (1, 1), (0, 1)].into_iter().enumerate() {
+        let count = (round + 1).to_string();
+        expect(&mut hosts[1 - to].client(), &[("INCR {a}counter", &count)]);
+        begin_move(&hosts, to);
+        start(&mut hosts[crashing]);
+        await_move(&hosts, to);
+        let lines = [("GET {a}counter", &*count), ("DBSIZE", "21")];
+        expect(&mut hosts[to].client(), &lines);
+        expect(&mut hosts[1 - to].client(), &[("DBSIZE", "0")]);
+    }
+}
+
+#[test]
+fn waiting_clients_learn_of_a_move() {
+    let hosts = two_shards(&[]);
+    let [
+        mut popper,
+        mut reader,
+        mut watcher,
+        mut subscriber,
+        mut cacher,
+    ] = [(); 5].map(|()| hosts[0].client());
+    expect(
+        &mut reader,
+        &[("XGROUP CREATE {a}stream group $ MKSTREAM", "OK")],
+    );
+    popper.tell("BLPOP {a}list 0");
+    reader.tell("XREADGROUP GROUP group reader BLOCK 0 STREAMS {a}stream >");
+    await_blocked(&hosts[0], 2);
+    expect(&mut watcher, &[("WATCH {a}absent", "OK")]);
+    let tracking = format!(
+        "CLIENT TRACKING ON REDIRECT {}",
+        subscriber.ask("CLIENT ID")
+    );
+    let lines = [
+        ("SSUBSCRIBE {a}news", "[ssubscribe {a}news 1]"),
+        ("SSUBSCRIBE b", "[ssubscribe b 2]"),
+    ];
+    expect(&mut subscriber, &lines);
+    expect(&mut cacher, &[(&*tracking, "OK"), ("GET {a}absent", "nil")]);
+    move_to(&hosts, 1);
+
+    assert!(is_moved(&popper.next()));
+    assert!(is_moved(&reader.next()));
+    assert_eq!(
+        subscriber.next(),
+        "[message __redis__:invalidate [{a}absent]]"
+    );
+    assert_eq!(subscriber.next(), "[sunsubscribe {a}news 1]");
+    assert!(is_moved(&cacher.ask("SPUBLISH {a}news x")));
+    move_to(&hosts, 0);
+    let lines = [
+        ("MULTI", "OK"),
+        ("SET {a}absent 1", "QUEUED"),
+        ("EXEC", "nil"),
+    ];
+    expect(&mut watcher, &lines);
+    expect(
+        &mut cacher,
+        &[("SPUBLISH {a}news x", "0"), ("SPUBLISH b x", "1")],
+    );
+}
+
+#[test]
+fn the_clients_of_a_follower_learn_of_a_move() {
+    let [leader, follower, _other] = cluster(&["--holdfast-election-timeout-ms", "2000"]);
+    let (mut popper, mut subscriber) = (follower.client(), follower.client());
+    popper.tell("BLPOP {a}list 0");
+    await_blocked(&leader, 1);
+    expect(
+        &mut subscriber,
+        &[("SSUBSCRIBE {a}news", "[ssubscribe {a}news 1]")],
+    );
+    let hosts = with_target(leader, &[]);
+    move_to(&hosts, 1);
+
+    assert!(is_moved(&popper.next()));
+    assert_eq!(subscriber.next(), "[sunsubscribe {a}news 0]");
+    expect(&mut subscriber, &[("ECHO unsubscribed", "unsubscribed")]);
+}
+
+#[test]
+fn a_move_is_refused_with_its_reason() {
+    for (at, obstacle, reason) in [
+        (
+            1,
+            "ACL SETUSER other on nopass",
+            "users or function libraries",
+        ),
+        (1, "CONFIG SET maxmemory 1", "below its maxmemory"),
+        (0, "SYNC", "has a Redis replica"),
+        (1, "SYNC", "has a Redis replica"),
+    ] {
+        let hosts = two_shards(&[]);
+        let (mut source, mut other) = (hosts[0].client(), hosts[at].client());
+        expect(&mut source, &[("SET {a}key 1", "OK")]);
+        if obstacle == "SYNC" {
+            other.tell(obstacle);
+            eventually("it is attached", || {
+                hosts[at].client().ask("CLIENT LIST").contains(" flags=S")
+            });
+        } else {
+            expect(&mut other, &[(obstacle, "OK")]);
+        }
+        begin_move(&hosts, 1);
+        await_status(&hosts[0], reason);
+        expect(&mut source, &[("INCR {a}key", "2")]);
+    }
+}
