@@ -102,6 +102,8 @@ fn run_in_cluster_mode(
     let mut checked = strict::check(core, session, command, arguments);
     if core.sharding.moves.is_pausing()
         && moves::clients::parks(core, session, (command, arguments), &mut checked)
+        || core.shard.keyspace().is_staging()
+            && moves::clients::parks_flush(core, session, (command, arguments), &mut checked)
     {
         return Flow::Park;
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
-use holdfast_engine::error::ClusterError;
+use holdfast_engine::error::{ClusterError, MoveError};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::OpenMove;
 
@@ -92,6 +92,34 @@ pub(crate) fn parks(
         }
     }
     // Each commit and each cron tick wakes it.
+    core.clients.park(session.id);
+    true
+}
+
+/// On a target, parks a flush until the move has ended. The source may have given the staged keys
+/// away before its own flush, so they would survive both. `checked` is as for [`parks`].
+#[cold]
+pub(crate) fn parks_flush(
+    core: &mut Core,
+    session: &Session,
+    (command, arguments): (&Registered, &[&[u8]]),
+    checked: &mut Result<(), ClusterError>,
+) -> bool {
+    let flushes =
+        |command: &Registered, _: &[&[u8]]| matches!(command.full_name, "flushall" | "flushdb");
+    let registry = core.execution.registry();
+    if checked.is_err()
+        || core.shard.leading_term().is_none()
+        || !inspect::any_about_to_run(registry, session, command, arguments, flushes)
+    {
+        return false;
+    }
+    if let Some(map) = slot_map(core)
+        && clock::elapsed(session.active) >= core.config.sharding.moves.park_max
+    {
+        *checked = Err(ClusterError::Move(MoveError::Busy(map.shard)));
+        return false;
+    }
     core.clients.park(session.id);
     true
 }
