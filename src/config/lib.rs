@@ -66,7 +66,7 @@ pub use options::HttpOptions;
 pub use renames::Renames;
 
 /// The smallest value of `wal-segment-bytes`.
-const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
+pub const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// Why an option was not set. `Display` gives Redis's text.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]

@@ -26,14 +26,16 @@ pub enum Added {
 /// Writes the settings to the file, creating it if necessary.
 ///
 /// # Errors
-/// The file cannot be read or replaced. It is left unchanged.
+/// The file cannot be read or replaced, or would lack a secret. It is left unchanged.
 pub fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
     let old = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read?,
     };
+    let text = rewritten(&file::lines(&old)?, settings, added);
+    check_copied_secrets(&text, settings)?;
     warn_of_overridden(settings);
-    replace_file(path, &rewritten(&file::lines(&old)?, settings, added))
+    replace_file(path, &text)
 }
 
 /// Replaces a file atomically and durably, and keeps its mode.
@@ -137,6 +139,28 @@ fn is_external(definition: &Definition, settings: &Settings, index: usize) -> bo
     let mut secrets = options::all().enumerate().filter(|(_, it)| it.is_secret());
     settings.external(index).is_some()
         || secrets.any(|(other, _)| settings.external(other) == value)
+}
+
+/// Checks that no option loses its secret because another one has the same from outside the file.
+fn check_copied_secrets(text: &[u8], settings: &Settings) -> io::Result<()> {
+    for (index, (definition, value)) in settings.iter().enumerate() {
+        let is_copy = settings.external(index).is_none()
+            && *value != definition.default_value()
+            && is_external(definition, settings, index);
+        let is_in_file = |line: &[u8]| {
+            let words = split_line(line).unwrap_or_default();
+            let name = words.first().map_or(&[][..], Vec::as_slice);
+            name.eq_ignore_ascii_case(definition.name.as_bytes())
+                && is_up_to_date(definition, &words, value.text.as_ref())
+        };
+        if is_copy && !text.split(|&byte| byte == b'\n').any(is_in_file) {
+            let name = definition.name;
+            return Err(io::Error::other(format!(
+                "{name} equals a secret from the environment or a secret file, which is never written here; set it with {name}-file and restart"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Warns about the changed options that a restart takes from the environment or a secret's file again.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use holdfast_config::Config;
+use holdfast_config::{Config, FIRST_SEGMENT_BYTES};
 use holdfast_net::{Address, Port, Stream};
 
 use crate::client::refusal::READ_ONLY;
@@ -24,6 +24,10 @@ const ONLINE_WITHIN: Duration = Duration::from_secs(2);
 
 /// How long the number of good replicas is cached.
 const GOOD_REPLICAS_CACHE_TIME: Duration = Duration::from_millis(100);
+
+/// The error when one write is larger than the space that is left.
+const NO_ROOM: &str =
+    "MISCONF The disk is nearly full: the log has no room for a write of this size.";
 
 /// The error when `min-replicas-to-write` is not met.
 const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
@@ -242,6 +246,24 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
         Err(OTHER_DISKS_FULL)
     } else {
         Ok(())
+    }
+}
+
+/// Checks that the log has room for a write of this size. The log's reserve covers small writes; a
+/// larger one would wait for disk space, and hold up everything behind it.
+#[inline]
+pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> {
+    let bytes = bytes as u64;
+    if bytes <= FIRST_SEGMENT_BYTES || core.shard.phase() != Phase::Leading {
+        return Ok(());
+    }
+    // The default history gives way to the log.
+    let history = core.shard.snapshots().history();
+    let history = history.filter(|_| core.config.log_archive.dir.is_none());
+    let needed_bytes = bytes.saturating_sub(history.map_or(0, |it| it.status().bytes));
+    match core.shard.raft().log_room_bytes() {
+        Some(room_bytes) if room_bytes < needed_bytes => Err(NO_ROOM),
+        _ => Ok(()),
     }
 }
 

@@ -84,3 +84,22 @@ def full(flavour, dice):
         server.kill()
         server.start()
         expect(digest(server), before, "the data after a kill")
+    _too_large(flavour)
+
+
+def _too_large(flavour):
+    """A new node has a small reserve. A write that exceeds it is refused, and holds up nothing."""
+    with _small_disk() as place, Server(flavour, directory=place / "data") as server:
+        link = client(server)
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
+        with open(place / "other", "ab", buffering=0) as other, contextlib.suppress(OSError):
+            while True:
+                other.write(bytes(1 << 16))
+        try:
+            answer = link.set("large", bytes(6 << 20))
+        except redis.ResponseError as error:
+            answer = str(error)
+        expect(str(answer).startswith("MISCONF The disk is nearly full"), True, f"a refusal: {answer}")
+        expect(link.dbsize(), 0, "a read after the refusal")
+        (place / "other").unlink()
+        _until("a write of that size", lambda: link.set("large", bytes(6 << 20)))

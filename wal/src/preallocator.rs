@@ -236,6 +236,15 @@ impl Preallocator {
         left_free.saturating_add(self.lock().growth.segment_bytes())
     }
 
+    /// How much the spares, the purged segments and the free disk space can take. `None` if the disk does not say.
+    pub(crate) fn room_bytes(&self) -> Option<u64> {
+        let left_free = self.left_free_bytes.load(Ordering::Relaxed);
+        let free_bytes = self.storage.free_bytes().ok()?.saturating_sub(left_free);
+        let segment_bytes = self.lock().growth.segment_bytes();
+        let whole_segments = free_bytes - free_bytes % segment_bytes;
+        Some(whole_segments.saturating_add(self.counts().1))
+    }
+
     /// The size of the spares that `give_space_back` would remove.
     pub(crate) fn surplus_bytes(&self) -> u64 {
         let pool = self.lock();
@@ -619,6 +628,7 @@ mod tests {
         let preallocator = Preallocator::new(&options, Arc::new(disk), VecDeque::new(), 0);
         let turn = || preallocator.turn().expect("a full disk is no failure");
         while turn() {}
+        assert_eq!(preallocator.room_bytes(), Some(3 * options.segment_bytes));
         for is_full in [false, true] {
             assert!(preallocator.take().is_some());
             assert!(
@@ -629,6 +639,7 @@ mod tests {
             assert_eq!(turn(), !is_full);
         }
         assert_eq!(preallocator.space(), Space::ReserveOnly);
+        assert_eq!(preallocator.room_bytes(), Some(options.segment_bytes));
         assert!(
             preallocator.take().is_some(),
             "what was on its way takes it"

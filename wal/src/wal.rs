@@ -419,6 +419,11 @@ impl Wal {
         self.inner.preallocator.shortage()
     }
 
+    /// How much can be appended behind the current segment before the disk is full, if that is known. Asks the file system.
+    pub fn room_bytes(&self) -> Option<u64> {
+        self.inner.preallocator.room_bytes()
+    }
+
     /// Whether the log [is exhausted](Wal::is_exhausted) and has started to use its reserve. Takes no lock.
     pub fn has_drawn_on_reserve(&self) -> bool {
         self.inner.preallocator.is_drawn_on()

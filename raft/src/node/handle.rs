@@ -299,6 +299,11 @@ impl Raft {
         self.shared.wal.shortage()
     }
 
+    /// How much the log can take before the disk is full, if that is known. Asks the file system.
+    pub fn log_room_bytes(&self) -> Option<u64> {
+        self.shared.wal.room_bytes()
+    }
+
     /// Whether a quorum would need a follower whose disk is full. Only the leader knows. Cheap
     /// enough to call before each write.
     pub fn are_other_disks_full(&self) -> bool {

@@ -85,6 +85,10 @@ fn check(
     if !was_admitted {
         check_node_state(core, session, command)?;
     }
+    if command.has(Flags::DENY_OOM) {
+        let bytes = arguments.iter().map(|it| it.len()).sum();
+        topology::check_room(core, bytes).map_err(Refusal::NotWritable)?;
+    }
     if core.shard.phase() != Phase::Leading {
         check_phase(core, command)?;
         check_staleness(core, session, command)?;

@@ -68,7 +68,15 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
         && !replication.is_about_to_lead()
         && !core.config.cluster.is_empty();
     let fsync = status.wal.sync_running;
+    let probes = &core.process.topology().probes;
+    let leader = raft.leader.and_then(|id| probes.description(id));
     match shard.phase() {
+        Phase::Leading if fsync > core.config.http.stall_max && replication.is_log_full() => {
+            fail("disk", "a write is waiting for disk space".to_owned())
+        }
+        Phase::Following if leader.is_some_and(|it| it.is_stepping_down) => {
+            fail("no-leader", "the leader has stopped serving".to_owned())
+        }
         Phase::Leading if fsync > core.config.http.stall_max => {
             let seconds = fsync.as_secs_f64();
             fail(

@@ -37,6 +37,9 @@ pub(crate) struct Description {
     /// From the leader: how many entries each other member lacks.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) lags: BTreeMap<u64, u64>,
+    /// It has led, and has stopped serving. Raft may still name it as the leader.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_stepping_down: bool,
 }
 
 /// One member, for one client.
@@ -97,6 +100,7 @@ impl Description {
             client_ipv6: options.client_ipv6.clone(),
             offset: topology::replication_offset(core),
             lags: BTreeMap::new(),
+            is_stepping_down: core.shard.phase() == Phase::Frozen,
         }
     }
 

@@ -110,6 +110,12 @@ fn a_rewrite_keeps_external_values_out_of_the_file() {
         "{file}"
     );
     assert!(!file.contains("hunter"), "{file}");
+    // Leaving this one out would open the node at its next start.
+    assert_eq!(client.ask("CONFIG SET requirepass hunter1"), "OK");
+    assert_eq!(client.ask("AUTH hunter1"), "OK");
+    let refusal = client.ask("CONFIG REWRITE");
+    assert!(refusal.contains("requirepass-file"), "{refusal}");
+    assert_eq!(fs::read_to_string(host.path("node.conf")).ok(), Some(file));
 }
 
 #[test]
