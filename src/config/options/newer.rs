@@ -14,8 +14,7 @@ const TESTING: &str = "It exists for the tests of Redis or Valkey.";
 const LUA: &str = "Scripts cannot use the deprecated Lua functions.";
 const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
 const FULL_SYNC: &str = "A full sync uses one connection.";
-const NO_SLOTS: &str =
-    "Cluster mode has one shard and no cluster bus, and collects only key counts per slot.";
+const NO_SLOTS: &str = "There is no cluster bus, moves have `holdfast-move-*` options, and slots have only key counts.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     words("tls-auth-clients-user", certificate_user, "off").only_default(

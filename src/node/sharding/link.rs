@@ -239,7 +239,11 @@ async fn find_leader(
         }
         match open(shared, &address, to).await {
             Ok((_, Answer::Error(text))) => match text.strip_prefix(NOT_LEADER).map(str::trim) {
-                Some("") => failure = format!("{address} knows no leader"),
+                Some("") => {
+                    failure = format!(
+                        "{address} knows no leader (a new group of fewer than three nodes needs RAFT INIT)"
+                    )
+                }
                 Some(leader) => untried.push_front(leader.to_owned()),
                 None => failure = format!("{address}: {text}"),
             },
