@@ -239,11 +239,10 @@ async fn find_leader(
         }
         match open(shared, &address, to).await {
             Ok((_, Answer::Error(text))) => match text.strip_prefix(NOT_LEADER).map(str::trim) {
-                Some("") => {
-                    failure = format!(
-                        "{address} knows no leader (a new group of fewer than three nodes needs RAFT INIT)"
-                    )
+                Some("") if to.is_none() => {
+                    failure = format!("{address} knows no leader; a new group may need RAFT INIT");
                 }
+                Some("") => failure = format!("{address} knows no leader"),
                 Some(leader) => untried.push_front(leader.to_owned()),
                 None => failure = format!("{address}: {text}"),
             },
