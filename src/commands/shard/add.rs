@@ -4,6 +4,7 @@
 //! 2. This shard logs strict mode and its own record.
 //! 3. The registrar logs an id for the group.
 //! 4. The group logs that it has joined. From then on it polls the others, which so learn of it.
+//! 5. The command waits for the first polls, which tell the nodes what the group announces.
 //!
 //! After a failure at any step, the same command continues with the same ids.
 
@@ -25,9 +26,9 @@ use crate::commands::ServerHandler;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::Wire;
 use crate::node::sharding::link::{self, Answer, LinkError};
-use crate::node::sharding::peers::maps;
+use crate::node::sharding::peers::{self, maps};
 use crate::node::sharding::{self, background};
-use crate::platform::simulation;
+use crate::platform::{clock, simulation};
 use crate::shard::cluster;
 
 pub(super) const ADD: Command<ServerHandler> = command("add", add)
@@ -42,6 +43,9 @@ pub(super) const ADD: Command<ServerHandler> = command("add", add)
             Argument::word("norebalance", "NOREBALANCE").optional(),
         ],
     );
+
+/// In this many poll periods another shard learns of a new one, logs it, and polls it.
+const SPREAD_POLLS: u32 = 3;
 
 /// One node of a group, as the operator has named it.
 struct Target {
@@ -76,6 +80,7 @@ fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     let deployment = prepared_map(core)?.deployment;
     background::start(core, session, move |shared| async move {
         let ids = add_all(&shared, deployment, &targets).await?;
+        await_polls(&shared, &ids).await;
         if rebalances {
             crate::node::sharding::plans::rebalance_after_add(&mut shared.borrow_mut());
         }
@@ -141,6 +146,24 @@ async fn add_all(
         });
     }
     Ok(ids)
+}
+
+/// Waits until the nodes can redirect clients to these shards. Until its first poll, a node knows
+/// only their addresses in `cluster`, which clients may be unable to use.
+async fn await_polls(shared: &Shared, ids: &[i64]) {
+    let (period, limit) = {
+        let options = &shared.borrow().config.sharding;
+        (options.poll_period, options.link_timeout)
+    };
+    let is_known = |core: &Core, id: &i64| {
+        let view = u32::try_from(*id).ok().and_then(|id| peers::view(core, id));
+        view.is_some_and(|view| !view.nodes.is_empty())
+    };
+    let began = clock::now();
+    while clock::elapsed(began) < limit && !ids.iter().all(|id| is_known(&shared.borrow(), id)) {
+        tokio::time::sleep(period).await;
+    }
+    tokio::time::sleep((period * SPREAD_POLLS).min(limit)).await;
 }
 
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
