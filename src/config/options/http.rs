@@ -23,7 +23,7 @@ pub struct HttpOptions {
 }
 
 pub(super) const OPTIONS: &[Definition] = &[
-    integer("http-port", 0, 65_535, "0").at_start().sets(
+    integer("http-port", 0, 65_535, "0").at_start_unlike_redis().sets(
         "TCP port for `/health`, `/ready`, `/metrics` and the status page, on the addresses of `bind`; 0 disables it.",
         |config, value| {
             config.http.port = value.unsigned(u16::MAX);
@@ -34,7 +34,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         config.http.allows_tls = value.is_yes();
         Ok(())
     }),
-    integer("http-max-connections", 1, 10_000, "64").at_start().sets(
+    integer("http-max-connections", 1, 10_000, "64").at_start_unlike_redis().sets(
         "Most open HTTP connections. A further one closes the oldest, so that idle connections cannot keep a probe out.",
         |config, value| {
             config.http.connections_max = value.unsigned(usize::MAX);
