@@ -17,6 +17,7 @@ use crate::node::journal::Journal;
 use crate::node::probes::Probes;
 use crate::node::transfers::primary::LinkState;
 use crate::platform::clock;
+use crate::shard::cluster;
 use crate::shard::replication::{Phase, write_refusal};
 
 /// A follower that has answered within this time is online.
@@ -141,8 +142,7 @@ pub(crate) fn leader_address(core: &Core, kind: Port) -> Option<Address> {
 /// The client address of this node.
 pub(crate) fn own_address(core: &Core, kind: Port) -> Address {
     let raft = core.shard.raft();
-    let membership = raft.membership();
-    match membership.nodes.get(&raft.id()) {
+    match cluster::addressed_members(&core.config, raft).get(&raft.id()) {
         Some(node) if !node.client_address.is_empty() => Address::parse(&node.client_address, kind),
         _ => configured_address(&core.config, kind),
     }
