@@ -47,8 +47,10 @@ def main() -> None:
             name = f"CPU time per write, {count} shard(s)"
             compare(name, count, lambda it: measure.cpu_per_write(it, scaled(1_000_000), benchmark))
     if options.part in (None, "instructions"):
-        plain, strict = (instructions.per_get(options.server, scaled(10_000), is_strict=it) for it in (False, True))
-        print(f"instructions per GET: {plain:,.0f}; in strict mode {strict:,.0f} ({strict / plain - 1:+.1%})")
+        plain = instructions.per_get(options.server, scaled(10_000), 0)
+        for count in (1, 2):
+            sharded = instructions.per_get(options.server, scaled(10_000), count)
+            print(f"instructions per GET, {count} shard(s): {sharded:,.0f} against {plain:,.0f} ({sharded / plain - 1:+.1%})")
 
 
 if __name__ == "__main__":
