@@ -141,7 +141,7 @@ fn check_may_log(core: &mut Core) -> Result<(), ClusterError> {
         return Err(ClusterError::ImportRunning);
     }
     if core.shard.keyspace().format_level() < FormatLevel::TWO {
-        return Err(ClusterError::FormatLevel);
+        return Err(ClusterError::FormatLevel(FormatLevel::TWO));
     }
     Ok(())
 }

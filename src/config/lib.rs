@@ -43,6 +43,7 @@ use std::time::Duration;
 
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
+use holdfast_engine::options::Options;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_net::tls::Tls;
 use holdfast_net::{Address, Port};
@@ -176,6 +177,8 @@ pub struct Config {
     pub bulk_bytes_max: usize,
     /// `holdfast-command-output-max`, in bytes.
     pub command_output_bytes_max: usize,
+    /// The other options that the handlers of data commands read.
+    pub engine: Options,
     /// `client-query-buffer-limit`, in bytes.
     pub query_buffer_bytes_max: usize,
     /// `client-output-buffer-limit`.
@@ -327,6 +330,7 @@ impl Config {
             databases_count: 0,
             bulk_bytes_max: 0,
             command_output_bytes_max: 0,
+            engine: Options::default(),
             query_buffer_bytes_max: 0,
             output_limits: OutputLimits::default(),
             held_bytes_max: 0,

@@ -58,6 +58,7 @@ use crate::hashing::HashSeed;
 use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
 use crate::number;
+use crate::options::Options;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
 use crate::slots::SlotMap;
@@ -151,6 +152,8 @@ pub struct Keyspace {
     pub string_bytes_max: u64,
     /// Bytes that a command may make by repeating what is stored (`holdfast-command-output-max`).
     pub output_bytes_max: usize,
+    /// The other options that handlers read.
+    pub options: Options,
     /// Which notifications are wanted.
     pub notify: NotifyClasses,
     /// The clocks of LRU and LFU.
@@ -210,6 +213,7 @@ impl Keyspace {
             encodings,
             string_bytes_max: 512 * 1024 * 1024,
             output_bytes_max: 1 << 30,
+            options: Options::default(),
             notify: NotifyClasses::NONE,
             access: AccessClock::default(),
             dirty: DirtyTable::default(),

@@ -8,6 +8,8 @@ use std::fmt;
 
 pub use newer::{IDENTITY_MAGIC, NewerFormat, newer_batch, newer_identity, newer_snapshot};
 
+use crate::error::{ClusterError, CommandError};
+
 /// A format level. It may be newer than this version supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(pub u32);
@@ -17,14 +19,27 @@ impl FormatLevel {
     pub const ONE: Self = Self(1);
     /// Adds receipts and replicated settings.
     pub const TWO: Self = Self(2);
+    /// Adds JSON, the stream state of Redis 8, and ACL rules per database.
+    pub const THREE: Self = Self(3);
     /// The newest level that this version supports.
-    pub const NEWEST: Self = Self::TWO;
+    pub const NEWEST: Self = Self::THREE;
 
     /// Parses a positive decimal number.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         let number = u32::try_from(crate::number::parse_i64(text)?).ok()?;
         (number > 0).then_some(Self(number))
+    }
+
+    /// Checks that a cluster at this level may use something that `needed` added.
+    ///
+    /// # Errors
+    /// An error that says how to raise the level.
+    pub fn require(self, needed: Self) -> Result<(), CommandError> {
+        match self >= needed {
+            true => Ok(()),
+            false => Err(ClusterError::FormatLevel(needed).into()),
+        }
     }
 
     /// Whether this version can read data of this level.

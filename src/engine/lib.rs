@@ -9,7 +9,7 @@
 //! | `context`, `execute` | the interface that handlers use, and the code that runs one |
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
-//! | `settings` | the option values that are replicated |
+//! | `options`, `settings` | the options that handlers read, and the values that are replicated |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
@@ -41,6 +41,7 @@ pub mod lineage;
 pub mod newer;
 pub mod notify;
 pub mod number;
+pub mod options;
 pub mod packed;
 pub mod pattern;
 pub mod replay;

@@ -17,6 +17,7 @@ pub(crate) fn apply(core: &mut Core) {
     };
     keyspace.string_bytes_max = config.bulk_bytes_max as u64;
     keyspace.output_bytes_max = config.command_output_bytes_max;
+    keyspace.options = config.engine;
     keyspace.notify = config.notify;
     keyspace.access.policy = config.maxmemory_policy;
     keyspace.access.lfu_log_factor = config.lfu_log_factor;

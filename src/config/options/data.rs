@@ -2,6 +2,7 @@
 
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
+use holdfast_engine::options::Compatibility;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::parsers;
@@ -14,6 +15,16 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Number of databases.",
         |config, value| {
             config.databases_count = value.unsigned(u32::MAX);
+            Ok(())
+        },
+    ),
+    choice("holdfast-compatibility", &["7", "8"], "7").sets(
+        "Whose error texts, encoding names and script rules apply: those of Redis 7.0 or 8.8. It also sets `redis_version`.",
+        |config, value| {
+            config.engine.compatibility = match value.number {
+                0 => Compatibility::Seven,
+                _ => Compatibility::Eight,
+            };
             Ok(())
         },
     ),

@@ -13,6 +13,7 @@ pub(super) const NAMES: &[&str] = &[
     "hash-max-listpack-value",
     "hll-sparse-max-bytes",
     "holdfast-command-output-max",
+    "holdfast-compatibility",
     "holdfast-function-load-timeout",
     "holdfast-migrations-max",
     "holdfast-once-reply-bytes-max",

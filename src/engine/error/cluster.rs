@@ -2,6 +2,8 @@
 
 use thiserror::Error;
 
+use crate::level::FormatLevel;
+
 /// Why a command failed in cluster mode.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
@@ -117,8 +119,8 @@ pub enum ClusterError {
     // SHARD.
     #[error("ERR cluster mode is off; turn it on with SHARD INIT")]
     NoShard,
-    #[error("ERR this needs format level 2; upgrade all nodes, then run RAFT UPGRADE")]
-    FormatLevel,
+    #[error("ERR this needs format level {0}; upgrade all nodes, then run RAFT UPGRADE")]
+    FormatLevel(FormatLevel),
     #[error("ERR {0}")]
     Plan(Box<str>),
     #[error("{0}")]

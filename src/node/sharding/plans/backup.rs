@@ -162,7 +162,7 @@ fn prepare(core: &mut Core, shard: u32, cut: &[u8], name: &[u8]) -> Result<(), S
     } else if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning.to_string());
     } else if core.shard.keyspace().slots.is_none() {
-        return Err(ClusterError::FormatLevel.to_string());
+        return Err(ClusterError::FormatLevel(FormatLevel::TWO).to_string());
     } else if sharding::is_fenced(core) {
         return Err("ERR this shard has to hear from all others first".to_owned());
     }
