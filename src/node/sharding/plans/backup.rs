@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::backup::FIELD;
 use holdfast_files::{leading_fields, shard_file_name};
 use tracing::info;
