@@ -9,6 +9,7 @@
 //! | `skip` | where a value ends, without looking into it |
 //! | `value`, `stream`, `stream_id`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
 //! | `module_values` | what modules save, taken apart and put together |
+//! | `json` | JSON documents as RedisJSON and valkey-json save them |
 //! | `series` | time series as Redis's module saves them |
 //! | `writer`, `value_writer`, `stream_writer` | files of version 10 |
 //! | `block_mark`, `block_scan` | what lets a reader go on behind damage |
@@ -21,6 +22,7 @@ mod block_scan;
 mod codes;
 mod dump;
 mod input;
+mod json;
 mod module;
 mod module_values;
 mod output;
@@ -48,6 +50,7 @@ pub use dump::{
     DumpWriter, RestoreError, dump_functions, payload_version, restore, restore_functions,
 };
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
+pub use json::{JSON_ID, JSON_TYPE, json_payload, json_text};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::Compression;
 pub use part::{Part, Refused, StreamCounters, StreamId, StreamMeta, ValueSink};

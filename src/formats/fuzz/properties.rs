@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use holdfast_formats::aof::{AofReader, AofStart, AofStep, Manifest, open};
 use holdfast_formats::rdb::{
-    Part, RdbReader, Record, Refused, SeriesReader, module_version, restore,
+    JSON_TYPE, Part, RdbReader, Record, Refused, SeriesReader, json_text, module_version, restore,
 };
 use holdfast_formats::{FormatError, Intset, Listpack, crc64, lzf_decompress};
 
@@ -30,8 +30,11 @@ fn end_of_head(error: &FormatError) -> u64 {
     }
 }
 
-/// A value of a module, as a time series if it is one: read to the end or refused, in order of time.
+/// A value of a module, as a document or a time series: read to the end or refused, samples in order of time.
 fn module(id: u64, payload: &[u8]) -> Result<(), Refused> {
+    if let Some(version) = module_version(id, JSON_TYPE) {
+        return json_text(version, payload).map(drop);
+    }
     let Some(version) = module_version(id, *b"TSDB-TYPE") else {
         return Ok(());
     };
