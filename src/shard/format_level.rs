@@ -53,8 +53,9 @@ pub(crate) fn supported_by(shard: &Shard, id: u64) -> Option<FormatLevel> {
     }
 }
 
-/// Whether the leader is too old to know RAFT UPGRADE.
-pub(crate) fn is_leader_at_level_one(shard: &Shard) -> bool {
+/// Whether the leader is too old to raise the level to the newest that this node supports.
+pub(crate) fn is_leader_older(shard: &Shard) -> bool {
     let leader = shard.replication.live_leader();
-    leader.is_some_and(|(id, _)| supported_by(shard, *id) == Some(FormatLevel::ONE))
+    let level = leader.and_then(|(id, _)| supported_by(shard, *id));
+    level.is_some_and(|level| level < FormatLevel::NEWEST)
 }

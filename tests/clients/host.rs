@@ -65,6 +65,17 @@ impl Host {
         }
     }
 
+    /// A single node whose empty directory has an older format level, not started yet.
+    pub(crate) fn at_level(level: u32) -> Self {
+        let host = Self::new("true");
+        let (log_id, seed) = ("5a".repeat(16), "07".repeat(8));
+        let body =
+            format!("holdfast-identity {level}\nnode-id 1\nlog-id {log_id}\nhash-seed {seed}\n");
+        let checksum = crc32fast::hash(body.as_bytes());
+        host.put("data/identity", &format!("{body}crc32 {checksum:08x}\n"));
+        host
+    }
+
     /// Three members of a new cluster, not started yet.
     pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));

@@ -1,5 +1,5 @@
-//! The release's directories stay at format level 1 until RAFT UPGRADE, and are at level 2 for good
-//! afterwards. `tests/upgrade` checks the same against the released binary.
+//! Older directories stay at their format level until RAFT UPGRADE, and are at the newest level for
+//! good afterwards. `tests/upgrade` checks the same against the released binary.
 
 use std::fs;
 
@@ -7,16 +7,21 @@ use crate::nodes::Nodes;
 
 #[test]
 fn a_single_node_is_upgraded_on_request() {
-    check_upgrade(Nodes::single());
+    check_upgrade(Nodes::single(), 1);
 }
 
 #[test]
 fn a_cluster_is_upgraded_on_request_at_a_follower() {
-    check_upgrade(Nodes::cluster());
+    check_upgrade(Nodes::cluster(), 1);
 }
 
-fn check_upgrade(mut nodes: Nodes) {
-    check_level(&mut nodes, 1);
+#[test]
+fn a_cluster_of_level_two_is_upgraded_on_request() {
+    check_upgrade(Nodes::open("../level-2", 3), 2);
+}
+
+fn check_upgrade(mut nodes: Nodes, old_level: u8) {
+    check_level(&mut nodes, old_level);
     for _ in 0..2 {
         // An election may interrupt it.
         nodes.wait_for(|nodes| {
@@ -25,10 +30,10 @@ fn check_upgrade(mut nodes: Nodes) {
         });
     }
     nodes.restart();
-    check_level(&mut nodes, 2);
+    check_level(&mut nodes, 3);
     // This start has only the snapshot to tell the level.
     nodes.restart();
-    check_level(&mut nodes, 2);
+    check_level(&mut nodes, 3);
 }
 
 /// Checks the level of each node, its identity file, and a snapshot that it takes now.

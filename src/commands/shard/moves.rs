@@ -59,7 +59,8 @@ pub(super) fn progress(core: &mut Core, session: &mut Session, args: &mut Args<'
     Ok(())
 }
 
-/// `OFFER move bytes definitions`: replies with this shard's time.
+/// `OFFER move bytes definitions [WITHLEVEL]`: replies with this shard's time, or with that and its
+/// format level.
 pub(super) fn offer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Handled {
     let open = OpenMove::parse(args.next()?).filter(|open| open.side == Side::Expecting);
     let offer = Offer {
@@ -69,7 +70,14 @@ pub(super) fn offer(core: &mut Core, session: &mut Session, args: &mut Args<'_>)
     };
     target::accept(core, offer)?;
     core.tick();
-    session.out.reply.integer(core.shard.keyspace().now_ms());
+    let (keyspace, reply) = (core.shard.keyspace(), &mut session.out.reply);
+    if args.next().is_ok_and(|word| word == b"WITHLEVEL") {
+        reply.array(2);
+        reply.integer(keyspace.now_ms());
+        reply.integer(keyspace.format_level().0.into());
+    } else {
+        reply.integer(keyspace.now_ms());
+    }
     Ok(())
 }
 

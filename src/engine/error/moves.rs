@@ -4,6 +4,7 @@
 use thiserror::Error;
 
 use super::{ClusterError, CommandError};
+use crate::level::FormatLevel;
 
 /// Why a slot move does not happen. The source keeps the slots.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -40,6 +41,10 @@ pub enum MoveError {
         "ERR the ACL users or function libraries of shards {0} and {1} differ; make them equal with SHARD EACH"
     )]
     Definitions(u32, u32),
+    #[error(
+        "ERR the source is at format level {level}, and shard {shard} is not; upgrade its nodes, then run RAFT UPGRADE there"
+    )]
+    FormatLevel { shard: u32, level: FormatLevel },
     #[error("ERR shard {shard} has no room for {bytes} more bytes below its maxmemory")]
     Memory { shard: u32, bytes: usize },
     #[error(

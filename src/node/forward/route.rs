@@ -121,8 +121,8 @@ fn route_by_name(
             watch::clear(&mut core.shard, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
-        // The handler names the leader, which would only reject the subcommand as unknown.
-        "raft|upgrade" if crate::shard::format_level::is_leader_at_level_one(&core.shard) => {
+        // The handler names the leader, which would reject the subcommand or stop at its own level.
+        "raft|upgrade" if crate::shard::format_level::is_leader_older(&core.shard) => {
             return has_pending.then_some(Flow::Park);
         }
         "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.

@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::error::MoveError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::moves::{self, OpenMove, Side, Step};
 use holdfast_engine::slots::transfer::{self, Size};
@@ -69,6 +70,8 @@ struct Attempt {
     open: OpenMove,
     size: Size,
     stage: &'static str,
+    /// The target's format level, once it has answered the offer.
+    target_level: Option<FormatLevel>,
     pieces_count: u64,
     sent_bytes: u64,
 }
@@ -136,6 +139,7 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
         open,
         size,
         stage: "offer",
+        target_level: None,
         pieces_count: 0,
         sent_bytes: 0,
     });

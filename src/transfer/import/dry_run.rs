@@ -11,8 +11,9 @@ use std::hash::{BuildHasher, RandomState};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, EvictionPolicy};
+use holdfast_engine::options::Options;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-use holdfast_engine::{CommandError, Engine, Keyspace};
+use holdfast_engine::{CommandError, Engine, Keyspace, control};
 use holdfast_lua::Limits;
 
 use super::commands::{self, Replayer};
@@ -46,6 +47,7 @@ pub(super) async fn validate(
             },
             limits: sandbox_limits(config),
             string_bytes_max: keyspace.string_bytes_max,
+            options: keyspace.options,
             bytes_max: is_bounded.then(|| {
                 config
                     .maxmemory
@@ -69,6 +71,7 @@ struct Node {
     scripts: ScriptStore,
     limits: Limits,
     string_bytes_max: u64,
+    options: Options,
     /// How much memory the keys that cannot be evicted may take.
     bytes_max: Option<usize>,
     evicts_volatile: bool,
@@ -117,6 +120,12 @@ impl<'a> DryRun<'a> {
         keyspace.set_now_ms(settings.wall_ms);
         keyspace.scripts = node.scripts.clone();
         keyspace.string_bytes_max = node.string_bytes_max;
+        keyspace.options = node.options;
+        control::log_level(
+            &mut keyspace,
+            &mut Effects::default(),
+            settings.format_level,
+        );
         keyspace.hides_only = true;
         Self {
             node,

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use holdfast_engine::digest::Digest;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
@@ -42,6 +43,7 @@ pub(super) struct Settings {
     pub(super) names: Names,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
+    pub(super) format_level: FormatLevel,
     /// Keys that have expired by this time are dropped, unless commands may follow them.
     pub(super) now_ms: i64,
     /// The current time, whatever `now_ms` is.
@@ -65,6 +67,7 @@ impl Settings {
             wall_ms: crate::platform::clock::wall_ms(),
             encodings: core.shard.keyspace().encodings,
             databases_count: core.shard.keyspace().databases_count(),
+            format_level: core.shard.keyspace().format_level(),
             now_ms: core.shard.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(&core.config),

@@ -9,31 +9,33 @@ use holdfast_formats::crc64;
 use super::{Host, names_in};
 use crate::node::eventually;
 
-fn expect_level_two(host: &Host) {
+fn expect_newest_level(host: &Host) {
     let mut client = host.client();
     eventually("the level is applied", || {
-        client.info("raft_format_level") == 2
+        client.info("raft_format_level") == 3
     });
     let identity = fs::read_to_string(host.path("data/identity")).expect("an identity");
-    assert!(identity.starts_with("holdfast-identity 2\n"), "{identity}");
+    assert!(identity.starts_with("holdfast-identity 3\n"), "{identity}");
 }
 
 #[test]
-fn a_new_single_node_is_at_level_two_also_after_a_reload_and_a_restart() {
+fn a_new_single_node_is_at_the_newest_level_also_after_a_reload_and_a_restart() {
     let mut host = Host::new("true");
     let mut client = host.start(&["--enable-debug-command", "yes"]);
     for line in ["SET a 1", "DEBUG RELOAD", "FLUSHALL", "SAVE"] {
         assert_eq!(client.ask(line), "OK");
-        assert_eq!(client.info("raft_format_level"), 2, "{line}");
+        assert_eq!(client.info("raft_format_level"), 3, "{line}");
     }
-    assert!(client.ask("RAFT STATUS").ends_with("level 2]] level 2]"));
+    assert!(client.ask("RAFT STATUS").ends_with("level 3]] level 3]"));
     host.start(&[]);
-    expect_level_two(&host);
+    expect_newest_level(&host);
 }
 
 #[test]
-fn a_new_cluster_is_at_level_two_on_every_node() {
-    Host::cluster("true", &[]).iter().for_each(expect_level_two);
+fn a_new_cluster_is_at_the_newest_level_on_every_node() {
+    Host::cluster("true", &[])
+        .iter()
+        .for_each(expect_newest_level);
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn contents(data: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
 }
 
 fn raise_identity(file: &mut [u8]) {
-    file["holdfast-identity ".len()] = b'3';
+    file["holdfast-identity ".len()] += 1;
 }
 
 fn raise_snapshot(file: &mut [u8]) {

@@ -287,6 +287,28 @@ fn the_clients_of_a_follower_learn_of_a_move() {
 }
 
 #[test]
+fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
+    let mut old = Host::at_level(2);
+    expect(&mut old.start(&[]), &[("SET {a}key kept", "OK")]);
+    let old = Group::start_on(1, vec![old], &[]).hosts.remove(0);
+    let hosts = with_target(old, &[]);
+    let levels = hosts
+        .each_ref()
+        .map(|it| it.client().info("raft_format_level"));
+    assert_eq!(levels, [2, 3]);
+    move_to(&hosts, 1);
+
+    begin_move(&hosts, 0);
+    await_status(&hosts[1], "source is at format level 3, and shard 1 is not");
+    expect(&mut hosts[1].client(), &[("GET {a}key", "kept")]);
+    expect(&mut hosts[0].client(), &[("RAFT UPGRADE", "OK")]);
+    let line = format!("SHARD MOVE {SLOT} {SLOT} 1");
+    eventually(&line, || hosts[1].client().ask(&line) == "OK");
+    await_move(&hosts, 0);
+    expect(&mut hosts[0].client(), &[("GET {a}key", "kept")]);
+}
+
+#[test]
 fn a_move_is_refused_with_its_reason() {
     for (at, obstacle, reason) in [
         (

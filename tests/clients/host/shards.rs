@@ -17,6 +17,13 @@ pub(super) struct Group {
 impl Group {
     /// Starts a group, and waits until it takes writes.
     pub(super) fn start(number: usize, size: usize, options: &[&str]) -> Self {
+        let hosts = (0..size).map(|_| Host::new("true"));
+        Self::start_on(number, hosts.collect(), options)
+    }
+
+    /// The same on hosts that exist.
+    pub(super) fn start_on(number: usize, hosts: Vec<Host>, options: &[&str]) -> Self {
+        let size = hosts.len();
         let bind = |_| TcpListener::bind("127.0.0.1:0").expect("a port");
         let sockets: Vec<_> = (0..size).map(bind).collect();
         let address = |(socket, id): (TcpListener, usize)| {
@@ -29,8 +36,8 @@ impl Group {
             .zip(1..)
             .map(|(it, id)| format!("{id}={it}"));
         let listed = listed.collect::<Vec<_>>().join(" ");
-        let start = |id: usize| {
-            let (mut host, id) = (Host::new("true"), id.to_string());
+        let start = |(mut host, id): (Host, usize)| {
+            let id = id.to_string();
             let own = ["--node-id", &id, "--cluster", &listed];
             let common = "--bind 127.0.0.1 --holdfast-leader-wait-ms 50000 \
                           --holdfast-shard-link-timeout-ms 20000 --holdfast-shard-poll-period-ms 50";
@@ -40,7 +47,7 @@ impl Group {
             host.spawn(&[]);
             host
         };
-        let hosts: Vec<_> = (1..=size).map(start).collect();
+        let hosts: Vec<_> = hosts.into_iter().zip(1..).map(start).collect();
         if size < 3 {
             // So few nodes form no cluster by themselves.
             eventually("it forms a cluster", || {

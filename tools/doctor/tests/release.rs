@@ -53,7 +53,7 @@ fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
     let snapshot = "node-1/snapshot-00000000000000000277.rdb";
     let cases: [(&str, Raise); 3] = [
         ("node-1/identity", |file: &mut [u8]| {
-            file["holdfast-identity ".len()] = b'3';
+            file["holdfast-identity ".len()] = b'9';
         }),
         ("node-1/wal/0000000000000003.seg", raise_segment),
         (snapshot, raise_snapshot),
@@ -99,7 +99,7 @@ fn raise_segment(file: &mut [u8]) {
 fn raise_snapshot(file: &mut [u8]) {
     let field = b"hf-format\xc0";
     let at = file.windows(field.len()).position(|bytes| bytes == field);
-    file[at.expect("the field exists") + field.len()] = 3;
+    file[at.expect("the field exists") + field.len()] = 9;
     let (body, checksum) = file.split_last_chunk_mut::<8>().expect("a checksum");
     *checksum = holdfast_formats::crc64(0, body).to_le_bytes();
 }

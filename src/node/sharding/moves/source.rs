@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use holdfast_engine::error::MoveError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::moves::{OpenMove, Side, Step};
 use holdfast_engine::slots::transfer::{self, CopyPart, Piece};
 use holdfast_wal::mutants::{Mutant, has};
@@ -112,8 +113,19 @@ async fn step<T>(
     }
     let core = &mut *shared.borrow_mut();
     running(core, open)?.stage = stage;
+    check_target_level(core, open)?;
     core.tick();
     work(core)
+}
+
+/// Checks that the target may log whatever this shard logs. RAFT UPGRADE may raise this shard's
+/// level at any time during a move.
+fn check_target_level(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
+    let (shard, level) = (open.peer, core.shard.keyspace().format_level());
+    match running(core, open)?.target_level {
+        Some(target_level) if target_level < level => Err(MoveError::FormatLevel { shard, level }),
+        _ => Ok(()),
+    }
 }
 
 fn running(core: &mut Core, open: OpenMove) -> Result<&mut Attempt, MoveError> {
@@ -145,8 +157,10 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
     })
     .await?;
     let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
-    let answer = call(shared, open, &[b"OFFER", expected, bytes, definitions]).await?;
-    let target_ms = answer.integer().ok_or(MoveError::Malformed)?;
+    let words: [&[u8]; 5] = [b"OFFER", expected, bytes, definitions, b"WITHLEVEL"];
+    let answer = call(shared, open, &words).await?;
+    let (target_ms, target_level) = time_and_level(&answer).ok_or(MoveError::Malformed)?;
+    running(&mut shared.borrow_mut(), open)?.target_level = Some(target_level);
     step(shared, open, "offer", |core| {
         // The target read its clock at some time during the call.
         let received_ms = core.shard.keyspace().now_ms().max(sent_ms);
@@ -158,6 +172,17 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
         Ok(())
     })
     .await
+}
+
+/// Parses the answer to an offer. A node that supports only level 2 ignores WITHLEVEL.
+fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
+    match answer {
+        link::Answer::Array(pair) => {
+            let level = pair.get(1)?.integer()?.try_into().ok()?;
+            Some((pair.first()?.integer()?, FormatLevel(level)))
+        }
+        time => Some((time.integer()?, FormatLevel::TWO)),
+    }
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {

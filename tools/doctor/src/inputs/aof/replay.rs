@@ -16,10 +16,11 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::effects::{Effects, Piece, next_piece};
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_engine::{Caller, Engine, Keyspace};
+use holdfast_engine::{Caller, Engine, Keyspace, control};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::restore;
 use holdfast_resp::{Protocol, Reply};
@@ -502,7 +503,10 @@ fn keyspace(seed: HashSeed, databases_count: u32) -> Keyspace {
         seed,
         ..Encodings::default()
     };
-    Keyspace::new(databases_count, encodings, 1)
+    let mut keyspace = Keyspace::new(databases_count, encodings, 1);
+    // No older node reads this keyspace, so it may hold every kind of data.
+    control::log_level(&mut keyspace, &mut Effects::default(), FormatLevel::NEWEST);
+    keyspace
 }
 
 fn databases(keyspace: &Keyspace) -> impl Iterator<Item = DatabaseIndex> + use<> {
