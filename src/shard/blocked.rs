@@ -2,55 +2,55 @@
 //!
 //! Adding a session, removing one and finding the next never scan a queue.
 
+mod lane;
+
 use std::collections::{BTreeMap, HashMap};
-use std::ops::Bound;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use holdfast_engine::keyspace::DatabaseIndex;
 
 use crate::client::session::SessionId;
+pub(crate) use lane::Lane;
 
 pub(crate) type DatabaseKey = (DatabaseIndex, Box<[u8]>);
 
 /// The wait queue of each key that a session is blocked on.
 #[derive(Debug, Default)]
 pub struct BlockedKeys {
-    queues: HashMap<DatabaseKey, Queue>,
-    tickets: HashMap<SessionId, Ticket>,
+    queues: HashMap<DatabaseKey, BTreeMap<Place, SessionId>>,
+    places: HashMap<SessionId, Place>,
     last_ticket: Ticket,
 }
 
-/// A session's position in arrival order. The default value precedes every issued ticket.
+/// A session's position in arrival order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Ticket(u64);
+struct Ticket(u64);
 
-/// What can end a wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WakesOn {
-    /// The key gets a value.
-    Value,
-    /// The key gets a value or is deleted. XREADGROUP reports that its group is gone.
-    ValueOrRemoval,
+/// A session's position in a queue.
+type Place = (Lane, Ticket);
+
+/// A blocked session. Waiters sort in the order of their arrival.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Waiter {
+    ticket: Ticket,
+    pub(crate) lane: Lane,
+    pub(crate) id: SessionId,
 }
 
-/// Whether a key exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KeyState {
-    Exists,
-    Missing,
-}
-
-/// The sessions blocked on one key.
-#[derive(Debug, Default)]
-struct Queue {
-    all: BTreeMap<Ticket, SessionId>,
-    /// The sessions that also react to the key's deletion.
-    on_removal: BTreeMap<Ticket, SessionId>,
+impl Waiter {
+    fn new(((lane, ticket), &id): (&Place, &SessionId)) -> Self {
+        Self {
+            ticket: *ticket,
+            lane: lane.clone(),
+            id,
+        }
+    }
 }
 
 impl BlockedKeys {
     /// The number of blocked sessions.
     pub fn sessions_count(&self) -> usize {
-        self.tickets.len()
+        self.places.len()
     }
 
     /// The number of keys with blocked sessions.
@@ -58,63 +58,64 @@ impl BlockedKeys {
         self.queues.len()
     }
 
-    /// Puts a session at the end of each key's queue.
+    /// Puts a session at the end of its lane at each key.
     pub(crate) fn add(
         &mut self,
         id: SessionId,
         database: DatabaseIndex,
         keys: &[Box<[u8]>],
-        wakes_on: WakesOn,
+        lane: Lane,
     ) {
         self.last_ticket.0 += 1;
-        self.tickets.insert(id, self.last_ticket);
+        let place = (lane, self.last_ticket);
         for key in keys {
             let queue = self.queues.entry((database, key.clone())).or_default();
-            queue.all.insert(self.last_ticket, id);
-            if wakes_on == WakesOn::ValueOrRemoval {
-                queue.on_removal.insert(self.last_ticket, id);
-            }
+            queue.insert(place.clone(), id);
         }
+        self.places.insert(id, place);
     }
 
     /// Makes a blocked session also wait for `key` to get a value.
     pub(crate) fn add_key(&mut self, id: SessionId, database: DatabaseIndex, key: &[u8]) {
-        if let Some(&ticket) = self.tickets.get(&id) {
+        if let Some(&(_, ticket)) = self.places.get(&id) {
             let queue = self.queues.entry((database, key.into())).or_default();
-            queue.all.insert(ticket, id);
+            queue.insert((Lane::Independent, ticket), id);
         }
     }
 
     /// Removes a session from the queues of its keys.
     pub(crate) fn remove(&mut self, id: SessionId, database: DatabaseIndex, keys: &[Box<[u8]>]) {
-        let Some(ticket) = self.tickets.remove(&id) else {
+        let Some(place) = self.places.remove(&id) else {
             return;
         };
         for key in keys {
             let database_key = (database, key.clone());
             if let Some(queue) = self.queues.get_mut(&database_key) {
-                queue.all.remove(&ticket);
-                queue.on_removal.remove(&ticket);
-                if queue.all.is_empty() {
+                queue.remove(&place);
+                queue.remove(&(Lane::Independent, place.1)); // See `add_key`.
+                if queue.is_empty() {
                     self.queues.remove(&database_key);
                 }
             }
         }
     }
 
-    /// The first session after `last` that a key in this state may unblock.
-    pub(crate) fn next_after(
-        &self,
-        last: Ticket,
-        database_key: &DatabaseKey,
-        state: KeyState,
-    ) -> Option<(Ticket, SessionId)> {
-        let queue = self.queues.get(database_key)?;
-        let candidates = match state {
-            KeyState::Exists => &queue.all,
-            KeyState::Missing => &queue.on_removal,
-        };
-        let mut later = candidates.range((Bound::Excluded(last), Bound::Unbounded));
-        later.next().map(|(&ticket, &id)| (ticket, id))
+    /// The first waiter of each lane at a key.
+    pub(crate) fn heads(&self, key: &DatabaseKey) -> impl Iterator<Item = Waiter> {
+        let queue = self.queues.get(key);
+        let first = queue.and_then(BTreeMap::first_key_value).map(Waiter::new);
+        std::iter::successors(first, move |head| {
+            let end_of_lane = (head.lane.clone(), Ticket(u64::MAX));
+            let mut later = queue?.range((Excluded(end_of_lane), Unbounded));
+            later.next().map(Waiter::new)
+        })
+    }
+
+    /// The waiter that follows `waiter` in its lane, even if that one has left.
+    pub(crate) fn behind(&self, key: &DatabaseKey, waiter: Waiter) -> Option<Waiter> {
+        let place = (waiter.lane, waiter.ticket);
+        let mut later = self.queues.get(key)?.range((Excluded(&place), Unbounded));
+        let next = later.next().map(Waiter::new)?;
+        (next.lane == place.0).then_some(next)
     }
 }

@@ -252,3 +252,43 @@ fn a_blocked_client_of_a_deleted_user_takes_nothing() {
     assert_eq!(client.rest(), b"");
     expect(&mut admin, &[("LLEN src", "1")]);
 }
+
+#[test]
+fn waiters_are_served_in_order_and_those_that_find_nothing_hold_up_no_other_kind() {
+    let node = Node::start();
+    let mut admin = node.client();
+    for group in ["a", "b"] {
+        let create = format!("XGROUP CREATE s {group} $ MKSTREAM");
+        expect(&mut admin, &[(&create, "OK")]);
+    }
+    let read = |names| format!("XREADGROUP GROUP {names} COUNT 1 BLOCK 0 STREAMS s >");
+    let lines = [
+        "BLPOP k 0".to_owned(),
+        "BZPOPMIN k 0".to_owned(),
+        "XREAD BLOCK 0 STREAMS s 9-9".to_owned(),
+        read("a first"),
+        read("a second"),
+        read("a third"),
+        read("b only"),
+        "XREAD BLOCK 0 STREAMS s $".to_owned(),
+    ];
+    let mut clients = lines.map(|line| {
+        let (mut client, before) = (node.client(), admin.info("blocked_clients"));
+        client.tell(&line);
+        eventually(&line, || admin.info("blocked_clients") > before);
+        client
+    });
+    expect(
+        &mut admin,
+        &[("ZADD k 1 m", "1"), ("XADD s 1-1 f v", "1-1")],
+    );
+    assert_eq!(clients[1].next(), "[k m 1]");
+    for served in [3, 6, 7] {
+        assert_eq!(clients[served].next(), "[[s [[1-1 [f v]]]]]");
+    }
+    assert_eq!(admin.info("blocked_clients"), 4);
+    expect(&mut admin, &[("XADD s 2-1 f v", "2-1"), ("DEL s", "1")]);
+    assert_eq!(clients[4].next(), "[[s [[2-1 [f v]]]]]");
+    assert!(clients[5].next().starts_with("UNBLOCKED"));
+    assert_eq!(admin.info("blocked_clients"), 2);
+}

@@ -7,6 +7,8 @@
 
 mod failover;
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -25,7 +27,7 @@ use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, Sessio
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::platform::clock;
-use crate::shard::blocked::{DatabaseKey, KeyState, Ticket, WakesOn};
+use crate::shard::blocked::{DatabaseKey, Lane};
 use crate::shard::{Shard, watch};
 pub(crate) use failover::{take_for_retry, waiting_for_data};
 
@@ -58,13 +60,10 @@ pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, argu
             .interest
             .register(session.database, key);
     }
-    let wakes_on = match arguments.first() {
-        Some(name) if name.eq_ignore_ascii_case(b"xreadgroup") => WakesOn::ValueOrRemoval,
-        _ => WakesOn::Value,
-    };
+    let lane = Lane::of(arguments);
     shard
         .blocked_mut()
-        .add(session.id, session.database, &block.keys, wakes_on);
+        .add(session.id, session.database, &block.keys, lane);
     let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
     let (command, original) = match block.command {
         Some(rewritten) => (rewritten, Some(sent)),
@@ -100,44 +99,56 @@ pub(crate) fn serve_touched_keys(core: &mut Core) {
     core.clients.wake_pending();
 }
 
-/// Retries the clients blocked on a key, in order. Once the key is gone, only those that react to
-/// its deletion are retried.
+/// Retries the clients blocked on a key, in order of arrival, until each lane has nothing left to
+/// serve.
 fn serve_waiting(core: &mut Core, touched: &DatabaseKey) {
     let (database, name) = touched;
     let key = core.shard.keyspace().key(name);
-    let mut last = Ticket::default();
-    loop {
-        let state = match core.shard.keyspace().stored(*database, key) {
-            Some(_) => KeyState::Exists,
-            None => KeyState::Missing,
-        };
-        let Some((ticket, id)) = core.shard.blocked().next_after(last, touched, state) else {
-            return;
-        };
-        last = ticket;
-        retry(core, id, name);
+    let mut heads: BinaryHeap<_> = core.shard.blocked().heads(touched).map(Reverse).collect();
+    while let Some(Reverse(waiter)) = heads.pop() {
+        let exists = core.shard.keyspace().stored(*database, key).is_some();
+        if !exists && !waiter.lane.wakes_on_removal() {
+            continue;
+        }
+        if retry(core, waiter.id, name) == Retried::FoundNothing && waiter.lane.is_competing() {
+            continue;
+        }
+        heads.extend(core.shard.blocked().behind(touched, waiter).map(Reverse));
     }
 }
 
+/// What became of a retry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Retried {
+    /// The wait has ended.
+    Answered,
+    /// The command ran, and waits on.
+    FoundNothing,
+    /// The command did not run.
+    Skipped,
+}
+
 /// Retries a blocked session's command because `key` has changed.
-fn retry(core: &mut Core, id: SessionId, key: &[u8]) {
+fn retry(core: &mut Core, id: SessionId, key: &[u8]) -> Retried {
     let Some(mut session) = core.clients.sessions_mut().take(id) else {
-        return;
+        return Retried::Skipped;
     };
     // A closing session may remain to send its last replies. An element that it popped would be
     // lost.
     let is_ending = session.is_ending();
-    if let Some(blocked) = session.blocked.take_if(|_| !is_ending) {
-        retry_command(core, &mut session, blocked, key);
-    }
+    let retried = match session.blocked.take_if(|_| !is_ending) {
+        Some(blocked) => retry_command(core, &mut session, blocked, key),
+        None => Retried::Skipped,
+    };
     core.clients.sessions_mut().put_back(session);
+    retried
 }
 
-fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) {
+fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) -> Retried {
     let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
     let registry = Rc::clone(core.execution.registry());
     let Found::Command(command) = registry.find(&arguments) else {
-        return;
+        return Retried::Skipped;
     };
     let wrapped = once::wrapped(&registry, command, &arguments);
     let mut lines = std::iter::once((command, arguments.as_slice())).chain(wrapped);
@@ -146,7 +157,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
         let waiting = wrapped.map_or(command, |(inner, _)| inner);
         if !is_key_ready(core.shard.keyspace(), waiting, blocked.database, key) {
             session.blocked = Some(blocked);
-            return;
+            return Retried::Skipped;
         }
         acl::log_denial(core, session, refused, line, denied);
         session.count_rejected(command);
@@ -156,7 +167,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
             &blocked,
             &Refusal::Denied(denied.text(refused)),
         );
-        return;
+        return Retried::Answered;
     }
     let woken_by = blocked.keys.iter().position(|known| **known == *key);
     let caller = Caller {
@@ -183,7 +194,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     if session.out.reply.len() == reply_start {
         session.blocked = Some(blocked);
         completion::propagate(core);
-        return;
+        return Retried::FoundNothing;
     }
     session.blocked = None;
     stop_waiting(&mut core.shard, session.id, &blocked);
@@ -192,6 +203,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, executed.required_seq);
     session.wake();
+    Retried::Answered
 }
 
 /// Whether the key holds the type that the command waits for. Any change concerns XREADGROUP, whose
