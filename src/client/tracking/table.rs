@@ -1,10 +1,11 @@
 //! The tracking table: which sessions must be notified when a key changes. As in Redis, keys are
 //! tracked by name, whatever their database.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use indexmap::IndexMap;
 
 use super::options::TrackingOptions;
 use crate::client::session::SessionId;
@@ -13,8 +14,12 @@ use crate::client::session::SessionId;
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
     sessions: BTreeMap<SessionId, Rc<TrackingOptions>>,
-    /// The readers of each key. An invalidation removes the key until it is read again.
-    keys: HashMap<Box<[u8]>, Vec<SessionId>>,
+    /// The sorted readers of each key. An invalidation removes the key until it is read again.
+    keys: IndexMap<Box<[u8]>, Vec<SessionId>>,
+    /// The total length of the lists in `keys`.
+    items_count: usize,
+    /// The position in `keys` of the next eviction. It goes round, so old keys tend to go first.
+    next_evicted: usize,
     prefixes: BTreeMap<Box<[u8]>, Prefix>,
     /// Invalidations to send after the running command's reply.
     due: Vec<Invalidation>,
@@ -73,8 +78,8 @@ impl Tracking {
     }
 
     /// The number of pairs of a key and a reader.
-    pub(crate) fn items_count(&self) -> usize {
-        self.keys.values().map(Vec::len).sum()
+    pub(crate) const fn items_count(&self) -> usize {
+        self.items_count
     }
 
     /// The number of prefixes.
@@ -91,27 +96,32 @@ impl Tracking {
     ) {
         let Some(ids) = self.keys.get_mut(key) else {
             self.keys.insert(key.into(), vec![id]);
+            self.items_count += 1;
             return;
         };
-        if ids.contains(&id) {
+        if ids.binary_search(&id).is_ok() {
             return;
         }
+        self.items_count -= ids.len();
         if ids.len() == ids.capacity() {
-            // Prune before reallocating, or closed sessions would accumulate without bound.
+            // Prune before reallocating, or closed sessions would accumulate without bound. The
+            // room that is made pays for the next pruning.
             ids.retain(|&known| is_connected(known));
+            ids.reserve(ids.len());
         }
-        ids.push(id);
+        ids.insert(ids.partition_point(|&known| known < id), id);
+        self.items_count += ids.len();
     }
 
     /// Evicts keys until at most `keys_count_max` remain, and invalidates them. 0 means no limit.
     pub(crate) fn evict_beyond(&mut self, keys_count_max: usize) {
-        if keys_count_max == 0 || self.keys.len() <= keys_count_max {
-            return;
-        }
-        let excess = self.keys.len() - keys_count_max;
-        let evicted: Vec<_> = self.keys.extract_if(|_, _| true).take(excess).collect();
-        for (key, ids) in evicted {
-            self.queue_invalidations(&key, ids, None);
+        while keys_count_max > 0 && self.keys.len() > keys_count_max {
+            // Never the last key, which has just been read. It takes the evicted key's position.
+            let at = self.next_evicted % (self.keys.len() - 1);
+            self.next_evicted = at + 1;
+            if let Some((key, ids)) = self.keys.swap_remove_index(at) {
+                self.queue_invalidations(&key, ids, None);
+            }
         }
     }
 
@@ -122,20 +132,22 @@ impl Tracking {
                 state.changed.insert(key.into(), writer);
             }
         }
-        if let Some(ids) = self.keys.remove(key) {
+        if let Some(ids) = self.keys.swap_remove(key) {
             self.queue_invalidations(key, ids, writer);
         }
     }
 
     /// Invalidates the tracked keys that `is_stale` accepts.
     pub(crate) fn invalidate_where(&mut self, is_stale: impl Fn(&[u8]) -> bool) {
-        let stale: Vec<_> = self.keys.extract_if(|key, _| is_stale(key)).collect();
+        let stale: Vec<_> = self.keys.extract_if(.., |key, _| is_stale(key)).collect();
         for (key, ids) in stale {
             self.queue_invalidations(&key, ids, None);
         }
     }
 
+    /// Notifies the readers of a key that has left the table.
     fn queue_invalidations(&mut self, key: &[u8], ids: Vec<SessionId>, writer: Option<SessionId>) {
+        self.items_count -= ids.len();
         let key = Bytes::copy_from_slice(key);
         for id in ids {
             // The session may have turned tracking off, or switched to BCAST, since the read.
@@ -151,7 +163,7 @@ impl Tracking {
 
     /// Invalidates all keys for all sessions.
     pub(crate) fn invalidate_all(&mut self) {
-        self.keys.clear();
+        (self.keys, self.items_count) = (IndexMap::new(), 0);
         let all = self.sessions.keys();
         self.due.extend(all.map(|&id| (id, None)));
     }

@@ -87,6 +87,19 @@ fn keys_beyond_the_limit_are_evicted_and_invalidated() {
 }
 
 #[test]
+fn a_full_table_evicts_its_oldest_keys() {
+    let mut table = Tracking::default();
+    table.add(READER, options(Mode::Keys(Choice::All), false));
+    for key in b'a'..=b'j' {
+        table.remember(&[key], READER, |_| true);
+        table.evict_beyond(3);
+    }
+    let evicted = invalidated(table.take_due()).into_iter();
+    assert_eq!(evicted.map(|(_, key)| key).collect::<String>(), "abcdefg");
+    assert_eq!((table.keys_count(), table.items_count()), (3, 3));
+}
+
+#[test]
 fn closed_sessions_do_not_accumulate() {
     let mut table = Tracking::default();
     table.add(READER, options(Mode::Keys(Choice::All), false));
