@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::client::session::{Closing, Session};
+use crate::client::session::{BufferLimit, Closing, Session};
 use crate::platform::clock;
 
 use holdfast_config::{OutputLimit, OutputLimits};
@@ -51,4 +51,5 @@ pub(crate) fn close_for_output(session: &mut Session) {
         "connection closed: client-output-buffer-limit reached"
     );
     session.closing = Closing::Now;
+    session.exceeded_limit = Some(BufferLimit::Output);
 }

@@ -1,7 +1,7 @@
 //! The state of CLIENT PAUSE: which commands are held, until when, and which sessions wait.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::client::session::SessionId;
 use crate::platform::clock;
@@ -37,6 +37,12 @@ impl Pause {
 
     pub(crate) const fn set_for_backup(&mut self, is_for_backup: bool) {
         self.is_for_backup = is_for_backup;
+    }
+
+    /// The scope of the CLIENT PAUSE in force, and the time that it has left.
+    pub(crate) fn remaining(&self) -> Option<(PauseScope, Duration)> {
+        let (scope, until) = self.active.filter(|_| !self.is_overdue())?;
+        Some((scope, until.saturating_duration_since(clock::now())))
     }
 
     /// Whether reads are paused too.

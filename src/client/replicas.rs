@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
-use crate::client::session::{Session, SessionId};
+use crate::client::session::{BufferLimit, Session, SessionId};
 use crate::platform::allocator::{self, Exemption};
 use crate::platform::clock;
 use stream::{Stream, Unit};
@@ -386,6 +386,7 @@ pub(crate) fn broadcast(
                         address = %session.address(),
                         "disconnecting a replica: the writes during its snapshot exceed client-output-buffer-limit"
                     );
+                    session.exceeded_limit = Some(BufferLimit::Output);
                     session.close_now();
                 } else {
                     let bytes_before = allocator::thread_bytes();

@@ -26,7 +26,7 @@ use crate::platform::rates::Traffic;
 pub use parts::{
     Blocked, Closing, Reads, ReplyMode, Requirements, Subscriptions, Transaction, Watched,
 };
-pub(crate) use parts::{BlockedCall, OutputActivity, ShardLink, WriterMark};
+pub(crate) use parts::{BlockedCall, BufferLimit, OutputActivity, ShardLink, WriterMark};
 
 /// Identifies a session. A process never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -103,6 +103,8 @@ pub struct Session {
     pub(crate) blocked_call: BlockedCall,
     /// Whether and when the connection is closed.
     pub closing: Closing,
+    /// The limit for which the connection is closed, if that is the reason.
+    pub(crate) exceeded_limit: Option<BufferLimit>,
     /// Whether the client has closed its sending side. It may still wait for replies.
     pub has_hung_up: bool,
     /// When the client connected.
@@ -177,6 +179,7 @@ impl Session {
             blocked: None,
             blocked_call: BlockedCall::default(),
             closing: Closing::No,
+            exceeded_limit: None,
             has_hung_up: false,
             since: now,
             active: now,

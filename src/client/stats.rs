@@ -9,7 +9,7 @@ use holdfast_engine::command::Flags;
 
 use crate::client::redaction;
 use crate::client::registry::Registered;
-use crate::client::session::{OwnedCommand, Session};
+use crate::client::session::{BufferLimit, OwnedCommand, Session};
 use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
 
@@ -51,6 +51,46 @@ pub struct Stats {
     /// The slow log.
     pub slowlog: Slowlog,
     pub(crate) strict_violations: StrictViolations,
+    pub(crate) activity: Activity,
+}
+
+/// Counters of what connections and background tasks have done.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Activity {
+    /// Connections closed by `client-query-buffer-limit`.
+    pub(crate) closed_for_input: u64,
+    /// Connections closed by `client-output-buffer-limit`.
+    pub(crate) closed_for_output: u64,
+    /// Keys removed by active expiry.
+    pub(crate) expired_keys: u64,
+    /// Hash fields removed by active expiry.
+    pub(crate) expired_fields: u64,
+    /// Scripts dropped from EVAL's cache because it was full.
+    pub(crate) evicted_scripts: u64,
+    /// Time slices in which a connection's input was parsed.
+    pub(crate) slices: u64,
+    /// The slices that ran at least one command.
+    pub(crate) pipelines: u64,
+    /// The commands of those slices.
+    pub(crate) pipelined_commands: u64,
+}
+
+impl Activity {
+    /// Counts one time slice of a connection.
+    pub(crate) fn count_slice(&mut self, commands_count: usize) {
+        self.slices += 1;
+        self.pipelines += u64::from(commands_count > 0);
+        self.pipelined_commands += commands_count as u64;
+    }
+
+    /// Counts a connection that has ended, if a buffer limit ended it.
+    pub(crate) const fn count_closed(&mut self, session: &Session) {
+        match session.exceeded_limit {
+            Some(BufferLimit::Input) => self.closed_for_input += 1,
+            Some(BufferLimit::Output) => self.closed_for_output += 1,
+            None => {}
+        }
+    }
 }
 
 /// The commands that ran in open mode, and that strict mode would have refused.
@@ -109,6 +149,7 @@ impl Stats {
             expiry_took: Duration::ZERO,
             longest_turn_micros: 0,
             strict_violations: StrictViolations::default(),
+            activity: Activity::default(),
             used_at_start_bytes: crate::platform::allocator::used_bytes(),
             slowlog: Slowlog {
                 slower_than_micros: config.slowlog_slower_than_micros,
@@ -189,6 +230,7 @@ impl Stats {
         self.traffic = Traffic::default();
         self.longest_turn_micros = 0;
         self.strict_violations = StrictViolations::default();
+        self.activity = Activity::default();
     }
 }
 

@@ -4,6 +4,7 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError, Keyspace};
+use holdfast_lua::Kind;
 use holdfast_resp::Reply;
 
 use super::{ServerHandler, no_subcommand, write_help};
@@ -179,10 +180,15 @@ fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         fields.bytes("replication.backlog", 0);
         fields.bytes("clients.slaves", 0);
         fields.bytes("clients.normal", usage.clients);
+        fields.bytes("clients.normal.shared", 0);
+        fields.bytes("clients.normal.unshared", usage.clients);
         fields.bytes("cluster.links", 0);
         fields.bytes("aof.buffer", core.shard.replication().uncommitted_bytes());
         fields.bytes("lua.caches", 0);
         fields.bytes("functions.caches", 0);
+        let vms =
+            [Kind::Eval, Kind::Function].map(|kind| core.execution.scripts().used_bytes(kind));
+        fields.bytes("script.VMs", vms.iter().sum());
         for database in databases {
             fields.database(core.shard.keyspace(), database);
         }

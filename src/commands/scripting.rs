@@ -263,9 +263,9 @@ fn evaluate(
                 }
             };
             if core.shard.keyspace().scripts.script(&sha).is_none() {
-                core.execution
-                    .scripts_mut()
-                    .note_evaluated(&mut vm, sha, body.len());
+                let scripts = core.execution.scripts_mut();
+                let has_evicted = scripts.note_evaluated(&mut vm, sha, body.len());
+                core.process.stats_mut().activity.evicted_scripts += u64::from(has_evicted);
             }
             flags
         }

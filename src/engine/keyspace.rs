@@ -416,7 +416,7 @@ impl Keyspace {
         self.database(index).volatile_len()
     }
 
-    /// Number of hashes with fields that expire, or had some until lately.
+    /// Number of hashes with fields that expire.
     pub fn expiring_hashes_len(&self, index: DatabaseIndex) -> usize {
         self.database(index).expiring_hashes_len()
     }

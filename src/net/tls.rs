@@ -38,7 +38,7 @@ use tokio::net::TcpStream;
 use failure::{FailureLog, Remote};
 use stream::TlsStream;
 
-pub use context::{TlsContext, client_config};
+pub use context::{CertificateInUse, TlsContext, client_config};
 pub use peers::{HandshakeThread, TlsAccept, TlsDial};
 pub use settings::{ClientAuth, Settings};
 
@@ -170,8 +170,16 @@ impl Credentials {
     /// When the certificates in use expire, since the Unix epoch. `server` and `client` are the chains that this node
     /// presents, and `ca` is the trusted issuer of the first.
     pub fn expiries(&self) -> Vec<(&'static str, Duration)> {
+        let certificates = self.certificates().into_iter();
+        certificates.map(|it| (it.role, it.expiry)).collect()
+    }
+
+    /// The certificates in use. There are none while TLS is disabled.
+    pub fn certificates(&self) -> Vec<CertificateInUse> {
         let context = self.context();
-        context.map(|it| it.expiries.clone()).unwrap_or_default()
+        context
+            .map(|it| it.certificates.clone())
+            .unwrap_or_default()
     }
 
     fn accept_peer(&self, socket: TcpStream) -> io::Result<TlsStream> {

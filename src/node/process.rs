@@ -20,6 +20,9 @@ pub(crate) struct Process {
     run_id: String,
     /// The memory in use before the first key.
     startup_bytes: usize,
+    /// The peak of memory use when it was last sampled, and since when it had that value, in Unix
+    /// seconds.
+    memory_peak: (usize, i64),
     stats: Stats,
     latency: LatencyMonitor,
     lazy_free: LazyFree,
@@ -72,6 +75,7 @@ impl Process {
             saves_at_exit: false,
             skips_grace: false,
             is_draining: false,
+            memory_peak: (0, 0),
             startup_bytes: allocator::used_bytes(),
         }
     }
@@ -90,6 +94,21 @@ impl Process {
 
     pub(crate) const fn startup_bytes(&self) -> usize {
         self.startup_bytes
+    }
+
+    /// Notes the time if memory use has reached a new peak. Called on each cron tick.
+    pub(crate) fn sample_memory_peak(&mut self) {
+        // In this order, a peak between the two reads is not dated too early.
+        let bytes = allocator::peak_bytes();
+        self.memory_peak = (bytes, self.memory_peak_seconds());
+    }
+
+    /// When memory use reached its peak, in Unix seconds.
+    pub(crate) fn memory_peak_seconds(&self) -> i64 {
+        match self.memory_peak {
+            (bytes, seconds) if bytes >= allocator::peak_bytes() => seconds,
+            _ => clock::wall_ms() / 1000,
+        }
     }
 
     pub(crate) fn uptime_seconds(&self) -> u64 {

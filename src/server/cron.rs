@@ -33,6 +33,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     core.shard.clock_mut().resync_if_confirmed();
     core.tick();
     core.process.stats_mut().sample_rates();
+    core.process.sample_memory_peak();
     core.shard.replication_mut().propose_again();
     completion::release_committed(core);
     resolve::advance(core);

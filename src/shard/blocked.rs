@@ -58,6 +58,12 @@ impl BlockedKeys {
         self.queues.len()
     }
 
+    /// The number of keys whose deletion would unblock a session.
+    pub(crate) fn keys_waking_on_removal_count(&self) -> usize {
+        let wakes = |key: &&DatabaseKey| self.heads(key).any(|head| head.lane.wakes_on_removal());
+        self.queues.keys().filter(wakes).count()
+    }
+
     /// Puts a session at the end of its lane at each key.
     pub(crate) fn add(
         &mut self,

@@ -24,6 +24,11 @@ struct Watcher {
 }
 
 impl Watches {
+    /// The number of keys that at least one session watches.
+    pub(crate) fn keys_count(&self) -> usize {
+        self.watchers.len()
+    }
+
     /// Fails every watch, because this node can no longer tell what happened to the keys.
     pub(crate) fn fail_all(&mut self) {
         let watching = self.watchers.values().flatten();

@@ -9,6 +9,7 @@ mod format_level;
 mod forwarding;
 mod growth;
 mod history;
+mod info;
 mod initial_import;
 mod links;
 mod modes;

@@ -8,6 +8,7 @@ mod expired_fields;
 mod host;
 mod http;
 mod import;
+mod info;
 mod installation;
 mod key_permissions;
 mod node;

@@ -6,6 +6,10 @@ use std::path::Path;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 
+/// The serial number of every issued certificate. Its first bit is set, so DER pads it.
+const SERIAL: [u8; 2] = [0xc0, 0x0f];
+pub(crate) const SERIAL_TEXT: &str = "C00F";
+
 /// One test's CA, with a directory for its files.
 pub(crate) struct Authority {
     folder: TempDir,
@@ -42,7 +46,8 @@ impl Authority {
     /// Issues a certificate. Each gets new files, because servers may be reading the earlier ones.
     pub(crate) fn sign(&self, name: &str) -> Signed {
         let key = KeyPair::generate().expect("a key");
-        let parameters = CertificateParams::new([name.to_owned()]).expect("a name");
+        let mut parameters = CertificateParams::new([name.to_owned()]).expect("a name");
+        parameters.serial_number = Some(SERIAL.to_vec().into());
         let certificate = parameters.signed_by(&key, &self.issuer);
         let certificate = certificate.expect("a certificate").pem();
         let (folder, number) = (self.folder.path(), self.signed_count.get());

@@ -171,6 +171,23 @@ fn certificates_are_exchanged_while_clients_are_connected() {
 }
 
 #[test]
+fn info_names_the_certificates_in_use() {
+    let authority = Authority::new();
+    let node = Node::start(&authority, &[]);
+    let mut client = Client::connect(&node, &authority, Some("client")).expect("a connection");
+    let info = String::from_utf8(client.ask(&["INFO", "tls"])).expect("text");
+    let field = |name: &str| {
+        let value = info.lines().find_map(|line| line.strip_prefix(name));
+        value.expect("INFO has it")
+    };
+    assert_eq!(field("tls_server_cert_serial:"), authority::SERIAL_TEXT);
+    assert_ne!(field("tls_ca_cert_serial:"), "none");
+    assert_eq!(field("tls_client_cert_serial:"), "none");
+    assert_ne!(field("tls_server_cert_expires_in_seconds:"), "0");
+    assert_eq!(field("tls_client_cert_expires_in_seconds:"), "0");
+}
+
+#[test]
 fn ports_are_opened_moved_and_closed_while_it_runs() {
     let authority = Authority::new();
     let node = Node::start(&authority, &["--tls-auth-clients", "no"]);

@@ -154,6 +154,15 @@ impl Subscriptions {
     }
 }
 
+/// A limit on one of a connection's buffers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BufferLimit {
+    /// `client-query-buffer-limit`.
+    Input,
+    /// `client-output-buffer-limit`.
+    Output,
+}
+
 /// A watched key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watched {

@@ -7,7 +7,7 @@ use super::leader_counts::LeaderCounts;
 use super::sections::Text;
 use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
-use crate::client::stats::Stats;
+use crate::client::stats::Activity;
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Jobs;
 use crate::platform::process_info;
@@ -54,6 +54,10 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("rdb_last_bgsave_time_sec", last);
     text.line("rdb_current_bgsave_time_sec", current);
     text.line("rdb_saves", saves.saves_count);
+    text.line(
+        "rdb_saves_consecutive_failures",
+        saves.failed_in_a_row_count,
+    );
     text.line("rdb_last_cow_size", 0);
     text.line("rdb_last_load_keys_expired", 0);
     let loaded = &core.shard.loading().progress.keys_count;
@@ -238,11 +242,14 @@ fn loading(core: &Core, text: &mut Text) {
 }
 
 /// Network traffic totals and rates.
-fn network(stats: &Stats, text: &mut Text) {
+fn network(core: &Core, text: &mut Text) {
+    let (stats, moves) = (core.process.stats(), core.sharding.moves.counts);
     text.line("total_net_input_bytes", stats.traffic.received_bytes);
     text.line("total_net_output_bytes", stats.traffic.sent_bytes);
     text.line("total_net_repl_input_bytes", 0);
     text.line("total_net_repl_output_bytes", 0);
+    text.line("total_net_cluster_slot_import_bytes", moves.received_bytes);
+    text.line("total_net_cluster_slot_export_bytes", moves.bytes);
     let kib = |rate: f64| format!("{rate:.2}");
     text.line("instantaneous_input_kbps", kib(stats.rates.received_kib()));
     text.line("instantaneous_output_kbps", kib(stats.rates.sent_kib()));
@@ -258,23 +265,12 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("total_connections_received", stats.connections);
     text.line("total_commands_processed", stats.commands);
     text.line("instantaneous_ops_per_sec", stats.rates.commands());
-    network(stats, text);
+    network(core, text);
     text.line("rejected_connections", stats.connections_rejected);
     for name in ["sync_full", "sync_partial_ok", "sync_partial_err"] {
         text.line(name, 0);
     }
-    text.line("expired_keys", counts.expired_keys);
-    text.line("expired_subkeys", counts.expired_subkeys);
-    text.line("expired_stale_perc", "0.00");
-    text.line("expired_time_cap_reached_count", 0);
-    text.line(
-        "expire_cycle_cpu_milliseconds",
-        stats.expiry_took.as_millis(),
-    );
-    text.line("evicted_keys", counts.evicted_keys);
-    text.line("evicted_clients", stats.evicted_clients);
-    text.line("total_eviction_exceeded_time", 0);
-    text.line("current_eviction_exceeded_time", 0);
+    removals(core, &counts, text);
     text.line("keyspace_hits", hits);
     text.line("keyspace_misses", misses);
     let channels = core.clients.pubsub().channels(ChannelKind::Plain).count();
@@ -312,12 +308,51 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     ] {
         text.line(name, 0);
     }
+    connections(&stats.activity, text);
     let denied = core.clients.users().log.counts;
     text.line("acl_access_denied_auth", denied.auth);
     text.line("acl_access_denied_cmd", denied.command);
     text.line("acl_access_denied_key", denied.key);
     text.line("acl_access_denied_channel", denied.channel);
     text.line("longest_turn_usec", stats.longest_turn_micros);
+}
+
+/// What has expired or was evicted.
+fn removals(core: &Core, counts: &LeaderCounts, text: &mut Text) {
+    let stats = core.process.stats();
+    text.line("expired_keys", counts.expired_keys);
+    text.line("expired_subkeys", counts.expired_subkeys);
+    text.line("expired_fields", counts.expired_subkeys);
+    text.line("expired_keys_active", counts.expired_keys_active);
+    text.line("expired_subkeys_active", counts.expired_subkeys_active);
+    text.line("expired_stale_perc", "0.00");
+    text.line("expired_time_cap_reached_count", 0);
+    text.line(
+        "expire_cycle_cpu_milliseconds",
+        stats.expiry_took.as_millis(),
+    );
+    text.line("evicted_keys", counts.evicted_keys);
+    text.line("evicted_clients", stats.evicted_clients);
+    text.line("evicted_scripts", counts.evicted_scripts);
+    text.line("total_eviction_exceeded_time", 0);
+    text.line("current_eviction_exceeded_time", 0);
+}
+
+/// How connections were served, and how many a buffer limit has closed.
+fn connections(activity: &Activity, text: &mut Text) {
+    text.line(
+        "client_query_buffer_limit_disconnections",
+        activity.closed_for_input,
+    );
+    text.line(
+        "client_output_buffer_limit_disconnections",
+        activity.closed_for_output,
+    );
+    text.line("total_client_processing_events", activity.slices);
+    text.line("avg_pipeline_length_sum", activity.pipelined_commands);
+    text.line("avg_pipeline_length_cnt", activity.pipelines);
+    let mean = activity.pipelined_commands as f64 / activity.pipelines.max(1) as f64;
+    text.line("avg_pipeline_length", format_args!("{mean:.2}"));
 }
 
 /// `# CPU`.
@@ -332,5 +367,13 @@ pub(super) fn cpu(_: &Core, _: &Session, text: &mut Text) {
         ("used_cpu_user_main_thread", thread.user),
     ] {
         text.line(name, format_args!("{seconds:.6}"));
+    }
+    // The command thread is the only worker of its runtime.
+    if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        let seconds = runtime
+            .metrics()
+            .worker_total_busy_duration(0)
+            .as_secs_f64();
+        text.line("used_active_time_main_thread", format_args!("{seconds:.6}"));
     }
 }

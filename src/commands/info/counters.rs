@@ -81,9 +81,12 @@ pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
         if keys > 0 {
             let expires = keyspace.volatile_len(index);
             let mean_ms = keyspace.mean_ttl_ms(index);
+            // Valkey's name for it, `keys_with_volatile_items`, is not added: redis_exporter drops
+            // a line with more than four parts.
+            let hashes = keyspace.expiring_hashes_len(index);
             text.line(
                 &format!("db{number}"),
-                format_args!("keys={keys},expires={expires},avg_ttl={mean_ms}"),
+                format_args!("keys={keys},expires={expires},avg_ttl={mean_ms},subexpiry={hashes}"),
             );
         }
     }

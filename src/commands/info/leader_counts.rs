@@ -1,5 +1,5 @@
 //! The INFO counters that only the leader has, because only the leader expires keys, evicts keys
-//! and tracks cached keys.
+//! and knows the cached, watched and awaited keys of all clients.
 //!
 //! A client whose commands a follower forwards sees the leader's counters, which the follower
 //! fetches with RAFT COUNTS. Other clients see the local counters, as do all clients while the
@@ -10,12 +10,20 @@ use serde::{Deserialize, Serialize};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// The leader's counters. Each field has the name of its INFO line.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+/// The leader's counters. Each field has the name of its INFO line. A leader of an older release
+/// does not send all of them.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct LeaderCounts {
     pub(crate) expired_keys: u64,
     pub(crate) expired_subkeys: u64,
+    pub(crate) expired_keys_active: u64,
+    pub(crate) expired_subkeys_active: u64,
     pub(crate) evicted_keys: u64,
+    pub(crate) evicted_scripts: u64,
+    pub(crate) total_watched_keys: usize,
+    pub(crate) total_blocking_keys: usize,
+    pub(crate) total_blocking_keys_on_nokey: usize,
     pub(crate) tracking_clients: usize,
     pub(crate) tracking_total_keys: usize,
     pub(crate) tracking_total_items: usize,
@@ -33,10 +41,17 @@ impl LeaderCounts {
     /// Returns this node's own counters.
     pub(crate) fn of(core: &Core) -> Self {
         let (keys, tracking) = (core.shard.keyspace().stats, core.clients.tracking());
+        let (activity, blocked) = (core.process.stats().activity, core.shard.blocked());
         Self {
             expired_keys: keys.expired,
             expired_subkeys: keys.expired_fields,
+            expired_keys_active: activity.expired_keys,
+            expired_subkeys_active: activity.expired_fields,
             evicted_keys: keys.evicted,
+            evicted_scripts: activity.evicted_scripts,
+            total_watched_keys: core.shard.watches().keys_count(),
+            total_blocking_keys: blocked.keys_count(),
+            total_blocking_keys_on_nokey: blocked.keys_waking_on_removal_count(),
             tracking_clients: tracking.sessions_count(),
             tracking_total_keys: tracking.keys_count(),
             tracking_total_items: tracking.items_count(),

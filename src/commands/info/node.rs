@@ -1,17 +1,23 @@
-//! The INFO sections `server`, `clients` and `memory`.
+//! The INFO sections `server`, `tls`, `clients`, `memory`, `scriptingengines` and `cluster`.
+
+use std::time::Duration;
 
 use holdfast_lua::Kind;
 
 use super::leader_counts::LeaderCounts;
 use super::sections::{Text, human};
 use crate::client::Clients;
+use crate::client::pause::PauseScope;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::sharding;
 use crate::platform::systemd;
 use crate::platform::version::REDIS_VERSION;
-use crate::platform::{allocator, process_info};
+use crate::platform::{allocator, clock, process_info};
+
+/// A client counts as active for this long after its last input, as in Redis.
+const ACTIVE_FOR: Duration = Duration::from_millis(512);
 
 /// `# Server`.
 pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
@@ -26,6 +32,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("redis_build_id", format_args!("holdfast-{}", version()));
     text.line("holdfast_version", version());
     text.line("redis_mode", sharding::server_mode(core));
+    text.line("server_mode", sharding::server_mode(core));
     text.line("os", parts.join(" "));
     text.line("arch_bits", usize::BITS);
     text.line("monotonic_clock", "POSIX clock_gettime");
@@ -55,6 +62,38 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     let file = config.file.clone().unwrap_or_default();
     text.line("config_file", file.display());
     text.line("io_threads_active", 0);
+    listeners(core, text);
+}
+
+/// One line for each kind of client socket. The numbers are fixed, as in Redis.
+fn listeners(core: &Core, text: &mut Text) {
+    let config = &core.config;
+    let binds: Vec<_> = config.bind.iter().map(|it| format!(",bind={it}")).collect();
+    let tcp = |name: &str, port: u16| {
+        (port != 0).then(|| format!("name={name}{},port={port}", binds.concat()))
+    };
+    let socket = config.unix_socket.as_ref();
+    let unix = socket.map(|path| format!("name=unix,bind={}", path.display()));
+    let kinds = [tcp("tcp", config.port), unix, tcp("tls", config.tls.port)];
+    for (number, line) in kinds.into_iter().enumerate() {
+        if let Some(line) = line {
+            let line = line.replace(char::is_control, " ");
+            text.line(&format!("listener{number}"), line);
+        }
+    }
+}
+
+/// `# TLS`: the certificates in use. `ca` is the trusted issuer of the server's certificate.
+pub(super) fn tls(core: &Core, _: &Session, text: &mut Text) {
+    let certificates = core.config.tls.credentials.certificates();
+    let now_seconds = u64::try_from(clock::wall_ms() / 1000).unwrap_or(0);
+    for role in ["server", "client", "ca"] {
+        let found = certificates.iter().find(|it| it.role == role);
+        let serial = found.map_or("none", |it| it.serial.as_str());
+        let left = found.map_or(0, |it| it.expiry.as_secs().saturating_sub(now_seconds));
+        text.line(&format!("tls_{role}_cert_serial"), serial);
+        text.line(&format!("tls_{role}_cert_expires_in_seconds"), left);
+    }
 }
 
 /// Holdfast's version.
@@ -85,7 +124,40 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     text.line("blocked_clients", blocked);
     let counts = LeaderCounts::shown_to(core, session);
     text.line("tracking_clients", counts.tracking_clients);
+    let subscribers = all().filter(|one| !one.subscriptions.is_empty());
+    text.line("pubsub_clients", subscribers.count());
+    let watchers = all().filter(|one| {
+        !one.watched.is_empty() || one.upstream.as_ref().is_some_and(|one| one.watches())
+    });
+    text.line("watching_clients", watchers.count());
     text.line("clients_in_timeout_table", deadlines);
+    let now = clock::now();
+    let active = all().filter(|one| now.saturating_duration_since(one.active) < ACTIVE_FOR);
+    text.line("active_clients", active.count());
+    text.line("total_watched_keys", counts.total_watched_keys);
+    text.line("total_blocking_keys", counts.total_blocking_keys);
+    text.line(
+        "total_blocking_keys_on_nokey",
+        counts.total_blocking_keys_on_nokey,
+    );
+    pause(core, text);
+}
+
+/// Why commands are held, and which. Only CLIENT PAUSE has a known end.
+fn pause(core: &Core, text: &mut Text) {
+    let pause = core.clients.pause();
+    let (reason, actions, left) = match pause.remaining() {
+        Some((PauseScope::All, left)) => ("client_pause", "all", left),
+        Some((PauseScope::Writes, left)) => ("client_pause", "write", left),
+        None if core.shard.leadership().is_transferring() => {
+            ("failover_in_progress", "write", Duration::ZERO)
+        }
+        None if pause.is_only_for_backup() => ("backup_in_progress", "write", Duration::ZERO),
+        None => ("none", "none", Duration::ZERO),
+    };
+    text.line("paused_reason", reason);
+    text.line("paused_actions", actions);
+    text.line("paused_timeout_milliseconds", left.as_millis());
 }
 
 /// Iterates over all sessions. The caller's session is not in the table while its command runs.
@@ -114,6 +186,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.bytes("used_memory", used);
     text.bytes("used_memory_rss", resident);
     text.bytes("used_memory_peak", peak);
+    text.line("used_memory_peak_time", core.process.memory_peak_seconds());
     text.line(
         "used_memory_peak_perc",
         format_args!("{:.2}%", fraction(used, peak) * 100.0),
@@ -151,11 +224,19 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("mem_total_replication_buffers", replica_bytes);
     text.line("mem_clients_slaves", replica_bytes);
     text.line("mem_clients_normal", buffers);
+    // Replies are copied into each client's buffer, so none of it is shared with the keyspace.
+    text.line("mem_clients_normal_shared", 0);
+    text.line("mem_clients_normal_unshared", buffers);
     text.line("mem_cluster_links", 0);
     text.line(
         "mem_aof_buffer",
         core.shard.replication().uncommitted_bytes(),
     );
+    allocation(core, text);
+}
+
+/// The allocator, and the freeing of large values in the background.
+fn allocation(core: &Core, text: &mut Text) {
     text.line("mem_allocator", "mimalloc");
     text.line("active_defrag_running", 0);
     text.line(
@@ -192,6 +273,15 @@ fn scripts(core: &Core, text: &mut Text) {
     text.bytes("used_memory_vm_total", eval + functions);
     text.line("used_memory_functions", libraries_bytes);
     text.bytes("used_memory_scripts", scripts_bytes + libraries_bytes);
+}
+
+/// `# Scripting Engines`. Lua is the only one.
+pub(super) fn engines(core: &Core, _: &Session, text: &mut Text) {
+    let scripts = core.execution.scripts();
+    let used = scripts.used_bytes(Kind::Eval) + scripts.used_bytes(Kind::Function);
+    text.line("engines_count", 1);
+    text.line("engines_total_used_memory", used);
+    text.line("engine_0", format_args!("name=LUA,used_memory={used}"));
 }
 
 /// `# Cluster`.

@@ -3,7 +3,7 @@
 //!
 //! | module | sections |
 //! |---|---|
-//! | `node` | server, clients, memory, cluster |
+//! | `node` | server, tls, clients, memory, cluster, scriptingengines |
 //! | `activity` | persistence, stats, cpu |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
@@ -48,6 +48,7 @@ const fn section(
 /// All sections, in reply order.
 const SECTIONS: &[Section] = &[
     section("server", "Server", Shown::ByDefault, node::server),
+    section("tls", "TLS", Shown::ByDefault, node::tls),
     section("clients", "Clients", Shown::ByDefault, node::clients),
     section("memory", "Memory", Shown::ByDefault, node::memory),
     section(
@@ -84,6 +85,12 @@ const SECTIONS: &[Section] = &[
         counters::latencies,
     ),
     section("cluster", "Cluster", Shown::ByDefault, node::cluster),
+    section(
+        "scriptingengines",
+        "Scripting Engines",
+        Shown::WithAll,
+        node::engines,
+    ),
     section("keyspace", "Keyspace", Shown::ByDefault, counters::keyspace),
     section("raft", "Raft", Shown::ByDefault, replication::raft),
 ];

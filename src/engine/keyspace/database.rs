@@ -207,7 +207,7 @@ impl Database {
         first.is_some_and(|first| first.ms() <= now_ms)
     }
 
-    /// How many hashes have fields that expire, or had until lately.
+    /// How many hashes have fields that expire.
     pub(super) fn expiring_hashes_len(&self) -> usize {
         self.field_deadlines.len()
     }

@@ -302,6 +302,11 @@ impl<'a> HashRef<'a> {
         self.beside.is_some_and(|it| it.deadlines.len() > 0)
     }
 
+    /// Whether the expiry index lists the hash although no field has a deadline any longer.
+    pub(crate) fn has_lost_deadlines(self) -> bool {
+        self.noted_ms().is_some() && !self.has_deadlines()
+    }
+
     /// When a field expires, in milliseconds since 1970.
     pub fn deadline(self, name: &[u8]) -> Option<i64> {
         self.beside?.deadlines.get(name)

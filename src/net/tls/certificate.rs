@@ -90,6 +90,17 @@ impl Certificate {
         self.fields().validity().not_after.to_unix_duration()
     }
 
+    /// Its serial number in hexadecimal, as OpenSSL prints it.
+    pub(super) fn serial(&self) -> String {
+        let bytes = match self.fields().serial_number().as_bytes() {
+            // DER puts a zero byte before a positive number whose first bit is set.
+            [0, rest @ ..] if !rest.is_empty() => rest,
+            bytes => bytes,
+        };
+        let digits: Vec<_> = bytes.iter().map(|byte| format!("{byte:02X}")).collect();
+        digits.concat()
+    }
+
     pub(super) fn check_validity(&self, time: UnixTime) -> Result<(), CertificateError> {
         let validity = self.fields().validity();
         let [not_before, not_after] = [validity.not_before, validity.not_after]

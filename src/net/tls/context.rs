@@ -24,8 +24,30 @@ pub struct TlsContext {
     pub(super) clients: Arc<ServerConfig>,
     pub(super) http: Arc<ServerConfig>,
     pub(super) client_auth: ClientAuth,
-    pub(super) expiries: Vec<(&'static str, Duration)>,
+    pub(super) certificates: Vec<CertificateInUse>,
     peers: Option<PeerConfigs>,
+}
+
+/// A certificate that this node presents or relies on.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct CertificateInUse {
+    /// `server` and `client` are the chains that this node presents, and `ca` is the trusted issuer of the first.
+    pub role: &'static str,
+    /// The serial number, in hexadecimal.
+    pub serial: String,
+    /// When it expires, since the Unix epoch. A chain expires with the first of its certificates.
+    pub expiry: Duration,
+}
+
+impl CertificateInUse {
+    fn of_chain(role: &'static str, chain: &[Certificate]) -> Option<Self> {
+        Some(Self {
+            role,
+            serial: chain.first()?.serial(),
+            expiry: chain.iter().map(Certificate::expiry).min()?,
+        })
+    }
 }
 
 /// Both sides of a connection between nodes. MIGRATE and REPLICAOF use `dial` too.
@@ -44,7 +66,7 @@ impl TlsContext {
             clients,
             http: Arc::new(builder.for_http()?),
             client_auth: tls.settings.client_auth,
-            expiries: builder.expiries()?,
+            certificates: builder.certificates()?,
             peers: peers.transpose()?,
         })
     }
@@ -140,15 +162,13 @@ impl<'s> ConfigBuilder<'s> {
         Ok(config)
     }
 
-    /// A chain expires with the first of its certificates.
-    fn expiries(&self) -> Result<Vec<(&'static str, Duration)>, TlsError> {
+    fn certificates(&self) -> Result<Vec<CertificateInUse>, TlsError> {
         let parse = |chain: &[_]| {
             chain
                 .iter()
                 .filter_map(Certificate::parse)
                 .collect::<Vec<_>>()
         };
-        let first_expiry = |chain: &[Certificate]| chain.iter().map(Certificate::expiry).min();
         let server = parse(
             &IdentityFiles::of_server(self.settings)
                 .load(&self.trust)?
@@ -159,23 +179,15 @@ impl<'s> ConfigBuilder<'s> {
             .load(&self.trust)
             .ok();
         let client = client.filter(|_| !self.settings.client_cert_file.is_empty());
+        let issuer = server
+            .last()
+            .and_then(|last| self.trust.latest_issuer(last));
         let found = [
-            ("server", first_expiry(&server)),
-            (
-                "client",
-                client.and_then(|it| first_expiry(&parse(&it.cert))),
-            ),
-            (
-                "ca",
-                server
-                    .last()
-                    .and_then(|last| self.trust.issuer_expiry(last)),
-            ),
+            CertificateInUse::of_chain("server", &server),
+            client.and_then(|it| CertificateInUse::of_chain("client", &parse(&it.cert))),
+            issuer.and_then(|it| CertificateInUse::of_chain("ca", std::slice::from_ref(it))),
         ];
-        Ok(found
-            .into_iter()
-            .filter_map(|(name, at)| Some((name, at?)))
-            .collect())
+        Ok(found.into_iter().flatten().collect())
     }
 
     /// Peers never resume sessions, so every connection verifies both certificates.

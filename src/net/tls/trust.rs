@@ -6,7 +6,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error, RootCertStore};
@@ -74,9 +73,9 @@ impl TrustStore {
         }
     }
 
-    /// When the last trusted issuer of `subject` expires, since the Unix epoch.
-    pub(super) fn issuer_expiry(&self, subject: &Certificate) -> Option<Duration> {
-        self.issuers_of(subject).map(Certificate::expiry).max()
+    /// The trusted issuer of `subject` that expires last.
+    pub(super) fn latest_issuer(&self, subject: &Certificate) -> Option<&Certificate> {
+        self.issuers_of(subject).max_by_key(|it| it.expiry())
     }
 
     fn issuers_of(&self, subject: &Certificate) -> impl Iterator<Item = &Certificate> {

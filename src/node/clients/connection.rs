@@ -412,5 +412,6 @@ fn remove_session(core: &mut Core, id: SessionId) {
     if session.tracking.is_some() {
         tracking::forget_tracking(core, id);
     }
+    core.process.stats_mut().activity.count_closed(&session);
     core.clients.forget(&session);
 }

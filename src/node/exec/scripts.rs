@@ -140,15 +140,18 @@ impl Scripts {
         }
     }
 
-    /// Adds a script to EVAL's cache, and evicts the oldest if the cache is full.
-    pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, bytes: usize) {
+    /// Adds a script to EVAL's cache, and evicts the oldest if the cache is full. Returns whether
+    /// it did.
+    pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, bytes: usize) -> bool {
         self.evaluated.push_back((sha, bytes));
         if self.evaluated.len() > EVALUATED_MAX
             && let Some((oldest, _)) = self.evaluated.pop_front()
         {
             self.compiled.remove(&oldest);
             vm.perform(Job::Forget(oldest));
+            return true;
         }
+        false
     }
 
     /// Exempts a script from eviction, after SCRIPT LOAD.

@@ -60,6 +60,7 @@ pub(crate) struct Counts {
     pub(crate) aborted: u64,
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
+    pub(crate) received_bytes: u64,
     pub(crate) last_pause: Duration,
     pub(crate) longest_pause: Duration,
 }

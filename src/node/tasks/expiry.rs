@@ -169,6 +169,7 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     let began = clock::now();
     core.tick();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
+    let before = core.shard.keyspace().stats;
     let is_done = loop {
         let Engine { keyspace, effects } = core.shard.engine();
         let is_done = keyspace.expire_due(effects, step_count) < step_count;
@@ -177,6 +178,10 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
             break is_done;
         }
     };
+    let after = core.shard.keyspace().stats;
+    let activity = &mut core.process.stats_mut().activity;
+    activity.expired_keys += after.expired - before.expired;
+    activity.expired_fields += after.expired_fields - before.expired_fields;
     // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
     core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().is_log_full();
     blocking::serve_touched_keys(core);

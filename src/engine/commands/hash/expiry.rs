@@ -209,6 +209,7 @@ pub(super) fn log_of_fields(context: &mut WriteContext<'_>, words: &[&[u8]], fie
 
 /// Says that fields were removed, and removes the hash that they may have left empty.
 pub(super) fn removed_fields(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
+    context.field_deadlines_changed(key);
     context.changed(key, NotifyClasses::HASH, "hdel");
     context.remove_if_empty::<HashValue>(key);
     let mut command: Vec<&[u8]> = vec![b"HDEL", key.bytes];

@@ -120,7 +120,11 @@ fn set_pairs(
                 added += 1;
             }
         }
+        let lost_ttls = hash.as_ref().has_lost_deadlines();
         drop(hash);
+        if lost_ttls {
+            context.field_deadlines_changed(key);
+        }
         context.changed(key, NotifyClasses::HASH, "hset");
         context.log_as_given();
         Ok(added)
@@ -211,9 +215,13 @@ fn hdel(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, fields) = (context.key(args.next()?), args.take_rest());
-    let mut removed = 0;
+    let (mut removed, mut lost_ttls) = (0, false);
     if let Some(mut hash) = context.get_mut::<HashValue>(key)? {
         removed = fields.iter().filter(|field| hash.remove(field)).count();
+        lost_ttls = hash.as_ref().has_lost_deadlines();
+    }
+    if lost_ttls {
+        context.field_deadlines_changed(key);
     }
     if removed > 0 {
         context.changed(key, NotifyClasses::HASH, "hdel");

@@ -10,7 +10,7 @@ use tracing::{debug, warn};
 use super::{Connection, Next};
 use crate::client::pipeline::{Pipeline, Rest};
 use crate::client::refusal::Refusal;
-use crate::client::session::{Closing, Session};
+use crate::client::session::{BufferLimit, Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::exec::dispatch::{self, Flow};
@@ -55,7 +55,9 @@ impl Connection {
             .execution
             .command_began()
             .saturating_duration_since(slice.began);
-        core.process.stats_mut().record_task_time(took);
+        let stats = core.process.stats_mut();
+        stats.record_task_time(took);
+        stats.activity.count_slice(slice.commands_count);
         commit::end_time_slice(core, session, slice.commands_count);
         self.consume(slice.consumed_bytes);
         // If the last command used up the slice, nothing is left, and a client that has hung up can
@@ -251,6 +253,7 @@ pub(super) fn check_query_buffer(core: &Core, session: &mut Session, waiting_byt
             id = session.id.0,
             "connection closed: client-query-buffer-limit reached"
         );
+        session.exceeded_limit = Some(BufferLimit::Input);
         session.closing = Closing::Now;
     }
 }

@@ -222,8 +222,8 @@ fn active_expiry_is_bounded_and_meets_what_moved() {
             break;
         }
     }
-    // Two fields each of moved, h:1, copied, h:4 and base, and a look at h:2.
-    assert_eq!(removed, 11);
+    // Two fields each of moved, h:1, copied, h:4 and base.
+    assert_eq!(removed, 10);
     assert_eq!(harness.keyspace.expiring_hashes_len(harness.database), 0);
     harness.expect(&[
         ("HLEN moved", ":1"),
