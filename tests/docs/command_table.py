@@ -1,20 +1,17 @@
-"""Generates the tables of docs/commands.md from a server's COMMAND DOCS, and compares them with the page."""
+"""Generates the tables of docs/commands.md from the replies of the server, and compares them with the page."""
 
 import difflib
-import json
-import subprocess
-import tempfile
-import time
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
+import comparison
 from pages import ROOT, Failure
+from surface import surface_of
 
 _PAGE = ROOT / "docs" / "commands.md"
 _BEGIN = "<!-- begin generated: python3 tests/docs --write-commands -->\n"
 _END = "<!-- end generated -->\n"
-_START_SECONDS_MAX = 60
 
 
 def check(server: Path) -> None:
@@ -33,14 +30,16 @@ def _regenerated(server: Path) -> str:
     _, end, tail = rest.partition(_END)
     if not end:
         raise Failure("docs/commands.md has lost the markers around its generated part")
-    return head + begin + _tables(_command_docs(server)) + end + tail
+    ours = surface_of(server)
+    return head + begin + "\n".join(["", *comparison.lines(ours), ""]) + _tables(ours.commands) + end + tail
 
 
 def _tables(commands: dict[str, Any]) -> str:
     groups = defaultdict(list)
     for name, docs in commands.items():
         groups[docs["group"]].append(name)
-    lines = ["", f"The server has {len(commands)} commands.", "", "| Group | Commands |", "|---|---|"]
+    count = f"The server has {len(commands)} commands. `COMMAND DOCS` gives each one's arguments and complexity."
+    lines = ["## All commands", "", count, "", "| Group | Commands |", "|---|---|"]
     lines += [f"| {group} | {_listed(names)} |" for group, names in sorted(groups.items())]
     lines += ["", "| Command | Subcommands |", "|---|---|"]
     for name, docs in sorted(commands.items()):
@@ -51,21 +50,3 @@ def _tables(commands: dict[str, Any]) -> str:
 
 def _listed(names: list[str]) -> str:
     return ", ".join(f"`{name}`" for name in sorted(name.upper() for name in names))
-
-
-def _command_docs(server: Path) -> dict[str, Any]:
-    with tempfile.TemporaryDirectory() as directory:
-        start = [str(server), "--port", "0", "--unixsocket", "socket", "--logfile", "log"]
-        ask = ["redis-cli", "-e", "-s", "socket", "--json", "command", "docs"]
-        with subprocess.Popen(start, cwd=directory) as process:
-            try:
-                deadline = time.monotonic() + _START_SECONDS_MAX
-                while process.poll() is None and time.monotonic() < deadline:
-                    answer = subprocess.run(ask, cwd=directory, capture_output=True, check=False)
-                    if answer.returncode == 0:
-                        commands: dict[str, Any] = json.loads(answer.stdout)
-                        return commands
-                    time.sleep(0.1)
-            finally:
-                process.kill()
-        raise Failure(f"the server did not answer COMMAND DOCS:\n{Path(directory, 'log').read_text()}")
