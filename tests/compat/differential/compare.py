@@ -1,6 +1,8 @@
 """Whether two replies to the same command are the same to a client. Callers: `rounds.py`, `specials.py`."""
 
+import corrections
 import known
+import peers
 
 # How to read all of a value.
 READS = {
@@ -21,7 +23,7 @@ _CLOCK = {"ttl", "pttl", "expiretime", "pexpiretime"}
 _CLOCK_MS = 3000
 # Their replies hold times among other things, and how many nodes a radix tree has.
 _WITH_CLOCK = {"xinfo", "xpending"}
-_CLOCK_FACTS = {"idle", "seen-time", "radix-tree-nodes"}
+_CLOCK_FACTS = {"idle", "inactive", "seen-time", "active-time", "radix-tree-nodes"}
 
 
 def same(words, one, two, full_name=None):
@@ -29,6 +31,8 @@ def same(words, one, two, full_name=None):
     if one == two:
         return True
     name = words[0].lower() if words else ""
+    if corrections.explains(words, one, two):
+        return True
     if full_name in known.SHAPES and one[0] == two[0] != "-":
         return True
     if full_name in known.SHAPES and {one[0], two[0]} <= set("*~%"):
@@ -43,6 +47,10 @@ def same(words, one, two, full_name=None):
     if name in _CLOCK and one[0] == ":":
         slack = _CLOCK_MS if name.startswith("p") else _CLOCK_MS // 1000
         return (int(one[1]) < 0) == (int(two[1]) < 0) and abs(int(one[1]) - int(two[1])) <= slack
+    if name[1:] in _CLOCK and one[0] == "*":
+        return len(one[1]) == len(two[1]) and all(same([name[1:]], *pair) for pair in zip(one[1], two[1]))
+    if name == "xreadgroup" and "CLAIM" in words:
+        return _without_idle(one) == _without_idle(two)
     if name in _WITH_CLOCK and one[0] in "*%":
         return _without_clock(one) == _without_clock(two)
     if name in ("zrank", "zrevrank") and len(words) > 3 and "arguments" in str(one[1]):
@@ -102,22 +110,43 @@ def _pairs(reply, words):
 def _without_clock(reply):
     """The reply with each time as a mark: a large number, one below some seconds, or one that is named."""
     kind, value = reply
+    progress = known.GROUP_PROGRESS if peers.current is peers.REDIS_7_PEER else ()
     if kind == ":" and (abs(int(value)) > 1_000_000_000_000 or 100 <= int(value) <= _CLOCK_MS):
         return kind, "time"
     if kind == "%":
-        return kind, [(name, "time" if name[1] in _CLOCK_FACTS else _without_clock(fact)) for name, fact in value if name[1] not in known.GROUP_PROGRESS]
+        return kind, [(name, "time" if name[1] in _CLOCK_FACTS else _without_clock(fact)) for name, fact in value if name[1] not in progress]
     if kind == "*" and value:
         pending = len(value) == 4 and [item[0] for item in value] == ["$", "$", ":", ":"]
         items = [_without_clock(item) for item in value]
         for place, name in enumerate(value[:-1]):
             if isinstance(name[1], str) and name[1] in _CLOCK_FACTS and value[place + 1][0] == ":":
                 items[place + 1] = "time"
-            if isinstance(name[1], str) and name[1] in known.GROUP_PROGRESS:
+            if isinstance(name[1], str) and name[1] in progress:
                 items[place + 1] = "progress"
         if pending:
             items[2] = "time"
         return kind, items
     return reply
+
+
+def _without_idle(reply):
+    """XREADGROUP CLAIM's reply without the idle time, which is the third of an entry's four parts."""
+    if isinstance(reply, list) and [part[0] for part in reply] == ["$", "*", ":", ":"]:
+        return [reply[0], reply[1], reply[3]]
+    return [_without_idle(part) for part in reply] if isinstance(reply, (list, tuple)) else reply
+
+
+def without_numbers(reply):
+    """The reply with each integer as a mark."""
+    if isinstance(reply, tuple) and reply[0] == ":":
+        return ":", "number"
+    return type(reply)(map(without_numbers, reply)) if isinstance(reply, (list, tuple)) else reply
+
+
+def facts_of(reply):
+    """The values of a map by their names, in either protocol."""
+    kind, items = reply
+    return {name[1]: value for name, value in (items if kind == "%" else zip(items[::2], items[1::2]))}
 
 
 def show(one, two, letters_max=160):

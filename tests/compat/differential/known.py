@@ -30,6 +30,12 @@ APART = {
 }
 APART_GROUPS = ("cluster|", "module|")
 
+
+def is_absent(name):
+    """Whether a command of Redis 8.8 is one that Holdfast lacks: of arrays, of vector sets, or internal to slot migration."""
+    return name.lower().startswith(("ar", "v")) or name in ("trimslots", "cluster|syncslots")
+
+
 # Only the type of the reply and its error, if it is one, are compared.
 SHAPES = {
     "acl|getuser": "rules on commands are told as they were given, as Redis 7.2 does",

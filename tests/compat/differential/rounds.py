@@ -45,19 +45,28 @@ class Round:
                 drawn = generator.command()
                 if drawn.name in ("object|freq", "object|idletime") and (drawn.name == "object|freq") != ("lfu" in policy):
                     continue
-                special = SPECIALS.get(drawn.name)
-                if special is None and not (drawn.name == "xadd" and "*" in drawn.words):
+                special = self._special_for(drawn)
+                if special is None:
                     self.waiting.append(drawn)
                     if len(self.waiting) == _AT_ONCE:
                         self._send(generator)
                     continue
                 self._send(generator)
-                self._special(special or SPECIALS["spop"], drawn, generator)
+                self._special(special, drawn, generator)
             self._send(generator)
             self.states()
         except Diverged:
             pass
         return self.compared
+
+    def close(self):
+        """Closes the connections that the round has opened itself."""
+
+    def _special_for(self, drawn):
+        return SPECIALS["spop"] if drawn.name == "xadd" and "*" in drawn.words else SPECIALS.get(drawn.name)
+
+    def _settle(self):
+        """Compares what the commands since the last call have caused beside their replies."""
 
     def _prepare(self, generator, policy):
         words = generator.words
@@ -109,6 +118,7 @@ class Round:
             self._check(drawn.words, one, two, compare.same(drawn.words, one, two, drawn.name))
             if drawn.name:
                 self.coverage.note(drawn, one[0] != "-", exist)
+        self._settle()
 
     def _special(self, special, drawn, generator):
         exist = self.links[0].ask(["EXISTS", *drawn.keys])[1] != "0" if drawn.keys else None
@@ -119,6 +129,7 @@ class Round:
                 failed = one[0] == "-" or (one[0] == "*" and one[1] and one[1][0][0] == "-")
                 success = success and not failed
         self.coverage.note(drawn, success, exist)
+        self._settle()
 
     def _check(self, words, one, two, same, state=False):
         self.compared += 1
@@ -134,7 +145,8 @@ class Round:
             keys = {word for word in words[1:] if len(word) > 1}
             past = [before for before in self.history if before is not words and (keys & set(before[1:]) or before[0] == "FLUSHALL" or before[:2] == ["CONFIG", "SET"])][-_PAST:]
             self.differences.add(words, one, two, past)
-            raise Diverged
+            if not one[0] == two[0] == "-":
+                raise Diverged
 
     # Templates ----------------------------------------------------------------------------------
 
@@ -150,6 +162,7 @@ class Round:
                 self.coverage.note(Drawn(words[0].lower(), words, []), one[0] != "-", None)
                 same = compare.same(words, one, two) or compare.same_exec(words, one, two, queued)
                 self._check(words, one, two, same)
+                self._settle()
                 if one[1] == "QUEUED":
                     queued.append(words)
                 elif words[0].upper() in ("EXEC", "MULTI", "DISCARD") and "nested" not in str(one[1]):
@@ -181,7 +194,7 @@ class Round:
 
 def apart(names):
     """The commands of the table that are not drawn."""
-    return {name for name in names if name in known.APART or name.startswith(known.APART_GROUPS) or name.endswith("|help")}
+    return {name for name in names if name in known.APART or known.is_absent(name) or name.startswith(known.APART_GROUPS) or name.endswith("|help")}
 
 
 __all__ = ["Round", "apart", "grammar", "heal"]

@@ -76,8 +76,9 @@ def iterates(links, drawn, _):
         yield drawn.words, found[0], found[1], found[0] == found[1]
         return
     both = []
+    has_pairs = drawn.name in ("hscan", "zscan") and drawn.words[-1] not in ("NOVALUES", "NOSCORES")
     for parts in found:
-        items = list(zip(parts[::2], parts[1::2])) if drawn.name in ("hscan", "zscan") else parts
+        items = list(zip(parts[::2], parts[1::2])) if has_pairs else parts
         both.append(("*", sorted({repr(item).replace("'-0'", "'0'") for item in items})))
     yield drawn.words, *both, both[0] == both[1]
 

@@ -5,6 +5,9 @@ the argument trees of redis-server. Summaries, complexities and histories are se
 has its own.
 """
 
+import known
+import peers
+
 _FACTS = ("arity", "flags", "keys", "categories", "tips", "specifications", "kinds")
 _SENTENCES = {"summary", "complexity", "history", "notes"}
 # An argument's `since` is part of the history.
@@ -27,6 +30,9 @@ KNOWN = {
     ("zrank", "arity"): "WITHSCORE of 7.2 is there",
     ("zrevrank", "arguments"): "WITHSCORE of 7.2 is there",
     ("zrevrank", "arity"): "WITHSCORE of 7.2 is there",
+}
+KNOWN_OF_NEWER = {
+    ("readonly", "arity"): "READONLY LINEARIZABLE is ours",
 }
 
 
@@ -63,6 +69,8 @@ class Table:
 
 def differences(theirs, ours):
     """What two tables say differently: (name, fact, theirs, ours), known ones left out."""
+    if peers.current is not peers.REDIS_7_PEER:
+        return _newer_differences(theirs, ours)
     found = []
     for name in sorted(set(theirs.facts) - set(ours.facts)):
         found.append((name, "present", "yes", "no"))
@@ -73,6 +81,26 @@ def differences(theirs, ours):
         one, two = theirs.docs[name], ours.docs[name]
         found += [(name, fact, one.get(fact), two.get(fact)) for fact in sorted({*one, *two}) if one.get(fact) != two.get(fact)]
     return [each for each in found if each[:2] not in KNOWN]
+
+
+def _newer_differences(theirs, ours):
+    """The same for a newer peer. Arguments have the names of 7.0 here, and the options of both peers: only tokens count."""
+    found = []
+    for name in sorted(name for name in theirs.docs if not known.is_absent(name)):
+        if name not in ours.docs:
+            found.append((name, "present", "yes", "no"))
+            continue
+        if missing := _tokens(theirs.docs[name]) - _tokens(ours.docs[name]):
+            found.append((name, "tokens", sorted(missing), "missing"))
+        if not peers.current.only:
+            one, two = theirs.facts[name], ours.facts[name]
+            found += [(name, fact, one[fact], two[fact]) for fact in _FACTS if one[fact] != two[fact]]
+    return [each for each in found if each[:2] not in KNOWN_OF_NEWER]
+
+
+def _tokens(argument):
+    inner = (_tokens(each) for each in argument.get("arguments", []))
+    return {argument.get("token", "").upper()}.union(*inner) - {""}
 
 
 def _pairs(reply):
