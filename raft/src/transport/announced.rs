@@ -6,8 +6,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::SourceKind;
+use crate::transport::Purpose;
 use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
+
+/// The format level that has connections between shards.
+const SHARDS_LEVEL: u32 = 2;
 
 /// A node's announcement. The default is that of release 0.1.0, which announces nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +39,15 @@ impl Announced {
     pub(crate) fn election_timeout(self) -> ElectionTimeout {
         self.election_timeout_ms
             .map_or(ElectionTimeout::DEFAULT, ElectionTimeout::from_millis)
+    }
+
+    /// The announcement on a connection for `purpose`. Another shard does not read this node's log,
+    /// so it may run an older version.
+    pub(super) fn for_purpose(mut self, purpose: Purpose) -> Self {
+        if purpose == Purpose::Shard {
+            self.required_level = self.required_level.min(SHARDS_LEVEL);
+        }
+        self
     }
 
     /// Checks that this node, `id`, and node `peer_id` support each other's format level.
@@ -70,6 +83,19 @@ impl Default for Announced {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_shard_may_support_a_lower_level() {
+        let [older, newer] = [2, 3].map(|level| Announced {
+            level,
+            required_level: level,
+            ..Announced::default()
+        });
+        let accepts = |purpose, peer| newer.for_purpose(purpose).check_peer(0, 0, &peer).is_ok();
+        assert!(accepts(Purpose::Shard, older));
+        assert!(!accepts(Purpose::Probe, older));
+        assert!(!accepts(Purpose::Shard, Announced::default()));
+    }
 
     #[test]
     fn peers_must_support_each_others_level() {

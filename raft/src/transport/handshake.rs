@@ -214,6 +214,7 @@ pub(crate) async fn call(
     purpose: Purpose,
     (announced, info): (Announced, NodeInfo),
 ) -> io::Result<NodeInfo> {
+    let announced = announced.for_purpose(purpose);
     let hello = to_json(&Hello {
         version: PROTOCOL_VERSION,
         purpose,
@@ -280,7 +281,7 @@ pub(crate) async fn answer(
         nonce,
         proof: prove(secrets.previous.unwrap_or(secrets.current)),
         new_proof: secrets.previous.map(|_| prove(secrets.current)),
-        announced,
+        announced: announced.for_purpose(hello.purpose),
     };
     send(link, kind::CHALLENGE, &to_json(&challenge)).await?;
 
