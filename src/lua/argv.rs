@@ -60,18 +60,17 @@ impl Argv {
     }
 }
 
-/// Calls `push` with a number formatted as Redis 7 formats it for a command: as an integer up to
-/// 2^53, otherwise with 17 significant digits.
+/// Calls `push` with a number formatted as Redis 8 formats it for a command: like a score, but
+/// without the sign of a zero.
 pub fn number_text(number: f64, push: impl FnOnce(&[u8])) {
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
-    let is_negative_zero = number == 0.0 && number.is_sign_negative();
-    if number.abs() <= EXACT_MAX && number.trunc() == number && !is_negative_zero {
+    if number.abs() <= EXACT_MAX && number.trunc() == number {
         push(DecimalText::new().format(number as i64));
     } else if number.is_nan() && number.is_sign_negative() {
         // C prints the sign of a NaN, and 0/0 is negative.
         push(b"-nan");
     } else {
-        push(DoubleText::new().format(number));
+        push(DoubleText::new().shortest(number));
     }
 }
 
@@ -88,13 +87,13 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_have_no_point_and_others_have_17_digits() {
+    fn whole_numbers_have_no_point_and_others_are_short() {
         assert_eq!(text(0.0), "0");
-        assert_eq!(text(-0.0), "-0");
+        assert_eq!(text(-0.0), "0");
         assert_eq!(text(-12.0), "-12");
         assert_eq!(text(9_007_199_254_740_992.0), "9007199254740992");
-        assert_eq!(text(1e17), "1e+17");
-        assert_eq!(text(0.1), "0.10000000000000001");
+        assert_eq!(text(1e17), "100000000000000000");
+        assert_eq!(text(0.1), "0.1");
         assert_eq!(text(-f64::NAN), "-nan");
         assert_eq!(text(f64::INFINITY), "inf");
     }

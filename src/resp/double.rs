@@ -1,7 +1,9 @@
-//! Floating point numbers as Redis 7.0 puts them into replies: C's `%.17g`.
+//! Floating point numbers as text: C's `%.17g` here, and the short form of replies in `shortest`.
 //!
-//! `Reply::double` calls it, and the engine where a computed float becomes text. Always holds: the
-//! text is what C's `printf` gives in the C locale, and reading it back gives the same number.
+//! Always holds: reading a text back gives the same number.
+
+mod grisu;
+mod shortest;
 
 use std::fmt::{self, Write as _};
 
@@ -24,7 +26,8 @@ impl DoubleText {
         Self::default()
     }
 
-    /// Writes `value` and returns its text. Infinities are `inf` and `-inf`, no number is `nan`.
+    /// Writes `value` as `%.17g` does, and returns its text.
+    /// Infinities are `inf` and `-inf`, no number is `nan`.
     pub fn format(&mut self, value: f64) -> &[u8] {
         self.0.len = 0;
         if value.is_nan() {

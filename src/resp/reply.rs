@@ -227,12 +227,12 @@ impl Reply {
         self.header_len(b'|', pairs);
     }
 
-    /// A floating point number: its `%.17g` as a string, or RESP3's own type.
+    /// A floating point number: its shortest text as a string, or RESP3's own type.
     pub fn double(&mut self, value: f64) {
-        self.double_text(DoubleText::new().format(value));
+        self.double_text(DoubleText::new().shortest(value));
     }
 
-    /// A floating point number whose text the caller made (`INCRBYFLOAT`, `GEOPOS`).
+    /// A floating point number whose text the caller made.
     pub fn double_text(&mut self, text: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),

@@ -44,14 +44,10 @@ fn read_place(args: &mut Args<'_>) -> Result<Place, CommandError> {
     })
 }
 
-/// Writes a place with all digits that are there, at most 17 behind the point.
 fn write_place(reply: &mut Reply, place: Place) {
     reply.array(2);
-    for degrees in [place.longitude, place.latitude] {
-        let text = format!("{degrees:.17}");
-        let text = text.trim_end_matches('0').trim_end_matches('.');
-        reply.double_text(if text == "-0" { b"0" } else { text.as_bytes() });
-    }
+    reply.double(place.longitude);
+    reply.double(place.latitude);
 }
 
 /// Writes a distance, to a tenth of a thousandth.

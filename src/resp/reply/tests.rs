@@ -44,11 +44,7 @@ fn each_element_has_its_bytes_in_both_protocols() {
         (|r| r.map(3), r"*6\r\n", r"%3\r\n"),
         (|r| r.set(3), r"*3\r\n", r"~3\r\n"),
         (|r| r.push(3), r"*3\r\n", r">3\r\n"),
-        (
-            |r| r.double(0.1),
-            r"$19\r\n0.10000000000000001\r\n",
-            r",0.10000000000000001\r\n",
-        ),
+        (|r| r.double(0.1), r"$3\r\n0.1\r\n", r",0.1\r\n"),
         (
             |r| r.double(f64::NEG_INFINITY),
             r"$4\r\n-inf\r\n",

@@ -1,4 +1,5 @@
-//! What the geo commands answer, log and announce. Replies are those of Redis 7.0.15.
+//! What the geo commands answer, log and announce. Replies are those of Redis 7.0.15, with
+//! coordinates as Redis 8.8 prints them.
 
 use crate::commands::testing::Harness;
 use holdfast_resp::Protocol;
@@ -48,13 +49,13 @@ fn places_and_distances_of_members_are_told() {
         ("GEODIST s Palermo Catania m m", "-ERR syntax error"),
         ("GEOHASH s Palermo Catania none", "*3|$11|sqc8b49rny0|$11|sqdtr74hyu0|$-1"),
         ("GEOHASH none a", "*1|$-1"),
-        ("GEOPOS s Palermo none Catania", "*3|*2|$20|13.36138933897018433|$20|38.11555639549629859|*-1|*2|$20|15.08726745843887329|$20|37.50266842333162032"),
+        ("GEOPOS s Palermo none Catania", "*3|*2|$18|13.361389338970184|$16|38.1155563954963|*-1|*2|$18|15.087267458438873|$17|37.50266842333162"),
         ("GEOPOS none a", "*1|*-1"),
         ("GEOADD edge 180 85.05112878 ne -180 -85.05112878 sw 180 0 e 0 0 o", ":4"),
-        ("GEOPOS edge ne sw e o", "*4|*2|$3|180|$19|85.0511287799999991|*2|$22|-179.99999731779098511|$21|-85.05112751263942528|*2|$3|180|$19|0.00000126736058093|*2|$19|0.00000268220901489|$19|0.00000126736058093"),
+        ("GEOPOS edge ne sw e o", "*4|*2|$3|180|$11|85.05112878|*2|$19|-179.99999731779099|$18|-85.05112751263943|*2|$3|180|$21|1.2673605809254695e-6|*2|$20|2.682209014892578e-6|$21|1.2673605809254695e-6"),
         ("GEOHASH edge ne sw e o", "*4|$11|bp05b5048p0|$11|00bh0hbj200|$11|80000000000|$11|s0000000000"),
         ("ZADD odd -1 a 1e19 b inf c -inf d", ":4"),
-        ("GEOPOS odd a b c d", "*4|*2|$3|180|$19|85.0511287799999991|*2|$3|180|$19|85.0511287799999991|*2|$22|-179.99999731779098511|$21|-85.05112751263942528|*2|$3|180|$21|-85.05112751263942528"),
+        ("GEOPOS odd a b c d", "*4|*2|$3|180|$11|85.05112878|*2|$3|180|$11|85.05112878|*2|$19|-179.99999731779099|$18|-85.05112751263943|*2|$3|180|$18|-85.05112751263943"),
         ("GEOHASH odd a b c d", "*4|$11|bp05b5048p0|$11|bp05b5048p0|$11|00bh0hbj200|$11|00bh0hbj200"),
     ]);
 }
@@ -65,7 +66,7 @@ fn members_within_a_shape_are_found() {
         ("GEOADD s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 12.758489 38.788135 edge1 17.241510 38.788135 edge2", ":4"),
         ("GEORADIUS s 15 37 200 km", "*2|$7|Palermo|$7|Catania"),
         ("GEORADIUS s 15 37 200 km DESC WITHDIST", "*2|*2|$7|Palermo|$8|190.4424|*2|$7|Catania|$7|56.4413"),
-        ("GEORADIUS_RO s 15 37 200 km ASC WITHCOORD WITHDIST WITHHASH COUNT 1", "*1|*4|$7|Catania|$7|56.4413|:3479447370796909|*2|$20|15.08726745843887329|$20|37.50266842333162032"),
+        ("GEORADIUS_RO s 15 37 200 km ASC WITHCOORD WITHDIST WITHHASH COUNT 1", "*1|*4|$7|Catania|$7|56.4413|:3479447370796909|*2|$18|15.087267458438873|$17|37.50266842333162"),
         ("GEORADIUSBYMEMBER s Palermo 100 mi WITHDIST COUNT 2", "*2|*2|$7|Palermo|$6|0.0000|*2|$5|edge1|$7|56.7939"),
         ("GEORADIUSBYMEMBER_RO s Palermo 100 MI", "*2|$7|Palermo|$5|edge1"),
         ("GEOSEARCH s FROMLONLAT 15 37 BYBOX 400 400 km ASC WITHDIST", "*4|*2|$7|Catania|$7|56.4413|*2|$7|Palermo|$8|190.4424|*2|$5|edge2|$8|279.7403|*2|$5|edge1|$8|279.7405"),
@@ -180,11 +181,11 @@ fn places_are_numbers_in_resp3_and_distances_are_texts() {
         ("GEOADD s 13.361389 38.115556 Palermo", ":1"),
         (
             "GEOPOS s Palermo none",
-            "*2|*2|,13.36138933897018433|,38.11555639549629859|_",
+            "*2|*2|,13.361389338970184|,38.1155563954963|_",
         ),
         (
             "GEOSEARCH s FROMMEMBER Palermo BYRADIUS 1 m WITHDIST WITHCOORD",
-            "*1|*3|$7|Palermo|$6|0.0000|*2|,13.36138933897018433|,38.11555639549629859",
+            "*1|*3|$7|Palermo|$6|0.0000|*2|,13.361389338970184|,38.1155563954963",
         ),
         ("GEODIST s Palermo none", "_"),
     ]);
