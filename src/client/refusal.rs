@@ -1,6 +1,7 @@
 //! The errors with which the server answers a command instead of running it.
 
 use holdfast_engine::CommandError;
+use holdfast_engine::options::Compatibility;
 use thiserror::Error;
 
 /// The error for a write that was executed, but whose commit this node cannot confirm.
@@ -16,7 +17,7 @@ pub(crate) const PRIMARY_DOWN: &str =
 /// How much of an unknown command is quoted in its error.
 const SHOWN_BYTES_MAX: usize = 128;
 
-/// Why a command was not run. `Display` is the text on the wire.
+/// Why a command was not run.
 #[derive(Debug, Error)]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum Refusal {
@@ -75,6 +76,16 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// The text on the wire. `Display` gives that of Redis 7.0.
+    pub(crate) fn text(&self, compatibility: Compatibility) -> String {
+        match self {
+            Self::UnknownCommand { name, args } if compatibility.is_eight() && args.is_empty() => {
+                format!("ERR unknown command '{name}'")
+            }
+            _ => self.to_string(),
+        }
+    }
+
     /// Refuses DEBUG or MODULE, which one option enables together.
     pub(crate) fn protected(name: &str) -> Self {
         let shown = if name == "debug" { "DEBUG" } else { "MODULE" };

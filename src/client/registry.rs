@@ -1,14 +1,18 @@
 //! The command table: the engine's commands and the server's own, looked up by name. COMMAND, the
 //! ACL rules and the statistics use the same entries.
 
+mod eight;
+
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use holdfast_engine::Handler;
-use holdfast_engine::command::{Categories, Command, Flags, Group, Spec};
+use holdfast_engine::command::{Arity, Categories, Command, Flags, Group, Spec};
+use holdfast_engine::options::Compatibility;
 
 use crate::platform::latency::histogram::Histogram;
+use eight::Metadata;
 
 /// Longest command name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
@@ -52,6 +56,9 @@ pub struct Registered {
     pub calls: Calls,
     /// Whether the slot of its first argument is all that strict mode has to check.
     pub(crate) has_one_key: bool,
+    /// The flags and the arity that apply in the current mode.
+    flags: Cell<Flags>,
+    arity: Cell<Arity>,
 }
 
 /// Counters of one command.
@@ -87,7 +94,28 @@ impl Calls {
 impl Registered {
     /// Whether the command has all of these flags.
     pub const fn has(&self, flags: Flags) -> bool {
-        self.spec.flags.has(flags)
+        self.flags.get().has(flags)
+    }
+
+    /// How many arguments it takes.
+    pub(crate) const fn arity(&self) -> Arity {
+        self.arity.get()
+    }
+
+    /// What COMMAND INFO says about it.
+    pub(crate) fn shown(&self, compatibility: Compatibility) -> Metadata {
+        match compatibility {
+            Compatibility::Seven => self.enforced(compatibility),
+            Compatibility::Eight => self.enforced(compatibility).shown_by_eight(self.full_name),
+        }
+    }
+
+    fn enforced(&self, compatibility: Compatibility) -> Metadata {
+        let defined = Metadata::defined(self.spec, self.categories());
+        match compatibility {
+            Compatibility::Seven => defined,
+            Compatibility::Eight => defined.enforced_by_eight(self.full_name),
+        }
     }
 
     /// Whether the command only groups subcommands, like CONFIG.
@@ -130,6 +158,8 @@ impl Registered {
                 .map(|subcommand| Self::of(subcommand, Some(name), run, ids))
                 .collect(),
             calls: Calls::default(),
+            flags: Cell::new(command.spec.flags),
+            arity: Cell::new(command.spec.arity),
             has_one_key: command.spec.has_one_key() && name != "move",
         }
     }
@@ -220,6 +250,16 @@ impl Registry {
             latest: Cell::new(0),
         };
         (registry, handlers)
+    }
+
+    /// Makes the flags and arities of this mode apply.
+    pub(crate) fn set_compatibility(&self, compatibility: Compatibility) {
+        let subcommands = self.iter().flat_map(|command| &command.subcommands);
+        for command in self.iter().chain(subcommands) {
+            let enforced = command.enforced(compatibility);
+            command.flags.set(enforced.flags);
+            command.arity.set(enforced.arity);
+        }
     }
 
     /// Every command, in the order of the families.

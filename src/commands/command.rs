@@ -114,7 +114,7 @@ fn all(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
     let reply = &mut session.out.reply;
     reply.array(registry.iter().count());
     for command in registry.iter() {
-        describe::write(reply, command);
+        describe::write(reply, command, core.compatibility());
     }
     Ok(())
 }
@@ -137,7 +137,7 @@ fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     reply.array(names.len());
     for name in names {
         match core.execution.registry().named(name) {
-            Some(command) => describe::write(reply, command),
+            Some(command) => describe::write(reply, command, core.compatibility()),
             None => reply.null(),
         }
     }

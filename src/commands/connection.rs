@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use holdfast_config::Config;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -224,9 +225,38 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 
 /// A user name and password from AUTH or HELLO.
 #[derive(Clone, Copy)]
-struct Credentials<'a> {
-    user: &'a [u8],
-    password: &'a [u8],
+pub(super) struct Credentials<'a> {
+    pub(super) user: &'a [u8],
+    pub(super) password: &'a [u8],
+}
+
+/// The arguments of HELLO. All are checked before any takes effect.
+pub(super) struct HelloOptions<'a> {
+    pub(super) protocol: Option<Protocol>,
+    pub(super) credentials: Option<Credentials<'a>>,
+    pub(super) name: Option<&'a [u8]>,
+}
+
+impl<'a> HelloOptions<'a> {
+    pub(super) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
+        let mut options = Self {
+            protocol: read_protocol(args)?,
+            credentials: None,
+            name: None,
+        };
+        while let Some(option) = args.peek() {
+            if args.remaining() > 2 && args.accept("AUTH") {
+                let (user, password) = (args.next()?, args.next()?);
+                options.credentials = Some(Credentials { user, password });
+            } else if args.remaining() > 1 && args.accept("SETNAME") {
+                options.name = Some(checked_name(args.next()?)?);
+            } else {
+                let option = String::from_utf8_lossy(option).into();
+                return Err(CommandError::HelloOption(option));
+            }
+        }
+        Ok(options)
+    }
 }
 
 /// Authenticates the session. `command` is the name as the client typed it, for ACL LOG.
@@ -254,24 +284,19 @@ fn authenticate(
 }
 
 fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let protocol = read_protocol(args)?;
-    // Options take effect in order, so those before a wrong password stay applied.
-    while let Some(option) = args.peek() {
-        if args.remaining() > 2 && args.accept("AUTH") {
-            let credentials = Credentials {
-                user: args.next()?,
-                password: args.next()?,
-            };
-            authenticate(core, session, credentials, args.name())?;
-        } else if args.remaining() > 1 && args.accept("SETNAME") {
-            session.name = checked_name(args.next()?)?.into();
-        } else {
-            let option = String::from_utf8_lossy(option).into();
-            return Err(CommandError::HelloOption(option));
-        }
+    let HelloOptions {
+        protocol,
+        credentials,
+        name,
+    } = HelloOptions::read(args)?;
+    if let Some(credentials) = credentials {
+        authenticate(core, session, credentials, args.name())?;
     }
     if !session.may_run_commands() {
         return Err(CommandError::HelloNotAuthenticated);
+    }
+    if let Some(name) = name {
+        session.name = name.into();
     }
     if let Some(protocol) = protocol {
         session.out.reply.set_protocol(protocol);
@@ -288,7 +313,13 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     } else {
         "master"
     };
-    write_greeting(&mut session.out.reply, session.id, mode, Some(role));
+    write_greeting(
+        &core.config,
+        &mut session.out.reply,
+        session.id,
+        mode,
+        Some(role),
+    );
     Ok(())
 }
 
@@ -302,7 +333,7 @@ pub(crate) fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
 }
 
 /// Reads the protocol version of HELLO, if it has one.
-pub(super) fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, CommandError> {
+fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, CommandError> {
     if args.is_done() {
         return Ok(None);
     }
@@ -315,7 +346,13 @@ pub(super) fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, Com
 }
 
 /// Writes the reply of HELLO. A Sentinel has no role.
-pub(super) fn write_greeting(reply: &mut Reply, id: SessionId, mode: &str, role: Option<&str>) {
+pub(super) fn write_greeting(
+    config: &Config,
+    reply: &mut Reply,
+    id: SessionId,
+    mode: &str,
+    role: Option<&str>,
+) {
     let version = if reply.protocol() == Protocol::Resp3 {
         3
     } else {
@@ -325,7 +362,7 @@ pub(super) fn write_greeting(reply: &mut Reply, id: SessionId, mode: &str, role:
     reply.bulk(b"server");
     reply.bulk(b"redis");
     reply.bulk(b"version");
-    reply.bulk(crate::platform::version::REDIS_VERSION.as_bytes());
+    reply.bulk(config.engine.compatibility.redis_version().as_bytes());
     reply.bulk(b"proto");
     reply.integer(version);
     reply.bulk(b"id");

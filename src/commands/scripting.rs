@@ -6,7 +6,7 @@ use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
-use holdfast_lua::{Job, Kind, Vm};
+use holdfast_lua::{Dialect, Job, Kind, Vm};
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
@@ -94,7 +94,7 @@ const SCRIPT: Command<ServerHandler> =
             "Manages the script cache.",
             &[],
         )
-        .subcommands(&[DEBUG, EXISTS, FLUSH, HELP, KILL, LOAD]);
+        .subcommands(&[DEBUG, EXISTS, FLUSH, HELP, KILL, LOAD, SHOW]);
 
 const fn of_script(
     name: &'static str,
@@ -188,6 +188,19 @@ const LOAD: Command<ServerHandler> = of_script(
     &[Argument::string("script")],
 );
 
+const SHOW: Command<ServerHandler> = of_script(
+    "show",
+    show,
+    Exactly(3),
+    Flags::NO_SCRIPT.with(Flags::STALE),
+)
+.doc(
+    "8.0.0",
+    "O(1)",
+    "Returns the source code of a script in the cache.",
+    &[Argument::string("sha1")],
+);
+
 fn eval(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     evaluate(core, session, args, Access::Any)
 }
@@ -264,8 +277,8 @@ fn evaluate(
             };
             if core.shard.keyspace().scripts.script(&sha).is_none() {
                 let scripts = core.execution.scripts_mut();
-                let has_evicted = scripts.note_evaluated(&mut vm, sha, body.len());
-                core.process.stats_mut().activity.evicted_scripts += u64::from(has_evicted);
+                let evicted_count = scripts.note_evaluated(&mut vm, sha, body);
+                core.process.stats_mut().activity.evicted_scripts += evicted_count;
             }
             flags
         }
@@ -332,7 +345,7 @@ fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Eval, limits)
+        .take(Kind::Eval, limits, Dialect::of(core.shard.keyspace()))
         .map_err(run::error)
 }
 
@@ -419,6 +432,21 @@ fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
+fn show(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let sha = ScriptSha::read(args.next()?).ok_or(CommandError::NoScriptToShow)?;
+    let keyspace = core.shard.keyspace();
+    let scripts = core.execution.scripts_mut();
+    scripts.sync_version(keyspace.scripts.scripts_version());
+    session.need = keyspace.dirty.need_of_scripts();
+    let loaded = keyspace.scripts.script(&sha).map(|body| &**body);
+    let body = loaded.or_else(|| scripts.evaluated_body(&sha));
+    session
+        .out
+        .reply
+        .bulk(body.ok_or(CommandError::NoScriptToShow)?);
+    Ok(())
+}
+
 fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let is_known = args.is_done() || args.accept("ASYNC") || args.accept("SYNC");
     if !is_known || !args.is_done() {
@@ -484,6 +512,8 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
             "    Kills the running script, unless it has written.",
             "LOAD <script>",
             "    Adds a script to the cache; it is durable and replicated.",
+            "SHOW <sha1>",
+            "    Returns the source code of a script in the cache.",
         ],
     );
     Ok(())

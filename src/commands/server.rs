@@ -131,10 +131,12 @@ const SHUTDOWN: Command<ServerHandler> = command("shutdown", shutdown)
         ],
     );
 
-fn time(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+fn time(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
+    let now = match core.compatibility().is_eight() {
+        true => core.execution.frozen_time(),
+        false => SystemTime::now(),
+    };
+    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     let reply = &mut session.out.reply;
     reply.array(2);
     reply.bulk_display(now.as_secs());
@@ -178,8 +180,7 @@ fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
 /// Replies with the number of other nodes that have synced all earlier writes.
 fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let nodes = args.next_i64()?;
-    let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
-    let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
+    let timeout_ms = read_timeout_ms(core, args)?;
     let nodes = usize::try_from(nodes).unwrap_or(0);
     if nodes == 0 || !session.may_block {
         core.shard.keyspace().observe_all();
@@ -206,6 +207,21 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         deadline.filter(|_| timeout_ms > 0),
     );
     Ok(())
+}
+
+/// Reads the timeout of WAIT or WAITAOF.
+fn read_timeout_ms(core: &Core, args: &mut Args<'_>) -> Result<u64, CommandError> {
+    let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
+    let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
+    let end_ms = core
+        .shard
+        .keyspace()
+        .now_ms()
+        .checked_add_unsigned(timeout_ms);
+    if end_ms.is_none() && core.compatibility().is_eight() {
+        return Err(CommandError::TimeoutOutOfRange);
+    }
+    Ok(timeout_ms)
 }
 
 fn monitor(

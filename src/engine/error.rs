@@ -1,7 +1,8 @@
 //! Every error that a command can return. `Display` produces the exact text on the wire, including
-//! the error code, and the text is defined nowhere else.
+//! the error code. `eight` has the few texts that differ with `holdfast-compatibility 8`.
 
 mod cluster;
+mod eight;
 mod moves;
 mod time_series;
 
@@ -657,6 +658,8 @@ pub enum CommandError {
     KeysNotANumber,
     #[error("NOSCRIPT No matching script. Please use EVAL.")]
     NoScript,
+    #[error("NOSCRIPT No matching script.")]
+    NoScriptToShow,
     #[error("NOTBUSY No scripts in execution right now.")]
     NotBusy,
     #[error(

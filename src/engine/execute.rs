@@ -119,7 +119,7 @@ impl Engine<'_> {
         }
         if let Err(error) = &result {
             reply.truncate(reply_before);
-            reply.error(error.to_string());
+            reply.error(error.text(self.keyspace.compatibility()));
         }
         let changed = self.effects.count() > effects_before;
         let observed = self.keyspace.observed.take_need();

@@ -1,6 +1,8 @@
 //! The options that handlers read. They decide what a command does on the leader, and never how an
 //! effect is replayed: a follower, or a later start, may have other values.
 
+use crate::keyspace::{Keyspace, Mode};
+
 /// Whose behaviour applies where Redis 7.0 and Redis 8 disagree (`holdfast-compatibility`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compatibility {
@@ -17,6 +19,15 @@ impl Compatibility {
     pub const fn is_eight(self) -> bool {
         matches!(self, Self::Eight)
     }
+
+    /// The version that clients are told.
+    #[must_use]
+    pub const fn redis_version(self) -> &'static str {
+        match self {
+            Self::Seven => "7.0.15",
+            Self::Eight => "8.8.0",
+        }
+    }
 }
 
 /// The current values.
@@ -25,4 +36,20 @@ impl Compatibility {
 pub struct Options {
     /// `holdfast-compatibility`.
     pub compatibility: Compatibility,
+    /// `set-max-listpack-entries`: members.
+    pub set_max_listpack_entries: usize,
+    /// `set-max-listpack-value`: bytes of a member.
+    pub set_max_listpack_value: usize,
+}
+
+impl Keyspace {
+    /// The mode in which a command runs now. Replay always follows Redis 7.0, as the releases that
+    /// had no mode did.
+    #[must_use]
+    pub const fn compatibility(&self) -> Compatibility {
+        match self.mode() {
+            Mode::Execute => self.options.compatibility,
+            Mode::Replay => Compatibility::Seven,
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! The types of values, and how a handler gets at the one that it expects.
 
+mod encoding;
+
 use std::ops::DerefMut;
 
 use crate::keyspace::{CompactMut, Entry};
@@ -85,7 +87,7 @@ impl ValueRef<'_> {
         }
     }
 
-    /// The name that `OBJECT ENCODING` answers.
+    /// The name of its encoding in Redis 7.0.
     pub fn encoding_name(self) -> &'static str {
         match self {
             Self::String(value) => value.encoding_name(),

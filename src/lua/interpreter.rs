@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use corosensei::Yielder;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, ScriptSha};
 use holdfast_resp::Protocol;
 use mlua::{
@@ -95,6 +96,10 @@ fn natives(lua: &Lua, mailbox: &Rc<Mailbox>, redis_version: &str) -> mlua::Resul
     table.raw_set("cjson", lua.create_function(|lua, ()| cjson::table(lua))?)?;
     table.raw_set("expect", native::function(lua, &[], native::expect)?)?;
     table.raw_set("fail", native::function(lua, &[], native::fail)?)?;
+    // Scripts subtract two readings, and never wait, so elapsed time stands in for processor time.
+    let started = Instant::now();
+    let clock = move |_: &Lua, ()| Ok(started.elapsed().as_micros() as f64 / 1e6);
+    table.raw_set("clock", lua.create_function(clock)?)?;
     let int = |_: &Lua, number: f64| Ok(native::int(number));
     table.raw_set("int", lua.create_function(int)?)?;
     let takes = &[ArgType::Str, ArgType::OptionalStr];
@@ -139,6 +144,9 @@ struct Interpreter<'l> {
     slots: Slots,
     scripts: HashMap<ScriptSha, Slot>,
     libraries: Libraries<'l>,
+    /// The tables that have `REDIS_VERSION`, and the mode that they show.
+    apis: Table,
+    compatibility: Compatibility,
     /// The memory limit that is in force; 0 while none is.
     memory_bytes_max: usize,
     /// The size of mlua's auxiliary stack, which does not count against the limit.
@@ -182,6 +190,8 @@ impl<'l> Interpreter<'l> {
             slots: Slots::new(lua)?,
             scripts: HashMap::new(),
             libraries,
+            apis: prelude.raw_get("apis")?,
+            compatibility: Compatibility::Seven,
             memory_bytes_max: 0,
             reserved_bytes: lua.used_memory().saturating_sub(bytes_before),
             live_bytes: lua.used_memory(),
@@ -208,6 +218,13 @@ impl<'l> Interpreter<'l> {
         if memory_bytes_max != self.memory_bytes_max {
             limits::set_memory(self.lua, memory_bytes_max, self.reserved_bytes)?;
             self.memory_bytes_max = memory_bytes_max;
+        }
+        let compatibility = self.mailbox.dialect.get().compatibility;
+        if compatibility != self.compatibility {
+            for api in self.apis.sequence_values() {
+                redis::set_version(&api?, "REDIS", compatibility.redis_version())?;
+            }
+            self.compatibility = compatibility;
         }
         match job {
             Job::Compile(sha, body) => return self.compile(sha, &body),

@@ -17,7 +17,7 @@ use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 
 use crate::hook::Interval;
-use crate::{Argv, FunctionInfo, Limits, interpreter};
+use crate::{Argv, Dialect, FunctionInfo, Limits, interpreter};
 
 /// Room for Lua's nested C calls and the libraries' recursion, both of which are bounded. Untouched
 /// pages cost nothing.
@@ -159,6 +159,12 @@ impl Vm {
         self.mailbox.limits.set(limits);
     }
 
+    /// Changes the dialect from the next job on. A change of the mode also replaces
+    /// `redis.REDIS_VERSION`.
+    pub fn set_dialect(&self, dialect: Dialect) {
+        self.mailbox.dialect.set(dialect);
+    }
+
     /// Runs a job that calls no commands to its end.
     pub fn perform(&mut self, job: Job) -> Outcome {
         self.submit(job);
@@ -214,7 +220,13 @@ impl Vm {
 
     /// Answers [`Request::Check`]; `None` means that the command does not exist.
     pub fn set_permission(&self, permission: Option<bool>) {
-        self.mailbox.permission.set(permission);
+        let unknown = "Invalid command passed to redis.acl_check_cmd()";
+        self.mailbox.permission.set(permission.ok_or(unknown));
+    }
+
+    /// Answers [`Request::Check`] with an error.
+    pub fn refuse_check(&self, error: &'static str) {
+        self.mailbox.permission.set(Err(error));
     }
 
     /// Whether the script has computed for a measurable time since the last call of this method.
@@ -286,6 +298,7 @@ impl fmt::Debug for Vm {
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     pub limits: Cell<Limits>,
+    pub dialect: Cell<Dialect>,
     pub job: RefCell<Option<Job>>,
     pub outcome: RefCell<Option<Outcome>>,
     /// The invocation's arguments, then each command that the script calls.
@@ -293,7 +306,7 @@ pub(crate) struct Mailbox {
     /// The last command's reply, in the script's protocol.
     reply: RefCell<Reply>,
     /// The answer to [`Request::Check`].
-    pub permission: Cell<Option<bool>>,
+    pub permission: Cell<Result<bool, &'static str>>,
     /// The script's protocol (`redis.setresp`).
     pub protocol: Cell<Protocol>,
     /// The script's return value, in the caller's protocol.
@@ -319,11 +332,12 @@ impl Mailbox {
     fn new(limits: Limits) -> Self {
         Self {
             limits: Cell::new(limits),
+            dialect: Cell::new(Dialect::OLDEST),
             job: RefCell::default(),
             outcome: RefCell::default(),
             argv: RefCell::default(),
             reply: RefCell::default(),
-            permission: Cell::new(None),
+            permission: Cell::new(Ok(false)),
             protocol: Cell::default(),
             result: RefCell::default(),
             name: RefCell::default(),

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use holdfast_config::Config;
+use holdfast_engine::options::Compatibility;
 
 use crate::client::Clients;
 use crate::client::acl::users::Users;
@@ -43,6 +44,11 @@ pub struct Core {
 }
 
 impl Core {
+    /// Whose behaviour applies where Redis 7.0 and Redis 8.8 disagree.
+    pub(crate) const fn compatibility(&self) -> Compatibility {
+        self.config.engine.compatibility
+    }
+
     /// A node that has applied no log entry yet.
     pub(crate) fn new(config: Config, shard: Shard, execution: Execution) -> Self {
         Self {

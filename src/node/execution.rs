@@ -1,7 +1,7 @@
 //! [`Execution`]: the commands that this node can run, and the state of the one that is running.
 
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use holdfast_engine::command::Command;
 use holdfast_engine::{Args, CommandError};
@@ -25,6 +25,8 @@ pub(crate) struct Execution {
     command_began: Instant,
     is_inside_command: bool,
     is_atomic_block_open: bool,
+    /// The first time that the open transaction or script was told.
+    atomic_block_time: Option<SystemTime>,
 }
 
 impl Execution {
@@ -38,6 +40,7 @@ impl Execution {
             command_began: clock::now(),
             is_inside_command: false,
             is_atomic_block_open: false,
+            atomic_block_time: None,
         }
     }
 
@@ -89,6 +92,15 @@ impl Execution {
 
     pub(crate) const fn close_atomic_block(&mut self) {
         self.is_atomic_block_open = false;
+        self.atomic_block_time = None;
+    }
+
+    /// The wall-clock time, which stands still during a transaction or script.
+    pub(crate) fn frozen_time(&mut self) -> SystemTime {
+        match self.is_atomic_block_open {
+            true => *self.atomic_block_time.get_or_insert_with(SystemTime::now),
+            false => SystemTime::now(),
+        }
     }
 
     pub(crate) const fn scripts(&self) -> &Scripts {

@@ -9,6 +9,9 @@ use crate::node::core::Core;
 /// Applies the current configuration to all parts.
 pub(crate) fn apply(core: &mut Core) {
     let config = &core.config;
+    core.execution
+        .registry()
+        .set_compatibility(config.engine.compatibility);
     let keyspace = core.shard.keyspace_mut();
     keyspace.encodings = Encodings {
         seed: keyspace.encodings.seed,

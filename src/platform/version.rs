@@ -1,4 +1,6 @@
 //! The versions that this build reports.
 
-/// The Redis version that is reported to clients, and whose behaviour they can expect.
-pub const REDIS_VERSION: &str = "7.0.15";
+use holdfast_engine::options::Compatibility;
+
+/// The oldest Redis version that loads a snapshot, and the one that clients are told by default.
+pub const REDIS_VERSION: &str = Compatibility::Seven.redis_version();

@@ -1,6 +1,8 @@
 //! Checks a command's name, keys and channels against one selector, and words the resulting
 //! denials.
 
+use holdfast_engine::options::Compatibility;
+
 use super::selector::{Access, Selector};
 use crate::client::keys;
 use crate::client::registry::Registered;
@@ -18,7 +20,15 @@ pub enum Denied {
 
 impl Denied {
     /// The error reply to a denied command.
-    pub(crate) fn text(self, command: &Registered) -> String {
+    pub(crate) fn text(
+        self,
+        compatibility: Compatibility,
+        user: &[u8],
+        command: &Registered,
+    ) -> String {
+        if compatibility.is_eight() {
+            return format!("NOPERM {}", self.text_of_eight(user, command));
+        }
         let what = match self {
             Self::Command => {
                 return format!(
@@ -42,8 +52,19 @@ impl Denied {
     }
 
     /// The error that `redis.call` raises.
-    pub(crate) const fn text_in_script(self) -> &'static str {
-        match self {
+    pub(crate) fn text_in_script(
+        self,
+        compatibility: Compatibility,
+        user: &[u8],
+        command: &Registered,
+    ) -> String {
+        if compatibility.is_eight() {
+            return format!(
+                "ERR ACL failure in script: {}",
+                self.text_of_eight(user, command)
+            );
+        }
+        let text = match self {
             Self::Command => {
                 "ERR The user executing the script can't run this command or subcommand"
             }
@@ -53,19 +74,43 @@ impl Denied {
             Self::Channel(_) => {
                 "ERR The user executing the script can't publish to the channel mentioned in the command"
             }
+        };
+        text.to_owned()
+    }
+
+    /// How Redis 8.8 words the reason.
+    fn text_of_eight(self, user: &[u8], command: &Registered) -> String {
+        match self {
+            Self::Command => format!(
+                "User {} has no permissions to run the '{}' command",
+                String::from_utf8_lossy(user),
+                command.full_name
+            ),
+            _ => format!("No permissions to access a {}", self.reason()),
         }
     }
 
     /// The reply of `ACL DRYRUN`.
-    pub(crate) fn dry_run_text(self, command: &Registered, arguments: &[&[u8]]) -> Vec<u8> {
+    pub(crate) fn dry_run_text(
+        self,
+        compatibility: Compatibility,
+        user: &[u8],
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Vec<u8> {
         let object = self.object(command, arguments);
         let (doing, kind): (&[u8], &[u8]) = match self {
             Self::Command => (b"run", b"command"),
             Self::Key(_) => (b"access", b"key"),
             Self::Channel(_) => (b"access", b"channel"),
         };
-        let parts: [&[u8]; 6] = [
-            b"This user has no permissions to ",
+        let subject = match compatibility {
+            Compatibility::Seven => b"This user".to_vec(),
+            Compatibility::Eight => [b"User ".as_slice(), user].concat(),
+        };
+        let parts: [&[u8]; 7] = [
+            &subject,
+            b" has no permissions to ",
             doing,
             b" the '",
             object,

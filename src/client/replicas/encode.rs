@@ -1,4 +1,4 @@
-//! Encodes the effects of one command, transaction or script as Redis 7.0's replication stream.
+//! Encodes the effects of one command, transaction or script as Redis's replication stream.
 
 use std::collections::HashMap;
 
@@ -6,6 +6,7 @@ use bytes::BytesMut;
 use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::options::Compatibility;
 use holdfast_resp::encode_command;
 
 #[derive(Clone)]
@@ -21,6 +22,7 @@ pub(super) fn encode_unit(
     database: Option<DatabaseIndex>,
     unit: &[u8],
     may_be_transaction: bool,
+    compatibility: Compatibility,
     selected: &mut Option<DatabaseIndex>,
 ) -> BytesMut {
     let mut commands = Vec::new();
@@ -48,11 +50,15 @@ pub(super) fn encode_unit(
     let mut stream = BytesMut::new();
     let is_transaction = may_be_transaction && commands.len() > 1;
     for (at, effect) in commands.iter().chain(&counters).enumerate() {
+        if is_transaction && at == 0 {
+            // Redis 7.0 selects the first database before MULTI, and Redis 8.8 after it.
+            if *selected != Some(effect.database) && !compatibility.is_eight() {
+                select(effect.database, selected, &mut stream);
+            }
+            encode_command(&[b"MULTI"], &mut stream);
+        }
         if *selected != Some(effect.database) {
             select(effect.database, selected, &mut stream);
-        }
-        if is_transaction && at == 0 {
-            encode_command(&[b"MULTI"], &mut stream);
         }
         stream.extend_from_slice(effect.bytes);
         if is_transaction && at + 1 == commands.len() {
@@ -121,7 +127,13 @@ mod tests {
                 effects.push(DatabaseIndex(0), &arguments);
             }
             let (database, unit) = effects.take_unit();
-            let stream = encode_unit(database, unit, true, &mut Some(DatabaseIndex(0)));
+            let stream = encode_unit(
+                database,
+                unit,
+                true,
+                Compatibility::Seven,
+                &mut Some(DatabaseIndex(0)),
+            );
             let text = String::from_utf8_lossy(&stream).into_owned();
             let arguments = text.lines().filter(|line| !line.starts_with(['*', '$']));
             arguments.collect::<Vec<_>>().join(" ")
@@ -148,7 +160,7 @@ mod tests {
         let mut selected = None;
         let mut feed = |effects: &mut Effects| {
             let (database, unit) = effects.take_unit();
-            let stream = encode_unit(database, unit, true, &mut selected);
+            let stream = encode_unit(database, unit, true, Compatibility::Seven, &mut selected);
             String::from_utf8_lossy(&stream).replace("\r\n", " ")
         };
         effects.push(DatabaseIndex(9), &[b"SET", b"a", b"1"]);

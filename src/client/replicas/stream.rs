@@ -68,6 +68,7 @@ impl Stream {
                 unit.database,
                 unit.effects,
                 is_transaction,
+                keyspace.compatibility(),
                 &mut self.selected,
             );
         };
@@ -85,6 +86,12 @@ impl Stream {
             }
         }
         let (database, effects) = translated.effects.take_unit();
-        encode_unit(database, effects, is_transaction, &mut self.selected)
+        encode_unit(
+            database,
+            effects,
+            is_transaction,
+            keyspace.compatibility(),
+            &mut self.selected,
+        )
     }
 }

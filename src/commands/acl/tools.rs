@@ -113,7 +113,7 @@ fn dry_run(
     let mut lines = std::iter::once((command, words)).chain(wrapped);
     let denial = lines.find_map(|(command, words)| {
         let denied = user.check(command, words).err()?;
-        Some(denied.dry_run_text(command, words))
+        Some(denied.dry_run_text(core.compatibility(), name, command, words))
     });
     match denial {
         None => session.out.reply.ok(),

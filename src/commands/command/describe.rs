@@ -1,6 +1,7 @@
 //! Writes the ten fields that COMMAND INFO returns for a command.
 
 use holdfast_engine::command::{Begin, Categories, Find, KeySpec, Spec};
+use holdfast_engine::options::Compatibility;
 use holdfast_resp::Reply;
 
 use crate::client::keys;
@@ -10,14 +11,14 @@ use crate::client::registry::Registered;
 const HIDDEN_FLAGS: [&str; 2] = ["may_replicate", "protected"];
 
 /// Writes the fields of a command and of its subcommands.
-pub(super) fn write(reply: &mut Reply, command: &Registered) {
-    let spec = command.spec;
+pub(super) fn write(reply: &mut Reply, command: &Registered, compatibility: Compatibility) {
+    let (spec, shown) = (command.spec, command.shown(compatibility));
     let (first, last, step) = key_range(spec);
     reply.array(10);
     reply.bulk(command.full_name.as_bytes());
-    reply.integer(spec.arity.wire());
+    reply.integer(shown.arity.wire());
     let movable = spec.keys_are_movable().then_some("movablekeys");
-    let flags = spec
+    let flags = shown
         .flags
         .names()
         .filter(|name| !HIDDEN_FLAGS.contains(name));
@@ -25,9 +26,9 @@ pub(super) fn write(reply: &mut Reply, command: &Registered) {
     reply.integer(first);
     reply.integer(last);
     reply.integer(step);
-    write_categories(reply, command.categories());
-    reply.set(spec.tips.len());
-    for tip in spec.tips {
+    write_categories(reply, shown.categories);
+    reply.set(shown.tips.len());
+    for tip in shown.tips {
         reply.bulk(tip.as_bytes());
     }
     reply.set(spec.keys.len());
@@ -40,7 +41,7 @@ pub(super) fn write(reply: &mut Reply, command: &Registered) {
     }
     reply.array(command.subcommands.len());
     for subcommand in &command.subcommands {
-        write(reply, subcommand);
+        write(reply, subcommand, compatibility);
     }
 }
 

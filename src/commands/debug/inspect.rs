@@ -59,7 +59,7 @@ pub(super) fn object(
     let mut text = format!(
         "Value at:0x{:012x} refcount:1 encoding:{} serializedlength:{serialized} lru:{} lru_seconds_idle:{}",
         place.hash & 0xffff_ffff_ffff,
-        value.encoding_name(),
+        value.shown_encoding(key, &keyspace.options),
         entry.access(),
         if clock.policy.counts_uses() {
             0

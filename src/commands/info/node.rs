@@ -13,7 +13,6 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::sharding;
 use crate::platform::systemd;
-use crate::platform::version::REDIS_VERSION;
 use crate::platform::{allocator, clock, process_info};
 
 /// A client counts as active for this long after its last input, as in Redis.
@@ -26,7 +25,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     let parts: Vec<_> = parts.iter().map(|word| word.to_string_lossy()).collect();
     let uptime = core.process.uptime_seconds();
     let config = &core.config;
-    text.line("redis_version", REDIS_VERSION);
+    text.line("redis_version", core.compatibility().redis_version());
     text.line("redis_git_sha1", "00000000");
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", format_args!("holdfast-{}", version()));

@@ -18,7 +18,7 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::SessionId;
-use crate::commands::connection::{checked_name, read_protocol, write_greeting};
+use crate::commands::connection::{HelloOptions, checked_name, write_greeting};
 use crate::node::clients::sentinel::{self, events::Event};
 use crate::node::core::Core;
 
@@ -103,8 +103,8 @@ impl SentinelClient {
         let result = match self.admit(&core.config, &registry, line) {
             Ok(command) => self
                 .run(core, command, line)
-                .map_err(|error| error.to_string()),
-            Err(refusal) => Err(refusal.to_string()),
+                .map_err(|error| error.text(core.compatibility())),
+            Err(refusal) => Err(refusal.text(core.compatibility())),
         };
         result.unwrap_or_else(|text| {
             self.reply.error(text);
@@ -246,24 +246,24 @@ impl SentinelClient {
     }
 
     fn hello(&mut self, config: &Config, args: &mut Args<'_>) -> Result<(), CommandError> {
-        let protocol = read_protocol(args)?;
-        while let Some(option) = args.peek() {
-            if args.remaining() > 2 && args.accept("AUTH") {
-                self.authenticate(config, args.next()?, args.next()?)?;
-            } else if args.remaining() > 1 && args.accept("SETNAME") {
-                self.name = checked_name(args.next()?)?.into();
-            } else {
-                let option = String::from_utf8_lossy(option).into();
-                return Err(CommandError::HelloOption(option));
-            }
+        let HelloOptions {
+            protocol,
+            credentials,
+            name,
+        } = HelloOptions::read(args)?;
+        if let Some(credentials) = credentials {
+            self.authenticate(config, credentials.user, credentials.password)?;
         }
         if !self.may_run_commands(config) {
             return Err(CommandError::HelloNotAuthenticated);
         }
+        if let Some(name) = name {
+            self.name = name.into();
+        }
         if let Some(protocol) = protocol {
             self.reply.set_protocol(protocol);
         }
-        write_greeting(&mut self.reply, self.id, "sentinel", None);
+        write_greeting(config, &mut self.reply, self.id, "sentinel", None);
         Ok(())
     }
 }

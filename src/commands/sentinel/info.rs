@@ -6,7 +6,6 @@ use super::{Asker, nodes};
 use crate::node::clients::sentinel;
 use crate::node::core::Core;
 use crate::node::topology;
-use crate::platform::version::REDIS_VERSION;
 
 /// The text of the named sections, or of all if `names` is empty.
 pub(super) fn text(core: &Core, asker: Asker, names: &[&[u8]]) -> String {
@@ -41,7 +40,7 @@ fn server(core: &Core) -> Vec<String> {
     };
     let uptime = core.process.uptime_seconds();
     vec![
-        format!("redis_version:{REDIS_VERSION}"),
+        format!("redis_version:{}", core.compatibility().redis_version()),
         format!("holdfast_version:{}", env!("CARGO_PKG_VERSION")),
         "redis_mode:sentinel".to_owned(),
         format!("arch_bits:{}", usize::BITS),

@@ -30,7 +30,7 @@ fn lolwut(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     text.push_str(&format!(
         "\nHoldfast {}. Redis ver. {}\n",
         env!("CARGO_PKG_VERSION"),
-        crate::platform::version::REDIS_VERSION
+        core.compatibility().redis_version()
     ));
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

@@ -43,8 +43,7 @@ fn wait_aof(
     }
     let others = number::parse_i64(args.next()?).ok_or(CommandError::NotAnInteger)?;
     let others = u64::try_from(others).map_err(|_| CommandError::NotPositive)?;
-    let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
-    let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
+    let timeout_ms = super::read_timeout_ms(core, args)?;
     if others == 0 || !session.may_block {
         core.shard.keyspace().observe_all();
         let count = sync_waits::synced_count(

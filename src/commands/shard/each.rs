@@ -88,7 +88,8 @@ fn admit(
     }
     if let Err(denied) = session.user.check(command, line) {
         acl::log_denial(core, session, command, line, denied);
-        return Err(Refusal::Denied(denied.text(command)));
+        let text = denied.text(core.compatibility(), &session.user.name, command);
+        return Err(Refusal::Denied(text));
     }
     admission::check_node_state(core, session, command)
 }

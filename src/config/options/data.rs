@@ -98,10 +98,20 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("set-max-listpack-entries", 0, LONG_MAX, "128")
-        .ignored("As in Redis 7.0, only sets of integers have a compact encoding."),
-    memory("set-max-listpack-value", 0, LONG_MAX, "64")
-        .ignored("As in Redis 7.0, only sets of integers have a compact encoding."),
+    integer("set-max-listpack-entries", 0, LONG_MAX, "128").sets(
+        "Maximum number of members in a set that counts as a `listpack` with `holdfast-compatibility 8`.",
+        |config, value| {
+            config.engine.set_max_listpack_entries = value.size();
+            Ok(())
+        },
+    ),
+    memory("set-max-listpack-value", 0, LONG_MAX, "64").sets(
+        "Maximum size of a member in a set that counts as a `listpack` with `holdfast-compatibility 8`.",
+        |config, value| {
+            config.engine.set_max_listpack_value = value.size();
+            Ok(())
+        },
+    ),
     integer("zset-max-listpack-entries", 0, LONG_MAX, "128")
         .alias("zset-max-ziplist-entries")
         .sets("Maximum number of members in a compactly encoded sorted set.", |config, value| {

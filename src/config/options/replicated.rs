@@ -36,6 +36,8 @@ pub(super) const NAMES: &[&str] = &[
     "notify-keyspace-events",
     "proto-max-bulk-len",
     "set-max-intset-entries",
+    "set-max-listpack-entries",
+    "set-max-listpack-value",
     "stream-node-max-bytes",
     "stream-node-max-entries",
     "tracking-table-max-keys",

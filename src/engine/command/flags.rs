@@ -133,6 +133,11 @@ impl Flags {
         Self(self.0 | other.0)
     }
 
+    /// This set, less the flags of `other`.
+    pub const fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
     /// Whether every flag of `other` is in it.
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0

@@ -4,6 +4,8 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::error::CommandError;
+use crate::keyspace::Keyspace;
+use crate::number::parse_i64;
 use crate::pattern;
 
 const COUNT_DEFAULT: usize = 10;
@@ -20,13 +22,24 @@ pub(crate) struct ScanOptions<'a> {
 
 impl<'a> ScanOptions<'a> {
     /// Reads the cursor.
-    pub(crate) fn cursor(args: &mut Args<'a>) -> Result<Self, CommandError> {
+    pub(crate) fn cursor(keyspace: &Keyspace, args: &mut Args<'a>) -> Result<Self, CommandError> {
         let text = std::str::from_utf8(args.next()?).map_err(|_| CommandError::InvalidCursor)?;
+        let is_eight = keyspace.compatibility().is_eight();
+        // Redis 8.8 refuses negative integers, and gives all other text to `strtoull`.
+        if is_eight && (text.is_empty() || parse_i64(text.as_bytes()).is_some_and(i64::is_negative))
+        {
+            return Err(CommandError::InvalidCursor);
+        }
+        let digits = if is_eight {
+            text.trim_ascii_start()
+        } else {
+            text
+        };
         // Clients that keep a cursor in a signed number send large ones as negative.
-        let from = match text.strip_prefix('-') {
+        let from = match digits.strip_prefix('-') {
             Some(digits) => digits.parse().map(u64::wrapping_neg),
             None if text.is_empty() => Ok(0),
-            None => text.parse(),
+            None => digits.parse(),
         };
         Ok(Self {
             from: from.map_err(|_| CommandError::InvalidCursor)?,

@@ -291,6 +291,11 @@ impl ListValue {
         "quicklist"
     }
 
+    /// Whether all elements are in one listpack.
+    pub(crate) const fn is_one_block(&self) -> bool {
+        matches!(self.form, Form::Block(_))
+    }
+
     /// The nodes as files hold them, in order. An empty list has none.
     pub fn nodes(&self) -> impl Iterator<Item = NodeBytes<'_>> {
         let (block, spine) = match &self.form {

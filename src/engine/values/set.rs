@@ -5,6 +5,7 @@ use holdfast_formats::{DecimalBuffer, Element, Intset, parse_i64};
 
 use super::encodings::Encodings;
 use crate::hashing::HashSeed;
+use crate::options::Options;
 use crate::packed::Packed;
 use crate::table::SharedTable;
 
@@ -25,6 +26,9 @@ struct Members {
     seed: HashSeed,
     /// Bytes of the members' own allocations.
     bytes: usize,
+    /// The most members that it has had, and the longest one.
+    peak_count: u32,
+    peak_member_bytes: u32,
 }
 
 type Member = Packed<()>;
@@ -35,6 +39,8 @@ impl Members {
             table: SharedTable::new(),
             seed,
             bytes: 0,
+            peak_count: 0,
+            peak_member_bytes: 0,
         }
     }
 
@@ -59,6 +65,9 @@ impl Members {
         let rehash = |member: &Packed<()>| seed.hash(member.bytes());
         self.table
             .insert_paced(hash, member, 0, Packed::warm, rehash);
+        let raised = |peak: u32, now: usize| peak.max(u32::try_from(now).unwrap_or(u32::MAX));
+        self.peak_count = raised(self.peak_count, self.table.len());
+        self.peak_member_bytes = raised(self.peak_member_bytes, text.len());
         true
     }
 
@@ -218,6 +227,15 @@ impl SetValue {
             Inner::Integers(_) => "intset",
             Inner::Table(_) => "hashtable",
         }
+    }
+
+    /// Whether clients are to take it for a listpack: in Redis 8.8 it would be one, since it has never
+    /// outgrown the limits.
+    pub(crate) fn counts_as_listpack(&self, options: &Options) -> bool {
+        options.compatibility.is_eight()
+            && matches!(&self.0, Inner::Table(members)
+                if members.peak_count as usize <= options.set_max_listpack_entries
+                    && members.peak_member_bytes as usize <= options.set_max_listpack_value)
     }
 
     /// The bytes of its allocations.

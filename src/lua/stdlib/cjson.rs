@@ -17,6 +17,8 @@ use crate::native::{self, NativeError, bad_argument};
 /// The nesting limit, whatever a script sets. It protects the Rust stack.
 const DEPTH_LIMIT: usize = 1000;
 const PRECISION_MAX: i32 = 14;
+/// A table whose metatable has this field is encoded as an array, even if it is empty.
+const ARRAY_MARK: &str = "__is_cjson_array";
 
 /// The settings of one `cjson` instance.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +27,8 @@ struct Settings {
     decode_depth_max: usize,
     precision: usize,
     keeps_buffer: bool,
+    /// Whether decoded arrays get a metatable with [`ARRAY_MARK`].
+    marks_arrays: bool,
     /// Sparse arrays: whether to encode them as objects, the ratio, and the length that is always
     /// safe.
     sparse: (bool, usize, usize),
@@ -47,6 +51,7 @@ impl Default for Settings {
             decode_depth_max: DEPTH_LIMIT,
             precision: 14,
             keeps_buffer: true,
+            marks_arrays: false,
             sparse: (false, 2, 10),
             encode_invalid: Invalid::Refused,
             decode_invalid: Invalid::Written,
@@ -80,6 +85,7 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     library.raw_set("decode", native::function(lua, &[], decode)?)?;
     sizes(lua, &library, &shared)?;
     choices(lua, &library, &shared)?;
+    switches(lua, &library, &shared)?;
     Ok(library)
 }
 
@@ -198,16 +204,6 @@ fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
         };
         library.raw_set(name, native::function(lua, &[], set)?)?;
     }
-    let keeping = Rc::clone(shared);
-    let keep = move |lua: &Lua, arguments: MultiValue| {
-        at_most(1, &arguments)?;
-        let mut settings = keeping.borrow_mut();
-        if let Some(chosen) = choice(lua, &arguments, &["off", "on"])? {
-            settings.keeps_buffer = chosen == 1;
-        }
-        Ok(settings.keeps_buffer)
-    };
-    library.raw_set("encode_keep_buffer", native::function(lua, &[], keep)?)?;
     let sparse = Rc::clone(shared);
     let set = move |lua: &Lua, arguments: MultiValue| {
         at_most(3, &arguments)?;
@@ -224,4 +220,27 @@ fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
         Ok((place.0, place.1 as f64, place.2 as f64))
     };
     library.raw_set("encode_sparse_array", native::function(lua, &[], set)?)
+}
+
+/// Adds the settings that are on or off.
+fn switches(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
+    type Place = fn(&mut Settings) -> &mut bool;
+    let all: [(&str, Place); 2] = [
+        ("encode_keep_buffer", |all| &mut all.keeps_buffer),
+        ("decode_array_with_array_mt", |all| &mut all.marks_arrays),
+    ];
+    for (name, place) in all {
+        let shared = Rc::clone(shared);
+        let set = move |lua: &Lua, arguments: MultiValue| {
+            at_most(1, &arguments)?;
+            let mut settings = shared.borrow_mut();
+            let value = place(&mut settings);
+            if let Some(chosen) = choice(lua, &arguments, &["off", "on"])? {
+                *value = chosen == 1;
+            }
+            Ok(*value)
+        };
+        library.raw_set(name, native::function(lua, &[], set)?)?;
+    }
+    Ok(())
 }

@@ -119,7 +119,19 @@ end
 
 local library_redis = copy(constants)
 library_redis.log, library_redis.register_function = prelude.log, register
-setmetatable(library_redis, { __index = unknown })
+prelude.apis[#prelude.apis + 1] = library_redis
+
+-- An older node lacks Valkey's constants, so it could not load a library that reads them here.
+local function valkey_constant(_, name)
+    local value = native.valkey_constants[name]
+    if value == nil then
+        error(prelude.UNKNOWN .. tostring(name) .. "'", 2)
+    elseif not native.has_level_three() then
+        error("reading " .. name .. " while a library loads needs format level 3; upgrade all nodes, then run RAFT UPGRADE", 2)
+    end
+    return value
+end
+setmetatable(library_redis, { __index = valkey_constant })
 
 local library_api = protect(library_redis)
 local library_globals = setmetatable({ redis = library_api, server = library_api }, { __index = unknown })

@@ -379,6 +379,7 @@ local function json()
     return functions
 end
 globals.cjson = protect(json())
+globals.os = protect({ clock = native.clock })
 
 -- ---- redis -------------------------------------------------------------------------------------
 
@@ -417,7 +418,8 @@ redis.status_reply = function(...)
     return single("ok", ...)
 end
 
-globals.redis = protect(redis)
+-- Valkey's constants can be read, but `pairs` lists only what Redis has.
+globals.redis = protect(setmetatable(redis, { __index = native.valkey_constants }))
 -- Valkey's name for the same table.
 globals.server = globals.redis
 
@@ -442,9 +444,11 @@ return {
     environment_metatable = environment_metatable,
     globals = globals,
     gmatch_iterator = gmatch_iterator,
+    apis = { redis },
     constants = constants,
     copy = copy,
     log = redis.log,
     protect = protect,
     unknown = unknown,
+    UNKNOWN = UNKNOWN,
 }

@@ -4,6 +4,8 @@ use std::rc::Rc;
 
 use crate::{Argv, Host};
 use corosensei::Yielder;
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
@@ -14,6 +16,8 @@ use crate::native::{self, NativeError, position, reply};
 use crate::vm::{Mailbox, Request};
 use crate::{limits, result};
 
+/// The release of Valkey whose commands and Lua API scripts may use.
+const VALKEY_VERSION: &str = "9.1.0";
 const LOG_LEVELS: [&str; 4] = ["LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
 const REPLICATION: [(&str, i64); 5] = [
     ("REPL_NONE", 0),
@@ -37,15 +41,22 @@ pub(crate) fn register(
     for (name, flags) in REPLICATION {
         constants.raw_set(name, flags)?;
     }
-    constants.raw_set("REDIS_VERSION", version)?;
-    let parts = version
-        .split('.')
-        .filter_map(|part| part.parse::<u8>().ok());
-    let number = parts.fold(0, |number, part| number << 8 | i64::from(part));
-    constants.raw_set("REDIS_VERSION_NUM", number)?;
+    set_version(&constants, "REDIS", version)?;
     into.raw_set("constants", constants)?;
+    into.raw_set("valkey_constants", valkey_constants(lua)?)?;
+    let shared = Rc::clone(mailbox);
+    let has_level_three = move |_: &Lua, ()| Ok(shared.dialect.get().level >= FormatLevel::THREE);
+    into.raw_set("has_level_three", lua.create_function(has_level_three)?)?;
+    let shared = Rc::clone(mailbox);
+    let log = move |lua: &Lua, arguments: MultiValue| {
+        log(lua, shared.dialect.get().compatibility, arguments)
+    };
     into.raw_set("log", native::function(lua, &[], log)?)?;
     into.raw_set("sha1hex", native::function(lua, &[], sha1hex)?)?;
+    let shared = Rc::clone(mailbox);
+    let set_repl = move |lua: &Lua, arguments: MultiValue| {
+        set_repl(lua, shared.dialect.get().compatibility, arguments)
+    };
     into.raw_set("set_repl", native::function(lua, &[], set_repl)?)?;
     let shared = Rc::clone(mailbox);
     let setresp = move |lua: &Lua, arguments: MultiValue| set_protocol(lua, &shared, arguments);
@@ -57,6 +68,24 @@ pub(crate) fn register(
     into.raw_set("unwrap", lua.create_function(unwrap)?)?;
     let error_text = |lua: &Lua, text: LuaString| lua.create_string(error_text(&text.as_bytes()));
     into.raw_set("error_text", lua.create_function(error_text)?)
+}
+
+/// The constants that only Valkey has.
+fn valkey_constants(lua: &Lua) -> mlua::Result<Table> {
+    let constants = lua.create_table()?;
+    constants.raw_set("SERVER_NAME", "valkey")?;
+    set_version(&constants, "VALKEY", VALKEY_VERSION)?;
+    Ok(constants)
+}
+
+/// Sets the two constants that state a product's version: as text, and as one number.
+pub(crate) fn set_version(table: &Table, product: &str, version: &str) -> mlua::Result<()> {
+    let parts = version
+        .split('.')
+        .filter_map(|part| part.parse::<u8>().ok());
+    let number = parts.fold(0, |number, part| number << 8 | i64::from(part));
+    table.raw_set(format!("{product}_VERSION"), version)?;
+    table.raw_set(format!("{product}_VERSION_NUM"), number)
 }
 
 /// Executes a script's commands by yielding to the server.
@@ -89,10 +118,7 @@ pub(crate) fn check(
 ) -> mlua::Result<bool> {
     let result = give_words(mailbox, words).map_or_else(reply, |()| {
         yielder.suspend(Request::Check);
-        match mailbox.permission.get() {
-            Some(permission) => Ok(permission),
-            None => reply("Invalid command passed to redis.acl_check_cmd()"),
-        }
+        mailbox.permission.get().or_else(reply)
     });
     native::raise(lua, result)
 }
@@ -139,7 +165,7 @@ fn error_text(text: &[u8]) -> Vec<u8> {
     line
 }
 
-fn log(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
+fn log(lua: &Lua, compatibility: Compatibility, arguments: MultiValue) -> Result<(), NativeError> {
     let mut arguments = arguments.iter();
     let (Some(level), Some(first)) = (arguments.next(), arguments.next()) else {
         return reply("redis.log() requires two arguments or more.");
@@ -169,6 +195,7 @@ fn log(lua: &Lua, arguments: MultiValue) -> Result<(), NativeError> {
         0 | 1 => debug!(%message, "script log"),
         2 => info!(%message, "script log"),
         3 => warn!(%message, "script log"),
+        _ if compatibility.is_eight() => return reply("Invalid log level."),
         _ => return reply("Invalid debug level."),
     }
     Ok(())
@@ -187,9 +214,16 @@ fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, NativeError> 
 }
 
 /// Validates the flags and ignores them: every write is always replicated.
-fn set_repl(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
+fn set_repl(
+    lua: &Lua,
+    compatibility: Compatibility,
+    mut arguments: MultiValue,
+) -> Result<(), NativeError> {
     let (1, Some(flags)) = (arguments.len(), arguments.pop_front()) else {
-        return reply("redis.set_repl() requires two arguments.");
+        return reply(match compatibility {
+            Compatibility::Seven => "redis.set_repl() requires two arguments.",
+            Compatibility::Eight => "redis.set_repl() requires one argument.",
+        });
     };
     // Other types count as REPL_NONE, as in Redis.
     let flags = native::int(lua.coerce_number(flags)?.unwrap_or_default());

@@ -67,9 +67,12 @@ pub(crate) fn remember_read(
     limit_tracking(core);
 }
 
-/// Records the keys that a tracking client's script declares. They all count as read as soon as the
-/// script reads anything.
+/// Records the keys that a tracking client's script declares. In Redis 7.0 they all count as read as
+/// soon as the script reads anything.
 pub(crate) fn declare_keys(core: &Core, options: &TrackingOptions, arguments: &[&[u8]]) {
+    if core.compatibility().is_eight() {
+        return options.declared.borrow_mut().clear();
+    }
     let Found::Command(command) = core.execution.registry().find(arguments) else {
         return;
     };

@@ -74,7 +74,7 @@ fn check(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), Refusal> {
-    if !command.spec.arity.accepts(arguments.len()) {
+    if !command.arity().accepts(arguments.len()) {
         return Err(Refusal::Arity(command.full_name));
     }
     check_permissions(core, session, command, arguments)?;
@@ -118,7 +118,8 @@ fn check_permissions(
         && !(session.is_forwarded() && command.has(Flags::SENT_BY_FOLLOWER))
     {
         acl::log_denial(core, session, command, arguments, denied);
-        return Err(Refusal::Denied(denied.text(command)));
+        let text = denied.text(core.compatibility(), &session.user.name, command);
+        return Err(Refusal::Denied(text));
     }
     Ok(())
 }

@@ -161,12 +161,8 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
         }
         acl::log_denial(core, session, refused, line, denied);
         session.count_rejected(command);
-        refuse_blocked(
-            core,
-            session,
-            &blocked,
-            &Refusal::Denied(denied.text(refused)),
-        );
+        let text = denied.text(core.compatibility(), &session.user.name, refused);
+        refuse_blocked(core, session, &blocked, &Refusal::Denied(text));
         return Retried::Answered;
     }
     let woken_by = blocked.keys.iter().position(|known| **known == *key);
@@ -229,7 +225,7 @@ fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, ref
     stop_waiting(&mut core.shard, session.id, blocked);
     session.blocked_call = BlockedCall::default();
     let reply_start = session.out.reply.len();
-    dispatch::write_refusal(core.process.stats_mut(), session, refusal);
+    dispatch::write_refusal(core, session, refusal);
     session.apply_reply_mode(reply_start);
     // The reply reveals the write that ended the wait.
     completion::end_command(core, session, core.shard.keyspace().dirty.need_of_all());

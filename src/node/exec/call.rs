@@ -150,7 +150,7 @@ fn run_server_handler(
     core.execution.leave_command(nesting);
     if let Err(error) = &result {
         session.out.reply.truncate(reply_start);
-        session.out.reply.error(error.to_string());
+        session.out.reply.error(error.text(core.compatibility()));
     }
     let observed_seq = core.shard.keyspace().observed.take_need();
     (

@@ -11,7 +11,6 @@ use super::{admission, backpressure, blocking, call, completion, once, transacti
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
-use crate::client::stats::Stats;
 use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::forward::{route, send};
@@ -225,7 +224,7 @@ pub(crate) fn refuse_if_stale(
         return required_seq;
     }
     session.out.reply.truncate(reply_start);
-    write_refusal(core.process.stats_mut(), session, &Refusal::NoLeader);
+    write_refusal(core, session, &Refusal::NoLeader);
     0
 }
 
@@ -307,16 +306,16 @@ pub(crate) fn is_http(arguments: &[&[u8]]) -> bool {
 /// Ends a command with an error instead of running it.
 pub(crate) fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) -> Flow {
     let reply_start = session.out.reply.len();
-    write_refusal(core.process.stats_mut(), session, refusal);
+    write_refusal(core, session, refusal);
     finish(core, session, reply_start, 0)
 }
 
 /// Writes and counts the error for a refusal. An open transaction can no longer be executed.
-pub(crate) fn write_refusal(stats: &mut Stats, session: &mut Session, refusal: &Refusal) {
+pub(crate) fn write_refusal(core: &mut Core, session: &mut Session, refusal: &Refusal) {
     if let Some(transaction) = &mut session.transaction {
         transaction.is_broken = true;
     }
-    let text = refusal.to_string();
-    stats.count_error_for(session, &text);
+    let text = refusal.text(core.compatibility());
+    core.process.stats_mut().count_error_for(session, &text);
     session.out.reply.error(&text);
 }

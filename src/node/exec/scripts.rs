@@ -18,7 +18,7 @@ use std::time::Duration;
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-use holdfast_lua::{FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
+use holdfast_lua::{Dialect, FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
 use crate::client::registry::Registered;
 use crate::client::session::SessionId;
@@ -37,8 +37,8 @@ pub struct Scripts {
     /// The flags of each compiled script.
     compiled: HashMap<ScriptSha, ScriptFlags>,
     /// The compiled scripts that came from EVAL and not from SCRIPT LOAD, oldest first, with their
-    /// sizes.
-    evaluated: VecDeque<(ScriptSha, usize)>,
+    /// source code.
+    evaluated: VecDeque<(ScriptSha, Box<[u8]>)>,
     scripts_version: u64,
     /// Functions by name.
     pub(crate) libraries: FunctionRegistry,
@@ -71,13 +71,19 @@ impl Scripts {
     }
 
     /// Takes out the VM of this kind, or creates it.
-    pub(crate) fn take(&mut self, kind: Kind, limits: Limits) -> Result<Box<Vm>, Outcome> {
+    pub(crate) fn take(
+        &mut self,
+        kind: Kind,
+        limits: Limits,
+        dialect: Dialect,
+    ) -> Result<Box<Vm>, Outcome> {
         let stored = match kind {
             Kind::Eval => &mut self.eval,
             Kind::Function => &mut self.functions,
         };
         let vm = stored.take().map_or_else(|| new_vm(kind, limits), Ok)?;
         vm.set_limits(limits);
+        vm.set_dialect(dialect);
         Ok(vm)
     }
 
@@ -140,18 +146,27 @@ impl Scripts {
         }
     }
 
-    /// Adds a script to EVAL's cache, and evicts the oldest if the cache is full. Returns whether
-    /// it did.
-    pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, bytes: usize) -> bool {
-        self.evaluated.push_back((sha, bytes));
-        if self.evaluated.len() > EVALUATED_MAX
-            && let Some((oldest, _)) = self.evaluated.pop_front()
+    /// Adds a script to EVAL's cache, and evicts the oldest ones while the cache is full. Their source
+    /// code is outside the Lua heap, and gets as much room again. Returns how many it evicted.
+    pub(crate) fn note_evaluated(&mut self, vm: &mut Vm, sha: ScriptSha, body: &[u8]) -> u64 {
+        let mut evicted_count = 0;
+        let mut bytes = body.len() + self.evaluated.iter().map(|(_, it)| it.len()).sum::<usize>();
+        while (self.evaluated.len() >= EVALUATED_MAX || bytes > vm.limits().memory_bytes_max)
+            && let Some((oldest, evicted)) = self.evaluated.pop_front()
         {
+            bytes -= evicted.len();
             self.compiled.remove(&oldest);
             vm.perform(Job::Forget(oldest));
-            return true;
+            evicted_count += 1;
         }
-        false
+        self.evaluated.push_back((sha, body.into()));
+        evicted_count
+    }
+
+    /// The source code of a script in EVAL's cache.
+    pub(crate) fn evaluated_body(&self, sha: &ScriptSha) -> Option<&[u8]> {
+        let found = self.evaluated.iter().find(|(known, _)| known == sha);
+        found.map(|(_, body)| &**body)
     }
 
     /// Exempts a script from eviction, after SCRIPT LOAD.
@@ -163,7 +178,9 @@ impl Scripts {
     pub(crate) fn evaluated(&self, store: &ScriptStore) -> (usize, usize) {
         let evaluated = self.evaluated.iter();
         let unstored = evaluated.filter(|(sha, _)| store.script(sha).is_none());
-        unstored.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, sum + bytes))
+        unstored.fold((0, 0), |(count, sum), (_, body)| {
+            (count + 1, sum + body.len())
+        })
     }
 
     /// Collects garbage where that is quick. Otherwise it is most of a small heap's reported size.
@@ -233,7 +250,7 @@ pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Function, limits)
+        .take(Kind::Function, limits, Dialect::of(core.shard.keyspace()))
         .map_err(run::error)
 }
 

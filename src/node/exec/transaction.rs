@@ -50,11 +50,7 @@ pub(crate) fn queue(
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
         .sum::<usize>();
     if transaction.bytes > bytes_max {
-        dispatch::write_refusal(
-            core.process.stats_mut(),
-            session,
-            &Refusal::TransactionTooLarge(bytes_max),
-        );
+        dispatch::write_refusal(core, session, &Refusal::TransactionTooLarge(bytes_max));
         return;
     }
     if !transaction.is_broken {

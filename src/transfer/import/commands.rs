@@ -46,7 +46,7 @@ impl Replayer {
             &mut self.omissions,
         )?;
         let mut run = |database, command: &[&[u8]]| {
-            self.libraries.check(&engine.keyspace.scripts, command)?;
+            self.libraries.check(engine.keyspace, command)?;
             execute(engine, table, database, command)
         };
         let Some(translation) = translation else {

@@ -1,8 +1,9 @@
 //! Compiles each function library before an import stores it. A stored library that does not load
 //! would be missing from FUNCTION LIST, and would stop Redis from loading the node's snapshots.
 
-use holdfast_engine::scripts::{Header, Library, ScriptStore};
-use holdfast_lua::{FunctionRegistry, Kind, Limits, Outcome, Vm};
+use holdfast_engine::Keyspace;
+use holdfast_engine::scripts::{Header, Library};
+use holdfast_lua::{Dialect, FunctionRegistry, Kind, Limits, Outcome, Vm};
 
 use super::ImportError;
 use crate::node::exec::scripts::new_vm;
@@ -23,10 +24,10 @@ impl LibraryCheck {
         }
     }
 
-    /// If the command is FUNCTION LOAD, checks that its library loads beside those in `store`.
+    /// If the command is FUNCTION LOAD, checks that its library loads beside those of `keyspace`.
     pub(super) fn check(
         &mut self,
-        store: &ScriptStore,
+        keyspace: &Keyspace,
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
         let [name, subcommand, .., code] = *command else {
@@ -45,19 +46,20 @@ impl LibraryCheck {
             name: header.name.unwrap_or_default().into(),
             code: code.into(),
         };
-        match self.load(store, &library) {
+        match self.load(keyspace, &library) {
             Err(Outcome::Failed { text, .. }) => Err(failed(&library.name, text)),
             _ => Ok(()),
         }
     }
 
-    fn load(&mut self, store: &ScriptStore, library: &Library) -> Result<(), Outcome> {
+    fn load(&mut self, keyspace: &Keyspace, library: &Library) -> Result<(), Outcome> {
         let vm = match self.vm.take() {
             Some(vm) => vm,
             None => new_vm(Kind::Function, self.limits)?,
         };
         let vm = self.vm.insert(vm);
-        self.registry.sync(store, vm);
+        vm.set_dialect(Dialect::of(keyspace));
+        self.registry.sync(&keyspace.scripts, vm);
         self.registry.reload(library, vm)
     }
 }

@@ -109,7 +109,7 @@ fn scan(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let mut options = ScanOptions::cursor(args)?;
+    let mut options = ScanOptions::cursor(context.keyspace, args)?;
     let mut type_name = None;
     while !args.is_done() {
         if args.accept("TYPE") {

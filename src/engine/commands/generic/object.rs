@@ -90,8 +90,9 @@ fn encoding(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let found = entry(context, args)?;
-    reply.bulk_or_null(found.map(|entry| entry.value().encoding_name().as_bytes()));
+    let (key, options) = (args.peek().unwrap_or_default(), &context.keyspace.options);
+    let name = entry(context, args)?.map(|entry| entry.value().shown_encoding(key, options));
+    reply.bulk_or_null(name.map(str::as_bytes));
     Ok(())
 }
 
@@ -130,8 +131,10 @@ fn refcount(
 ) -> Result<(), CommandError> {
     match entry(context, args)?.map(Entry::value) {
         None => reply.null(),
-        // Redis shares its small integers, and clients can see that; here they cost no more than 1.
-        Some(ValueRef::String(StringRef::Integer(0..SHARED_INTEGERS_END))) => {
+        // Redis 7.0 shares its small integers, and clients can see that; here they cost no more than 1.
+        Some(ValueRef::String(StringRef::Integer(0..SHARED_INTEGERS_END)))
+            if !context.keyspace.compatibility().is_eight() =>
+        {
             reply.integer(REFERENCES_OF_SHARED);
         }
         Some(_) => reply.integer(1),

@@ -236,7 +236,7 @@ fn hscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let mut options = ScanOptions::cursor(args)?;
+    let mut options = ScanOptions::cursor(context.keyspace, args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(hash) = context.fields(key)? {

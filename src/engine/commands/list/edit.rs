@@ -136,6 +136,9 @@ fn lrem(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, count, element) = (context.key(args.next()?), args.next_i64()?, args.next()?);
+    if count == i64::MIN && context.keyspace.compatibility().is_eight() {
+        return Err(CommandError::BeyondRange);
+    }
     let direction = if count < 0 {
         Direction::Backward
     } else {

@@ -125,6 +125,9 @@ fn read_search(args: &mut Args<'_>) -> Result<(Search, bool), CommandError> {
             if rank == 0 {
                 return Err(CommandError::RankZero);
             }
+            if rank == i64::MIN {
+                return Err(CommandError::BeyondRange);
+            }
         } else if args.accept("COUNT") {
             count = Some(read_limit(args, CommandError::CountNegative)?);
         } else if args.accept("MAXLEN") {

@@ -130,12 +130,17 @@ fn sscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let options = ScanOptions::cursor(args)?;
+    let options = ScanOptions::cursor(context.keyspace, args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SetValue>(key)? {
         let options = options.rest(args)?;
-        next = set.scan(options.from, options.count, &mut |member| {
+        // Redis returns a listpack at once, whatever the cursor and the count are.
+        let (from, count) = match set.counts_as_listpack(&context.keyspace.options) {
+            true => (0, usize::MAX),
+            false => (options.from, options.count),
+        };
+        next = set.scan(from, count, &mut |member| {
             let member = member.to_vec();
             if options.shows(&member) {
                 found.push(member);

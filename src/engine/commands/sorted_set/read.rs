@@ -240,7 +240,7 @@ fn zscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let options = ScanOptions::cursor(args)?;
+    let options = ScanOptions::cursor(context.keyspace, args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SortedSet>(key)? {

@@ -2,7 +2,7 @@
 
 use mlua::{Lua, Value};
 
-use super::{DEPTH_LIMIT, Invalid, Settings, number};
+use super::{ARRAY_MARK, DEPTH_LIMIT, Invalid, Settings, number};
 use crate::native::{NativeError, Steps, text};
 
 pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value, NativeError> {
@@ -149,6 +149,11 @@ impl Reader<'_> {
     fn array(&mut self, depth: usize) -> Result<Value, NativeError> {
         self.check_depth(depth)?;
         let table = self.lua.create_table()?;
+        if self.settings.marks_arrays {
+            // Each array has its own, so a script that changes one cannot affect other scripts.
+            let metatable = self.lua.create_table_from([(ARRAY_MARK, true)])?;
+            table.set_metatable(Some(metatable))?;
+        }
         let mut token = self.token()?;
         if token == Token::ArrayEnd {
             return Ok(Value::Table(table));

@@ -2,7 +2,7 @@
 
 use mlua::{Lua, Table, Value};
 
-use super::{DEPTH_LIMIT, Invalid, Settings};
+use super::{ARRAY_MARK, DEPTH_LIMIT, Invalid, Settings};
 use crate::native::{self, NativeError, Shape, Steps, text};
 use crate::output::Output;
 
@@ -101,6 +101,12 @@ impl Writer<'_, '_> {
     fn table(&mut self, table: &Table, depth: usize) -> Result<(), NativeError> {
         if depth > self.settings.encode_depth_max.min(DEPTH_LIMIT) {
             return text(format!("Cannot serialise, excessive nesting ({depth})"));
+        }
+        if let Some(metatable) = table.metatable()
+            && metatable.raw_get::<bool>(ARRAY_MARK)?
+        {
+            let len = i64::try_from(table.raw_len()).unwrap_or(i64::MAX);
+            return self.array(table, len, depth);
         }
         let shape = Shape::of(table)?;
         let len = usize::try_from(shape.largest).unwrap_or(usize::MAX);

@@ -314,9 +314,7 @@ impl Running {
         let Found::Command(command) = registry.find(arguments) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
-        let mut checked = self
-            .check_command(core, command, arguments)
-            .map_err(Cow::from);
+        let mut checked = self.check_command(core, command, arguments);
         if checked.is_ok() && sharding::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
@@ -332,12 +330,12 @@ impl Running {
         core: &mut Core,
         command: &Registered,
         arguments: &[&[u8]],
-    ) -> Result<(), &'static str> {
-        if !command.spec.arity.accepts(arguments.len()) {
-            return Err("ERR Wrong number of args calling Redis command from script");
+    ) -> Result<(), Cow<'static, str>> {
+        if !command.arity().accepts(arguments.len()) {
+            return Err("ERR Wrong number of args calling Redis command from script".into());
         }
         if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().allows_noscript_commands {
-            return Err("ERR This Redis command is not allowed from script");
+            return Err("ERR This Redis command is not allowed from script".into());
         }
         if let Err(denied) = self.session.user.check(command, arguments) {
             acl::log_denial_in(
@@ -348,25 +346,28 @@ impl Running {
                 arguments,
                 denied,
             );
-            return Err(denied.text_in_script());
+            let user = &self.session.user.name;
+            return Err(denied
+                .text_in_script(core.compatibility(), user, command)
+                .into());
         }
         let writes = command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE);
         if writes && self.is_read_only {
-            return Err("ERR Write commands are not allowed from read-only scripts.");
+            return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }
         if writes && !self.wrote {
             topology::check_writable(core)?;
         }
         if core.hides_stale_data() && !command.has(Flags::STALE) {
-            return Err("ERR Can not execute the command on a stale replica");
+            return Err("ERR Can not execute the command on a stale replica".into());
         }
         let needs_memory = command.has(Flags::DENY_OOM) && !self.allows_oom;
         if needs_memory && self.is_out_of_memory && !self.wrote {
-            return Err(OUT_OF_MEMORY);
+            return Err(OUT_OF_MEMORY.into());
         }
         self.check_size(core, command, arguments)?;
         if core.shard.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
-            return Err("CLUSTERDOWN this node is no longer the leader");
+            return Err("CLUSTERDOWN this node is no longer the leader".into());
         }
         Ok(())
     }
@@ -403,6 +404,11 @@ impl Running {
         let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = called.iter().collect();
         let arguments = translate_renamed(core, &mut named);
         let permission = match core.execution.registry().find(arguments) {
+            Found::Command(command)
+                if core.compatibility().is_eight() && !command.arity().accepts(arguments.len()) =>
+            {
+                return vm.refuse_check("Wrong number of args for redis.acl_check_cmd()");
+            }
             Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
