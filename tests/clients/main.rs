@@ -2,6 +2,7 @@
 
 mod batches;
 mod blocked;
+mod compatibility;
 mod diagnostics;
 mod ends;
 mod expired_fields;
