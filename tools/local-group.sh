@@ -5,6 +5,9 @@
 # The HTTP port of the node with the first client port, or 0 for none.
 first_http=${FIRST_HTTP_PORT:-$((first + 1000))}
 
+# A variable and not an argument, because older releases refuse an option that they do not know.
+export HOLDFAST_COMPATIBILITY=${HOLDFAST_COMPATIBILITY:-8}
+
 pids=()
 stop_nodes() {
     trap - INT TERM

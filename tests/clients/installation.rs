@@ -51,7 +51,7 @@ fn generated_files_name_every_option_that_has_an_effect() {
 }
 
 #[test]
-fn the_sample_configuration_shows_the_defaults() {
+fn the_sample_configuration_shows_the_defaults_and_sets_only_the_mode() {
     let sample = generate("config");
     let uncommented: Vec<&str> = sample
         .lines()
@@ -61,11 +61,11 @@ fn the_sample_configuration_shows_the_defaults() {
     assert!(uncommented.contains(&"port 6379"), "{uncommented:?}");
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("holdfast.conf");
-    let defaults = config(&[]).expect("valid").settings;
-    for text in [&sample, &uncommented.join("\n")] {
+    let mode = ["--holdfast-compatibility", "8"];
+    for (text, options) in [(&sample, &mode[..]), (&uncommented.join("\n"), &[])] {
         std::fs::write(&path, text).expect("written");
         let read = config(&[path.to_str().expect("UTF-8")]).expect("valid");
-        assert_eq!(read.settings, defaults);
+        assert_eq!(read.settings, config(options).expect("valid").settings);
     }
 }
 
