@@ -31,7 +31,8 @@ def same(words, one, two, full_name=None):
     if one == two:
         return True
     name = words[0].lower() if words else ""
-    if corrections.explains(words, one, two):
+    two = corrections.aligned(words, one, two)
+    if one == two:
         return True
     if full_name in known.SHAPES and one[0] == two[0] != "-":
         return True
