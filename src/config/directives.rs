@@ -12,7 +12,8 @@ use crate::{Config, SetError, options, secret_file};
 
 /// How the options of the modules that come with Redis 8 and Valkey begin.
 const MODULE_PREFIXES: [&str; 7] = ["bf-", "cf-", "search-", "ts-", "bf.", "json.", "search."];
-const NO_MODULES: &str = "Modules are not supported; Bloom filters and time series are built in.";
+const NO_MODULES: &str =
+    "Modules are not supported; JSON, Bloom filters and time series are built in.";
 
 /// Where lines come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,6 +13,7 @@ pub mod geo;
 pub mod hash;
 pub mod hyperloglog;
 mod index_range;
+pub mod json;
 #[cfg(test)]
 mod key_access_tests;
 pub mod keyspace_commands;
@@ -58,6 +59,7 @@ pub const FAMILIES: &[&[Command<Handler>]] = &[
     stream::COMMANDS,
     bloom::COMMANDS,
     time_series::COMMANDS,
+    json::COMMANDS,
 ];
 
 /// Longest name that is looked up, in bytes.

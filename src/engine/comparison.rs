@@ -132,6 +132,7 @@ pub(crate) fn is_small(entry: &Entry) -> bool {
         ValueRef::Hash(hash) => hash.len() <= ELEMENTS_MAX,
         ValueRef::SortedSet(set) => set.len() <= ELEMENTS_MAX,
         ValueRef::Stream(stream) => stream.len() <= ELEMENTS_MAX as u64,
+        ValueRef::Json(document) => document.allocated_bytes() <= STRING_BYTES_MAX,
         // Bloom filters and time series can be of any size.
         _ => false,
     }

@@ -17,6 +17,7 @@ use crate::users::UserStore;
 use crate::value::ValueRef;
 use crate::values::bloom::{BloomFilter, Growth, Hashing};
 use crate::values::direction::Direction;
+use crate::values::json::Node;
 use crate::values::stream::StreamValue;
 use crate::values::string::IntegerText;
 use crate::values::time_series::TimeSeries;
@@ -133,6 +134,7 @@ pub fn of_value(value: ValueRef<'_>) -> Digest {
         ValueRef::Stream(stream) => feed_stream(&mut hash, stream),
         ValueRef::Bloom(filter) => feed_bloom(&mut hash, filter),
         ValueRef::TimeSeries(series) => feed_time_series(&mut hash, series),
+        ValueRef::Json(document) => feed_json(&mut hash, &document.root),
     }
     hash.finish()
 }
@@ -181,6 +183,30 @@ fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
             hash.number(pending.delivered_ms.cast_unsigned());
             hash.number(pending.deliveries);
             hash.bytes(&group.consumer(pending.consumer).name);
+        }
+    }
+}
+
+/// The order of members counts, because clients see it.
+fn feed_json(hash: &mut Hash, node: &Node) {
+    hash.bytes(node.type_name().as_bytes());
+    match node {
+        Node::Null => {}
+        Node::Bool(value) => hash.number((*value).into()),
+        Node::Integer(number) => hash.bytes(&i128::from(*number).to_le_bytes()),
+        Node::Unsigned(number) => hash.bytes(&i128::from(*number).to_le_bytes()),
+        Node::Float(number) => hash.number(number.to_bits()),
+        Node::String(text) => hash.bytes(text.as_bytes()),
+        Node::Array(array) => {
+            hash.number(array.len() as u64);
+            array.iter().for_each(|node| feed_json(hash, node));
+        }
+        Node::Object(object) => {
+            hash.number(object.len() as u64);
+            for (name, node) in object.iter() {
+                hash.bytes(name.as_bytes());
+                feed_json(hash, node);
+            }
         }
     }
 }

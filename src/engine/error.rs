@@ -3,12 +3,14 @@
 
 mod cluster;
 mod eight;
+mod json;
 mod moves;
 mod time_series;
 
 use thiserror::Error;
 
 pub use cluster::ClusterError;
+pub use json::JsonError;
 pub use moves::MoveError;
 pub use time_series::TimeSeriesError;
 
@@ -300,9 +302,11 @@ pub enum CommandError {
     #[error("ERR received bad data")]
     BloomChunk,
 
-    // Time series.
+    // Time series and JSON.
     #[error(transparent)]
     TimeSeries(#[from] TimeSeriesError),
+    #[error(transparent)]
+    Json(#[from] JsonError),
 
     // Lists.
     #[error(

@@ -2,6 +2,7 @@
 //! effect is replayed: a follower, or a later start, may have other values.
 
 use crate::keyspace::{Keyspace, Mode};
+use crate::values::json;
 
 /// Whose behaviour applies where Redis 7.0 and Redis 8 disagree (`holdfast-compatibility`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,6 +37,8 @@ impl Compatibility {
 pub struct Options {
     /// `holdfast-compatibility`.
     pub compatibility: Compatibility,
+    /// The `holdfast-json-*` options.
+    pub json: json::Limits,
     /// `set-max-listpack-entries`: members.
     pub set_max_listpack_entries: usize,
     /// `set-max-listpack-value`: bytes of a member.

@@ -9,8 +9,8 @@ mod field_deadlines;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, Part, Refused, StreamCounters, StreamId, ValueSink, ValueWriter, module_version,
-    producers_expire_at_ms,
+    ARRAY_ID, JSON_ID, JSON_TYPE, Part, Refused, StreamCounters, StreamId, ValueSink, ValueWriter,
+    json_payload, json_text, module_version, producers_expire_at_ms,
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
@@ -23,6 +23,7 @@ use crate::values::bloom::BloomFilter;
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use crate::values::hash::{HashRef, HashValue, SetField};
+use crate::values::json::Document;
 use crate::values::list::{End, ListValue, NodeBytes};
 use crate::values::set::SetValue;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
@@ -39,6 +40,8 @@ pub enum Beyond {
     Bloom,
     /// A time series: as a filter.
     TimeSeries,
+    /// A JSON document: as a filter.
+    Json,
 }
 
 /// What Redis 7.0 lacks of this value, if anything.
@@ -48,6 +51,7 @@ pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
         ValueRef::Hash(hash) if hash.has_deadlines() => Some(Beyond::FieldDeadlines),
         ValueRef::Bloom(_) => Some(Beyond::Bloom),
         ValueRef::TimeSeries(_) => Some(Beyond::TimeSeries),
+        ValueRef::Json(_) => Some(Beyond::Json),
         _ => None,
     }
 }
@@ -144,6 +148,7 @@ pub fn write_stock_value<W: Write>(
         ValueRef::SortedSet(set) => write_sorted_set(set, &mut writer)?,
         ValueRef::Stream(stream) => return write_stream(stream, writer),
         ValueRef::Bloom(filter) => writer.module(BloomFilter::MODULE_ID, &filter.to_record())?,
+        ValueRef::Json(document) => writer.module(JSON_ID, &json_payload(&document.to_text()))?,
         ValueRef::TimeSeries(series) => {
             writer.module(TimeSeries::MODULE_ID, &series.to_record())?;
         }
@@ -404,12 +409,11 @@ impl<'e> ValueBuilder<'e> {
 }
 
 /// Types of modules that this server has built in.
-const HERE: [&[u8; 9]; 2] = [b"MBbloom--", b"TSDB-TYPE"];
+const HERE: [&[u8; 9]; 3] = [b"MBbloom--", b"TSDB-TYPE", &JSON_TYPE];
 const UNKNOWN: &str = "a value of a module that is not known here";
 
 /// Types of modules that this server does not have, with the words by which it refuses them.
-const ABSENT: [(&[u8; 9], &str); 6] = [
-    (b"ReJSON-RL", "a JSON document of the module RedisJSON"),
+const ABSENT: [(&[u8; 9], &str); 5] = [
     (b"MBbloomCF", "a cuckoo filter of the module RedisBloom"),
     (b"CMSk-TYPE", "a count-min sketch of the module RedisBloom"),
     (b"TopK-TYPE", "a top-k list of the module RedisBloom"),
@@ -428,6 +432,11 @@ fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
             "a Bloom filter that is too large, or in another form than it says",
         ))?;
         return Ok(Value::Bloom(Box::new(filter)));
+    }
+    if let Some(version) = module_version(id, JSON_TYPE) {
+        let document = Document::from_text(&json_text(version, payload)?);
+        let refused = Refused("a JSON document that is malformed or nested too deeply");
+        return Ok(document.map_err(|_| refused)?.into_value());
     }
     Err(Refused(absent_module(id).unwrap_or(UNKNOWN)))
 }

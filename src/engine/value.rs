@@ -7,6 +7,7 @@ use std::ops::DerefMut;
 use crate::keyspace::{CompactMut, Entry};
 use crate::values::bloom::BloomFilter;
 use crate::values::hash::{HashRef, HashValue};
+use crate::values::json::Document;
 use crate::values::list::ListValue;
 use crate::values::set::SetValue;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
@@ -33,6 +34,8 @@ pub enum Value {
     Bloom(Box<BloomFilter>),
     /// A time series.
     TimeSeries(Box<TimeSeries>),
+    /// A JSON document.
+    Json(Box<Document>),
 }
 
 /// A look at a value in the keyspace.
@@ -54,6 +57,8 @@ pub enum ValueRef<'a> {
     Bloom(&'a BloomFilter),
     /// A time series.
     TimeSeries(&'a TimeSeries),
+    /// A JSON document.
+    Json(&'a Document),
 }
 
 impl Value {
@@ -68,6 +73,7 @@ impl Value {
             Self::Stream(value) => ValueRef::Stream(value),
             Self::Bloom(value) => ValueRef::Bloom(value),
             Self::TimeSeries(value) => ValueRef::TimeSeries(value),
+            Self::Json(value) => ValueRef::Json(value),
         }
     }
 }
@@ -84,6 +90,7 @@ impl ValueRef<'_> {
             Self::Stream(_) => "stream",
             Self::Bloom(_) => "MBbloom--",
             Self::TimeSeries(_) => "TSDB-TYPE",
+            Self::Json(_) => "ReJSON-RL",
         }
     }
 
@@ -97,7 +104,7 @@ impl ValueRef<'_> {
             Self::SortedSet(value) => value.encoding_name(),
             Self::Stream(value) => value.encoding_name(),
             // What Redis says of every value of a module.
-            Self::Bloom(_) | Self::TimeSeries(_) => "raw",
+            Self::Bloom(_) | Self::TimeSeries(_) | Self::Json(_) => "raw",
         }
     }
 
@@ -112,6 +119,7 @@ impl ValueRef<'_> {
             Self::Stream(value) => value.allocated_bytes(),
             Self::Bloom(value) => value.allocated_bytes(),
             Self::TimeSeries(value) => value.allocated_bytes(),
+            Self::Json(value) => value.allocated_bytes(),
         }
     }
 
@@ -126,6 +134,7 @@ impl ValueRef<'_> {
             Self::Stream(value) => value.weight(),
             Self::Bloom(value) => value.weight(),
             Self::TimeSeries(value) => value.weight(),
+            Self::Json(value) => value.weight(),
         }
     }
 
@@ -140,6 +149,7 @@ impl ValueRef<'_> {
             Self::Stream(value) => Value::Stream(value.clone()),
             Self::Bloom(value) => Value::Bloom(Box::new(value.clone())),
             Self::TimeSeries(value) => Value::TimeSeries(Box::new(value.clone())),
+            Self::Json(value) => Value::Json(Box::new(value.clone())),
         }
     }
 }

@@ -8,6 +8,7 @@ pub mod encodings;
 pub mod geo;
 pub mod hash;
 pub mod hyperloglog;
+pub mod json;
 pub mod list;
 pub mod set;
 pub mod sorted_set;

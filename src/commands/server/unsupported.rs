@@ -1,5 +1,5 @@
-//! MODULE, which clients may send to any server. It replies like Redis with no modules and loading
-//! disabled.
+//! MODULE, which clients may send to any server. It replies like Redis with loading disabled. In
+//! compatibility mode 8 it lists the built-in types under the names of Redis 8's modules.
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
@@ -9,6 +9,8 @@ use crate::client::session::Session;
 use crate::commands::{ServerHandler, no_subcommand, write_help};
 use crate::node::core::Core;
 
+/// 8.8.0, as modules report it.
+const MODULE_VERSION: i64 = 80_800;
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];
 const fn command(name: &'static str, group: Group, run: ServerHandler) -> Command<ServerHandler> {
     Command::new(name, group, run)
@@ -27,11 +29,11 @@ pub(super) const MODULE: Command<ServerHandler> = command("module", Group::Serve
             .arity(Exactly(2))
             .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
             .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]),
-        command("list", Group::Server, no_modules)
+        command("list", Group::Server, list_modules)
             .arity(Exactly(2))
             .flags(MODULES)
             .tips(UNORDERED)
-            .doc("4.0.0", "O(1)", "Returns an empty list.", &[]),
+            .doc("4.0.0", "O(1)", "Lists the built-in modules.", &[]),
         of_modules("load", AtLeast(3), "4.0.0", LOAD_ARGUMENTS),
         of_modules("loadex", AtLeast(3), "7.0.0", LOADEX_ARGUMENTS),
         of_modules("unload", Exactly(3), "4.0.0", &[Argument::string("name")]),
@@ -81,12 +83,28 @@ fn no_module(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), Comm
     Err(CommandError::NoModules)
 }
 
-fn no_modules(
-    _core: &mut Core,
+fn list_modules(
+    core: &mut Core,
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    session.out.reply.array(0);
+    let names: &[&str] = match core.config.engine.compatibility.is_eight() {
+        true => &["ReJSON", "bf", "timeseries"],
+        false => &[],
+    };
+    let reply = &mut session.out.reply;
+    reply.array(names.len());
+    for name in names {
+        reply.map(4);
+        reply.bulk(b"name");
+        reply.bulk(name.as_bytes());
+        reply.bulk(b"ver");
+        reply.integer(MODULE_VERSION);
+        reply.bulk(b"path");
+        reply.bulk(b"");
+        reply.bulk(b"args");
+        reply.array(0);
+    }
     Ok(())
 }
 
@@ -100,7 +118,7 @@ fn module_help(
         "MODULE",
         &[
             "LIST",
-            "    Returns an empty list: modules are not supported.",
+            "    Lists the built-in modules if holdfast-compatibility is 8. No others can be loaded.",
         ],
     );
     Ok(())

@@ -3,6 +3,7 @@
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::options::Compatibility;
+use holdfast_engine::values::json;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::parsers;
@@ -25,6 +26,27 @@ pub(super) const OPTIONS: &[Definition] = &[
                 0 => Compatibility::Seven,
                 _ => Compatibility::Eight,
             };
+            Ok(())
+        },
+    ),
+    memory("holdfast-json-bytes-max", 1 << 10, LONG_MAX, "512mb").sets(
+        "Maximum memory of one JSON document, as `JSON.DEBUG MEMORY` reports it.",
+        |config, value| {
+            config.engine.json.bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-json-depth-max", 1, json::DEPTH_MAX as i64, "127").sets(
+        "Maximum nesting of a JSON document, and of the filters and regular expressions in a path.",
+        |config, value| {
+            config.engine.json.depth_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-json-path-steps-max", 1000, LONG_MAX, "10000000").sets(
+        "Maximum work of the paths of one JSON command. A step is about one visited value.",
+        |config, value| {
+            config.engine.json.path_steps_max = value.size();
             Ok(())
         },
     ),

@@ -222,8 +222,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "Maximum size of what SORT fetches or stores, and of a reply with repeated random elements (SRANDMEMBER with a negative \
-         count, for example).",
+        "Maximum size of what SORT fetches or stores, of a reply with repeated random elements (SRANDMEMBER with a negative \
+         count, for example), and of what a JSON command returns or logs.",
         |config, value| {
             config.command_output_bytes_max = value.size();
             Ok(())

@@ -201,6 +201,8 @@ impl Categories {
     pub const TRANSACTION: Self = Self(1 << 19);
     /// Scripts and functions.
     pub const SCRIPTING: Self = Self(1 << 20);
+    /// JSON documents.
+    pub const JSON: Self = Self(1 << 21);
 
     /// Every category with its name, in the order of `ACL CAT`.
     pub const NAMES: &[(Self, &'static str)] = &[
@@ -225,6 +227,7 @@ impl Categories {
         (Self::CONNECTION, "connection"),
         (Self::TRANSACTION, "transaction"),
         (Self::SCRIPTING, "scripting"),
+        (Self::JSON, "json"),
     ];
 
     /// Both sets together.

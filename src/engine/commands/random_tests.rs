@@ -11,12 +11,14 @@ use super::FAMILIES;
 use super::testing::Harness;
 use crate::command::Flags;
 use crate::keyspace::DatabaseIndex;
+use crate::level::FormatLevel;
 
-const GROUPS: [&[&str]; 4] = [
+const GROUPS: [&[&str]; 5] = [
     templates::VALUES,
     templates::COLLECTIONS,
     templates::STREAMS,
     templates::TIME_SERIES,
+    templates::JSON,
 ];
 /// How often every command has to succeed; the long run asks for as many as the project does.
 const SUCCESSES: u32 = 10;
@@ -99,6 +101,10 @@ impl Random {
                 let at = usize::try_from(self.below(6)).expect("small");
                 names[at].to_owned()
             }
+            "J" => format!("json:{}", self.below(3)),
+            "jp" => templates::JSON_PATHS[self.index(templates::JSON_PATHS.len())].to_owned(),
+            "jv" => templates::JSON_VALUES[self.index(templates::JSON_VALUES.len())].to_owned(),
+            "ji" => (self.below(7).cast_signed() - 3).to_string(),
             "G" => format!("group:{}", self.below(2)),
             "c" => format!("consumer:{}", self.below(3)),
             other => other.to_owned(),
@@ -158,7 +164,7 @@ fn run_all(seed: u64, successes: u32) {
 fn run(templates: &[&str], seed: u64, successes: u32) {
     let writing = write_commands();
     let mut random = Random(seed);
-    let mut harness = Harness::new();
+    let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
     // So small that approximate trims find whole nodes.
     harness.keyspace.encodings.stream_node_max_entries = 3;
     let mut counts: BTreeMap<String, u32> = BTreeMap::new();

@@ -9,6 +9,7 @@ use crate::effects::Effects;
 use crate::execute::{Engine, Outcome};
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Expiry, Keyspace};
+use crate::level::FormatLevel;
 use crate::replay::replay;
 use crate::value::Value;
 use crate::values::encodings::Encodings;
@@ -72,6 +73,13 @@ impl Harness {
             note: String::new(),
             logged: String::new(),
         }
+    }
+
+    /// Raises the format level of both sides.
+    pub(crate) fn at_level(mut self, level: FormatLevel) -> Self {
+        self.keyspace.raise_format_level(level);
+        self.replica.raise_format_level(level);
+        self
     }
 
     /// Runs a line with the quoting of inline commands; returns the reply without its last line

@@ -29,7 +29,9 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
 pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
     use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack, Valkey9};
     match (target, beyond) {
-        (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries) => false,
+        (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries | Beyond::Json) => {
+            false
+        }
         (Redis7_4 | Valkey9, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
     }
 }
@@ -115,6 +117,7 @@ const fn name_of(beyond: Beyond) -> &'static str {
         Beyond::FieldDeadlines => "deadlines of hash fields",
         Beyond::Bloom => "Bloom filters",
         Beyond::TimeSeries => "time series",
+        Beyond::Json => "JSON documents",
     }
 }
 

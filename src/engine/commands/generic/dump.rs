@@ -8,6 +8,7 @@ use holdfast_resp::Reply;
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Categories, Command, Docs, Flags, Group, KeySpec, Spec};
+use crate::commands::json;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -158,6 +159,9 @@ fn restore(
         Ok(_) => Some(ttl.saturating_add(context.now_ms())),
     };
     let value = read_payload(context, payload)?;
+    if let Value::Json(document) = &value {
+        json::admit(context.keyspace, document)?;
+    }
     let is_past = deadline.is_some_and(|deadline| deadline <= context.now_ms());
     if is_past && context.keyspace.mode() == Mode::Execute {
         if is_there {

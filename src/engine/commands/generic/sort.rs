@@ -261,6 +261,7 @@ fn elements_of(
             | ValueRef::Hash(_)
             | ValueRef::Stream(_)
             | ValueRef::Bloom(_)
+            | ValueRef::Json(_)
             | ValueRef::TimeSeries(_),
         ) => {
             return Err(CommandError::WrongType);

@@ -106,6 +106,8 @@ impl Generator {
             (_, "encoding") => &["u8"],
             (_, "filterExpr") => &["m=1"],
             (_, "id" | "last-id") => &["0", "1", "5", ">"],
+            (_, "json" | "json-string") => &["1", "\"m\""],
+            (_, "path") => &["$", "$.*", ".a"],
             (_, "operation") => &["AND", "OR", "NOT"],
             (_, "subcommand") => &["GETREG", "TODENSE"],
             (_, "start" | "min" | "fromTimestamp" | "bt") => &["-", "0"],

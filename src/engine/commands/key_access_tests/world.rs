@@ -9,7 +9,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter};
 use holdfast_resp::{Protocol, Reply};
 
 use super::generator::pick;
-use crate::command::{Group, LinkedKey, Spec, UnnamedKeys};
+use crate::command::{Categories, Group, LinkedKey, Spec, UnnamedKeys};
 use crate::commands::CommandTable;
 use crate::commands::random_tests::Random;
 use crate::commands::testing::START_MS;
@@ -17,6 +17,7 @@ use crate::digest::{self, Digest};
 use crate::effects::Effects;
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Entry};
+use crate::level::FormatLevel;
 use crate::value::ValueRef;
 use crate::values::encodings::Encodings;
 use crate::{Caller, Engine, Keyspace, Outcome, saved};
@@ -34,6 +35,7 @@ const PLACES: &str = "GEOADD K 1 1 m 1 1 M";
 const HASH: &str = "HSET K m M M M 1 1; HEXPIRE K 100 FIELDS 1 m";
 const HYPERLOGLOG: &str = "PFADD K M";
 const BLOOM: &str = "BF.ADD K M";
+const JSON: &str = r#"JSON.SET K $ {"a":[1,M],"n":1,"b":true,"s":M}"#;
 const SERIES: &str = "TS.ADD K 1 1 LABELS m 1 marker M";
 const STREAM: &str = "XADD K 1 m M; XADD K 2 m M; XGROUP CREATE K m 0; XGROUP CREATE K STREAMS 0; \
                       XREADGROUP GROUP m m COUNT 1 STREAMS K >";
@@ -66,6 +68,7 @@ impl World {
     pub(super) fn new() -> Self {
         let mut keyspace = Keyspace::new(2, Encodings::default(), 7);
         keyspace.set_now_ms(START_MS);
+        keyspace.raise_format_level(FormatLevel::NEWEST);
         Self {
             keyspace,
             table: CommandTable::default(),
@@ -102,6 +105,9 @@ impl World {
                 match word.trim_end_matches(';') {
                     "K" => format!("{name}{end}"),
                     "M" => format!("{}{end}", marker(name)),
+                    json if json.starts_with('{') => {
+                        json.replace('M', &format!("\"{}\"", marker(name)))
+                    }
                     _ => word.to_owned(),
                 }
             });
@@ -229,6 +235,7 @@ fn types_for(spec: &Spec) -> &'static [&'static str] {
         Group::Geo => &[PLACES],
         Group::HyperLogLog => &[HYPERLOGLOG],
         Group::Stream => &[STREAM],
+        Group::Module if spec.categories.has(Categories::JSON) => &[JSON, JSON, TEXT],
         Group::Module => &[SERIES, SERIES, BLOOM],
         _ => &[
             TEXT, NUMBER, LIST, NUMBERS, SET, SORTED_SET, HASH, STREAM, SERIES,

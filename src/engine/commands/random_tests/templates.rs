@@ -269,3 +269,55 @@ pub(super) const COLLECTIONS: &[&str] = &[
     "FLUSHALL",
     "FLUSHDB",
 ];
+
+/// `J` is a key, `jp` one of [`JSON_PATHS`], `jv` one of [`JSON_VALUES`] and `ji` a small index.
+pub(super) const JSON: &[&str] = &[
+    r#"JSON.SET J $ {"a":[1,[2,3.5],{"a":[true,"x"],"n":2},[],7],"n":3,"s":"y","b":false,"q\"\\":{"a":[0],"0":1}}"#,
+    "JSON.SET J jp jv",
+    "JSON.SET J jp jv NX",
+    "JSON.SET J jp jv XX FPHA FP16",
+    "JSON.MSET J jp jv J jp jv",
+    "JSON.MSET J $ jv J jp jv",
+    "JSON.MERGE J jp jv",
+    "JSON.DEL J jp",
+    "JSON.FORGET J jp",
+    "JSON.CLEAR J jp",
+    "JSON.NUMINCRBY J jp f",
+    "JSON.NUMINCRBY J jp 4611686018427387904",
+    "JSON.NUMMULTBY J jp i",
+    "JSON.NUMPOWBY J jp ji",
+    "JSON.TOGGLE J jp",
+    r#"JSON.STRAPPEND J jp "\u00e9\n""#,
+    "JSON.ARRAPPEND J jp jv jv",
+    "JSON.ARRINSERT J jp ji jv",
+    "JSON.ARRPOP J jp ji",
+    "JSON.ARRTRIM J jp ji ji",
+    "COPY J J REPLACE",
+    "PEXPIRE J t",
+    "FLUSHDB",
+];
+
+/// Among them are paths whose matches nest or repeat.
+pub(super) const JSON_PATHS: &[&str] = &[
+    "$",
+    ".a",
+    "$.new",
+    "$.*",
+    "$..a",
+    "$..*",
+    "$..*..*",
+    "$..[0,0,-1]",
+    "$.a[1:4:2]",
+    "$.a[2].n",
+    "$..[?(@>1||@.n)]",
+    "..[0]",
+];
+
+pub(super) const JSON_VALUES: &[&str] = &[
+    "null",
+    "true",
+    "0.1",
+    r#""text""#,
+    "[1.2345,[2],3]",
+    r#"{"a":{"n":null,"x":[4]},"n":null}"#,
+];

@@ -1,0 +1,239 @@
+//! Reading values: JSON.GET, JSON.MGET and JSON.RESP.
+
+use std::collections::BTreeSet;
+
+use holdfast_resp::{Protocol, Reply};
+
+use super::arguments::{
+    KEY, KEY_AND_PATH, PATH, PathArgument, limits, required, root_of, unless_malformed, utf8,
+};
+use super::output::{Format, Output};
+use super::reader;
+use crate::args::Args;
+use crate::command::Arity::AtLeast;
+use crate::command::{Argument, Command, KeySpec};
+use crate::context::ReadContext;
+use crate::error::{CommandError, JsonError};
+use crate::execute::Handler;
+use crate::values::json::{Budget, Layout, Node, Printer};
+
+const COMPLEXITY: &str = "O(N) where N is the size of the values that are searched and returned";
+const FORMATS: &[Argument] = &[
+    Argument::word("string", "STRING"),
+    Argument::word("expand1", "EXPAND1"),
+    Argument::word("expand", "EXPAND"),
+];
+
+pub(super) const GET: Command<Handler> = reader("json.get", get).arity(AtLeast(2)).doc(
+    "1.0.0",
+    COMPLEXITY,
+    "Returns the JSON values at one or more paths.",
+    &[
+        KEY,
+        Argument::string("indent").token("INDENT").optional(),
+        Argument::string("newline").token("NEWLINE").optional(),
+        Argument::string("space").token("SPACE").optional(),
+        Argument::one_of("format", FORMATS)
+            .token("FORMAT")
+            .optional(),
+        PATH.optional().multiple(),
+    ],
+);
+
+pub(super) const MGET: Command<Handler> = reader("json.mget", mget)
+    .arity(AtLeast(3))
+    .keys(&[KeySpec::READ.range(-2, 1)])
+    .doc(
+        "1.0.0",
+        COMPLEXITY,
+        "Returns the JSON values at one path in several keys.",
+        &[KEY.multiple(), PATH],
+    );
+
+pub(super) const RESP: Command<Handler> = reader("json.resp", resp).arity(AtLeast(2)).doc(
+    "1.0.0",
+    COMPLEXITY,
+    "Returns the JSON values at a path as RESP types.",
+    KEY_AND_PATH,
+);
+
+/// The arguments of JSON.GET after the key.
+struct Query<'a> {
+    layout: Layout<'a>,
+    format: Format,
+    paths: Vec<PathArgument<'a>>,
+}
+
+impl<'a> Query<'a> {
+    fn read(args: &mut Args<'a>, protocol: Protocol) -> Result<Self, CommandError> {
+        let (mut layout, mut format, mut paths) = (Layout::default(), Format::String, Vec::new());
+        while !args.is_done() {
+            if args.accept("INDENT") {
+                layout.indent = utf8(required(args)?)?;
+            } else if args.accept("NEWLINE") {
+                layout.newline = utf8(required(args)?)?;
+            } else if args.accept("SPACE") {
+                layout.space = utf8(required(args)?)?;
+            } else if args.accept("FORMAT") {
+                if protocol == Protocol::Resp2 && paths.is_empty() {
+                    return Err(JsonError::FormatNeedsResp3.into());
+                }
+                format = match Format::parse(required(args)?)? {
+                    Format::Strings => return Err(JsonError::ReplyFormat.into()),
+                    _ if protocol == Protocol::Resp2 => Format::String,
+                    format => format,
+                };
+            } else if !args.accept("NOESCAPE") {
+                paths.push(PathArgument::new(args.next()?)?);
+            }
+        }
+        if paths.is_empty() {
+            paths.push(PathArgument::LEGACY_ROOT);
+        }
+        Ok(Self {
+            layout,
+            format,
+            paths,
+        })
+    }
+}
+
+fn get(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let key = context.key(args.next()?);
+    let query = Query::read(args, reply.protocol())?;
+    let Some(root) = root_of(context.value(key))? else {
+        reply.null();
+        return Ok(());
+    };
+    let budget = &mut Budget::new(limits(context.keyspace));
+    let mut output = Output::new(reply, context.keyspace.output_bytes_max);
+    output.layout = query.layout;
+    match (query.format, query.paths.as_slice()) {
+        (Format::String, [path]) => {
+            let matches = path.select(root, budget)?;
+            spend_on_repeats(budget, root, &matches)?;
+            output.text(|printer| print_matches(printer, *path, &matches))
+        }
+        (Format::String, paths) => write_by_path(&mut output, root, paths, budget),
+        (format, paths) => {
+            output.reply.array(paths.len());
+            for path in paths {
+                let matches = select_all(*path, root, budget)?.unwrap_or_default();
+                output.reply.array(matches.len());
+                matches
+                    .iter()
+                    .try_for_each(|node| output.value(node, format))?;
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Writes one object with a member for each path. One JSONPath among them makes all values arrays.
+fn write_by_path(
+    output: &mut Output<'_, '_>,
+    root: &Node,
+    paths: &[PathArgument<'_>],
+    budget: &mut Budget,
+) -> Result<(), CommandError> {
+    let jsonpath = paths.iter().copied().find(|path| !path.is_legacy());
+    let shape = jsonpath.unwrap_or(PathArgument::LEGACY_ROOT);
+    let mut seen = BTreeSet::new();
+    let mut members = Vec::new();
+    for path in paths.iter().filter(|path| seen.insert(path.text)) {
+        members.extend(select_all(*path, root, budget)?.map(|matches| (path.text, matches)));
+    }
+    output.text(|printer| {
+        printer.object(members.into_iter(), |printer, matches| {
+            print_matches(printer, shape, &matches)
+        })
+    })
+}
+
+/// All matches, even of a legacy path; `None` if the path is malformed.
+fn select_all<'d>(
+    path: PathArgument<'_>,
+    root: &'d Node,
+    budget: &mut Budget,
+) -> Result<Option<Vec<&'d Node>>, JsonError> {
+    let Some(path) = unless_malformed(path.parse(budget))? else {
+        return Ok(None);
+    };
+    let matches = path.select(root, budget)?;
+    spend_on_repeats(budget, root, &matches)?;
+    Ok(Some(matches))
+}
+
+/// Nested matches can amount to many times the document. What exceeds its size costs steps, so
+/// that such a path fails before anything is printed.
+fn spend_on_repeats(budget: &mut Budget, root: &Node, matches: &[&Node]) -> Result<(), JsonError> {
+    let sizes = matches.iter().map(|node| node.bytes());
+    let bytes = sizes.fold(0, usize::saturating_add);
+    budget.spend_bytes(bytes.saturating_sub(root.bytes()))
+}
+
+fn print_matches(
+    printer: &mut Printer<'_>,
+    path: PathArgument<'_>,
+    matches: &[&Node],
+) -> Result<(), CommandError> {
+    match path.is_legacy() {
+        true => printer.node(matches.first().ok_or(JsonError::NoMatch)?),
+        false => printer.array(matches.iter().copied()),
+    }
+}
+
+fn mget(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let keys = args.take(args.remaining().saturating_sub(1))?;
+    let path = PathArgument::new(args.next()?)?;
+    let budget = &mut Budget::new(limits(context.keyspace));
+    let parsed = unless_malformed(path.parse(budget))?;
+    let mut output = Output::new(reply, context.keyspace.output_bytes_max);
+    output.reply.array(keys.len());
+    for key in keys {
+        let root = root_of(context.value(context.key(key))).unwrap_or_default();
+        let Some((root, parsed)) = root.zip(parsed.as_ref()) else {
+            output.reply.null();
+            continue;
+        };
+        let matches = parsed.select(root, budget)?;
+        spend_on_repeats(budget, root, &matches)?;
+        if path.is_legacy() && matches.is_empty() {
+            output.reply.null();
+        } else {
+            output.text(|printer| print_matches(printer, path, &matches))?;
+        }
+    }
+    Ok(())
+}
+
+fn resp(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let key = context.key(args.next()?);
+    let path = PathArgument::optional(args)?;
+    let Some(root) = root_of(context.value(key))? else {
+        reply.null();
+        return Ok(());
+    };
+    let budget = &mut Budget::new(limits(context.keyspace));
+    let matches = path.select(root, budget)?;
+    spend_on_repeats(budget, root, &matches)?;
+    if !path.is_legacy() {
+        reply.array(matches.len());
+    } else if matches.is_empty() {
+        return Err(JsonError::NoMatch.into());
+    }
+    let mut output = Output::new(reply, context.keyspace.output_bytes_max);
+    matches.iter().try_for_each(|node| output.tagged(node))
+}
