@@ -1,4 +1,4 @@
-"""What scripts see of Lua, beside redis-server 7.0: every function, its results and the texts of its errors.
+"""What scripts see of Lua, beside Redis 7.0 in mode 7 and Redis 8.8 in mode 8: every function, its results and the texts of its errors.
 
     python3 tests/compat/lua                         against target/release/holdfast
     python3 tests/compat/lua --server PATH --only bit.
@@ -17,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
 import sweep  # noqa: E402
 from servers import Server, flavour_of, target_directory  # noqa: E402
+from servers.references import REDIS_8  # noqa: E402
 from servers.wire import Wire, WireError, encode  # noqa: E402
 
 CASES = pathlib.Path(__file__).with_name("cases.txt")
@@ -78,24 +79,32 @@ def main():
     """Parses the command line and runs."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to start")
-    parser.add_argument("--peer", default="/usr/bin/redis-server", help="the Redis to compare with")
+    parser.add_argument("--peer", default="/usr/bin/redis-server", help="the Redis 7.0 to compare mode 7 with")
     parser.add_argument("--only", default="", help="lines and functions that contain this")
     options = parser.parse_args()
+    return 1 if compare(options, "7", options.peer) + compare(options, "8", REDIS_8.binary()) else 0
+
+
+def compare(options, mode, reference):
+    """Compares one compatibility mode with its Redis. Returns how many answers differ."""
     compared, differing = 0, 0
-    with Server(flavour_of(options.peer), mode="volatile") as one, Server(flavour_of(options.server)) as other:
+    with (
+        Server(flavour_of(reference), mode="volatile") as one,
+        Server(flavour_of(options.server), extra=("--holdfast-compatibility", mode)) as other,
+    ):
         peer, ours = Link(one.port), Link(other.port)
         prepare(peer)
         prepare(ours)
         answers = itertools.chain(cases(peer, ours, options.only), sweep.sweep(peer, ours, options.only))
         for what, wanted, found in answers:
             compared += 1
-            if wanted == found or sweep.is_known(what):
+            if wanted == found or sweep.is_known(what, mode):
                 continue
             differing += 1
             if differing <= DIFFERENCES_SHOWN_MAX:
                 print(f"{what}\n    Redis {wanted[:300]!r}\n    ours  {found[:300]!r}", flush=True)
-    print(f"{compared} answers compared, {differing} differ")
-    return 1 if differing else 0
+    print(f"mode {mode}: {compared} answers compared, {differing} differ")
+    return differing
 
 
 sys.exit(main())

@@ -13,7 +13,7 @@ CALLS_PER_SCRIPT = 40
 PASSED_OVER = {
     "tostring", "collectgarbage", "gcinfo", "error", "load", "pcall", "coroutine.running", "coroutine.create",
     "coroutine.wrap", "coroutine.yield", "string.dump", "math.random", "math.randomseed", "redis.call", "redis.pcall",
-    "redis.log", "redis.breakpoint", "redis.debug", "__redis__err__handler",
+    "redis.log", "redis.breakpoint", "redis.debug", "__redis__err__handler", "os.clock",
 }
 
 # Known differences, by how a call begins or ends, each with its reason.
@@ -27,9 +27,21 @@ DIFFERENCES = (
     # The rest of a text in C behind a zero byte is shown.
     ("cjson.decode_invalid_numbers('\\0x'", ")"), ("cjson.encode_invalid_numbers('\\0x'", ")"),
     ("cjson.encode_keep_buffer('\\0x'", ")"), ("cjson.encode_sparse_array('\\0x'", ")"),
+    ("cjson.decode_array_with_array_mt('\\0x'", ")"),
     # Our copyright is ours, and an internal function is not shown.
     ("names", ""),
 )
+
+# What differs from one release only. The comparison with the other one covers it.
+DIFFERENCES_BY_MODE = {
+    # Additions and the short form of numbers are there in mode 7 too.
+    "7": (
+        ("cjson.new(", ")"), ("RESP", "return os"), ("RESP", "return os.time"), ("RESP", "return os.clock() >= 0"),
+        ("RESP", "return redis.call('get','a')"),
+    ),
+    # The sign of this NaN depends on the C library that the server was built with.
+    "8": (("math.log(-1", ")"),),
+}
 
 NAMES = """
 local found = {}
@@ -76,9 +88,9 @@ local all = {}
 """
 
 
-def is_known(what):
+def is_known(what, mode):
     """Whether a difference is listed."""
-    return any(what.startswith(start) and what.endswith(end) for start, end in DIFFERENCES)
+    return any(what.startswith(start) and what.endswith(end) for start, end in DIFFERENCES + DIFFERENCES_BY_MODE[mode])
 
 
 def calls_of(function):
