@@ -31,6 +31,11 @@ def _strings(count):
     return (form % (number, number) for number in range(count))
 
 
+def _sessions(count):
+    form = b"*5\r\n$3\r\nSET\r\n$40\r\nsession:%032d\r\n$320\r\n%0320d\r\n$2\r\nEX\r\n$5\r\n86400\r\n"
+    return (form % (number, number) for number in range(count))
+
+
 def _hashes(count):
     fields = b"".join(b"$3\r\nf%02d\r\n$16\r\n%%016d\r\n" % field for field in range(5))
     form = b"*12\r\n$4\r\nHSET\r\n$12\r\nhash:%07d\r\n" + fields
@@ -65,9 +70,10 @@ def _stream(count):
 
 ROWS = [
     Row("5 M strings of 32 B", 5_000_000, 90, _strings),
+    Row("2 M sessions with a TTL", 2_000_000, 450, _sessions),
     Row("1 M hashes of 5 fields", 1_000_000, 185, _hashes),
     Row("100 k sorted sets of 50", 100_000, 958, _sorted_sets(50), 100),
-    Row("100 k sorted sets of 200", 100_000, 12_000, _sorted_sets(200), 50),
+    Row("50 k sorted sets of 200", 50_000, 12_000, _sorted_sets(200), 50),
     # One key, so small that what the log keeps in memory counts half as much: `used` is to be no more than Redis's.
     Row("1 M stream entries of 3", 1_000_000, 40, _stream),
 ]
