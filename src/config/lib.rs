@@ -191,6 +191,8 @@ pub struct Config {
     pub forwarding: ForwardingLimits,
     /// Options for log segments.
     pub log_files: LogFiles,
+    /// `holdfast-busy-poll`.
+    pub busy_poll: bool,
     /// Options for import, export and MIGRATE.
     pub transfers: TransferOptions,
     /// Options for the log archive.
@@ -337,6 +339,7 @@ impl Config {
             transactions: TransactionLimits::default(),
             forwarding: ForwardingLimits::default(),
             log_files: LogFiles::default(),
+            busy_poll: false,
             transfers: TransferOptions::default(),
             log_archive: LogArchive::default(),
             history: HistoryLimits::default(),

@@ -5,6 +5,7 @@ use holdfast_engine::values::encodings::Encodings;
 
 use crate::node::clients::{acl, memory_limit};
 use crate::node::core::Core;
+use crate::shard::group_commit;
 
 /// Applies the current configuration to all parts.
 pub(crate) fn apply(core: &mut Core) {
@@ -25,6 +26,7 @@ pub(crate) fn apply(core: &mut Core) {
     keyspace.access.policy = config.maxmemory_policy;
     keyspace.access.lfu_log_factor = config.lfu_log_factor;
     keyspace.access.lfu_decay_minutes = config.lfu_decay_minutes;
+    group_commit::allow_busy_poll(&mut core.shard, config.busy_poll);
     if let Some(history) = core.shard.snapshots().history() {
         history.set_limits(config.history);
     }

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::Waker;
 use std::time::Instant;
 
-use holdfast_wal::Lookout;
+use holdfast_wal::BusyPoll;
 use tokio::sync::Notify;
 
 use crate::client::session::Session;
@@ -39,8 +39,10 @@ pub(crate) struct GroupCommit {
     /// How to spend the wait for the last sealed batch, until that wait starts.
     idle_strategy: Option<IdleStrategy>,
     idle_begins: Rc<Notify>,
+    /// `holdfast-busy-poll`.
+    may_busy_poll: bool,
     /// Learns whether busy-polling pays off on this disk.
-    busy_poll: Lookout,
+    busy_poll: BusyPoll,
     double_buffer: DoubleBuffer,
 }
 
@@ -168,7 +170,15 @@ pub(crate) fn are_few(waiters_count: usize) -> bool {
 
 /// Whether to busy-poll for the next commit.
 pub(crate) fn should_busy_poll(shard: &mut Shard) -> bool {
-    shard.replication.commits_locally() && shard.group_commit.busy_poll.is_due()
+    shard.group_commit.may_busy_poll
+        && shard.replication.commits_locally()
+        && shard.group_commit.busy_poll.is_due()
+}
+
+/// Applies `holdfast-busy-poll`.
+pub(crate) fn allow_busy_poll(shard: &mut Shard, is_allowed: bool) {
+    shard.group_commit.may_busy_poll = is_allowed;
+    shard.raft().wal().allow_busy_poll(is_allowed);
 }
 
 /// Whether the open batch should wait for the rest of its group of writers. Single nodes only:

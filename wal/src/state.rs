@@ -74,6 +74,8 @@ pub(crate) struct State {
     pub(crate) scrub_before: u64,
     pub(crate) phase: Phase,
     pub(crate) writer_waits: bool,
+    /// See [`crate::Wal::allow_busy_poll`].
+    pub(crate) may_busy_poll: bool,
     /// The writer waits without a time limit.
     writer_is_idle: bool,
     pub(crate) counters: Counters,
@@ -96,6 +98,7 @@ impl Shared {
             scrub_before: 0,
             phase: Phase::Open,
             writer_waits: false,
+            may_busy_poll: false,
             writer_is_idle: false,
             counters: Counters::default(),
             segments: Arc::new(segments),

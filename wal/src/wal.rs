@@ -441,6 +441,12 @@ impl Wal {
         self.inner.preallocator.leave_free(bytes);
     }
 
+    /// Whether the writer may poll for the next append before it sleeps. That lowers the latency of
+    /// a single busy caller, and costs CPU time. It is off at first.
+    pub fn allow_busy_poll(&self, is_allowed: bool) {
+        self.inner.shared.lock().may_busy_poll = is_allowed;
+    }
+
     /// Calls `listener` from a thread of the log whenever `space` changes; replaces an earlier listener.
     pub fn on_space_change(&self, listener: Box<dyn Fn(Space) + Send + Sync>) {
         self.inner.preallocator.listen(listener);

@@ -229,7 +229,7 @@ impl Writer {
     /// again, and a wake-up costs about as much as the whole spin. The spin yields to other threads.
     fn poll_queue(&mut self) {
         let was_small = (1..=SMALL_FRAME_BYTES).contains(&self.last_bytes);
-        if !was_small || !self.busy_poll.is_due() {
+        if !was_small || !self.shared.lock().may_busy_poll || !self.busy_poll.is_due() {
             return;
         }
         let began = Instant::now();

@@ -223,6 +223,14 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
+    yes_no("holdfast-busy-poll", "no").sets(
+        "Whether the command thread and the log writer spin while they wait for a commit. With idle cores, that lowers the latency \
+         of writes.",
+        |config, value| {
+            config.busy_poll = value.is_yes();
+            Ok(())
+        },
+    ),
     memory("holdfast-batch-bytes-target", 1 << 10, 1 << 30, "256kb")
         .at_start_unlike_redis()
         .sets(
