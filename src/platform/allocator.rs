@@ -15,6 +15,8 @@ use mimalloc::MiMalloc;
 const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
 /// Shorter than mimalloc's `purge_delay`, so that other threads never find pages due for purging.
 const PURGE_INTERVAL: Duration = Duration::from_millis(700);
+/// A smaller change of the allocated bytes does not count for [`Trimmer`].
+const SETTLED_BYTES_MAX: usize = 256 << 10;
 
 static USED: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
@@ -52,6 +54,26 @@ pub fn start_purging() -> std::io::Result<()> {
     };
     let thread = std::thread::Builder::new().name("purger".to_owned());
     thread.spawn(purge).map(drop)
+}
+
+/// Makes a thread give up its free pages once memory use has settled. mimalloc otherwise keeps them
+/// until that thread allocates again, along with the blocks that other threads have freed.
+#[derive(Debug, Default)]
+pub(crate) struct Trimmer {
+    used_bytes: usize,
+    is_due: bool,
+}
+
+impl Trimmer {
+    /// Called periodically by the thread. The purge thread returns the pages to the system.
+    pub(crate) fn tick(&mut self) {
+        let used = used_bytes();
+        if used.abs_diff(self.used_bytes) >= SETTLED_BYTES_MAX {
+            (self.used_bytes, self.is_due) = (used, true);
+        } else if std::mem::take(&mut self.is_due) {
+            mi_collect(false);
+        }
+    }
 }
 
 /// The bytes currently allocated, accurate to 32 KiB per thread.

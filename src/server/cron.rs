@@ -9,6 +9,7 @@ use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
 use crate::node::{settings, sharding, source};
+use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::shard::replication::Phase;
 use crate::shard::{consistency, leadership, loading};
@@ -16,6 +17,7 @@ use crate::shard::{consistency, leadership, loading};
 /// Runs until the process exits or replication fails.
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = clock::now();
+    let mut trimmer = Trimmer::default();
     loop {
         let hz = shared.borrow().config.hz.clamp(1, 500);
         tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
@@ -25,6 +27,7 @@ pub(super) async fn run(shared: Shared) {
         }
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
+            trimmer.tick();
         }
     }
 }
