@@ -36,6 +36,13 @@ impl Body {
             parts => parts.concat().into(),
         }
     }
+
+    /// Like [`Self::joined`], but keeps the result in place of the parts.
+    pub fn join(&mut self) -> Bytes {
+        let whole = self.joined();
+        self.0 = smallvec![whole.clone()];
+        whole
+    }
 }
 
 /// The result of checking one log entry.

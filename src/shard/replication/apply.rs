@@ -51,10 +51,14 @@ impl Replication {
         let (term, index) = (entry.term, entry.index);
         let change = match entry.kind {
             EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
-                Verdict::Valid { id, time_ms, body } => {
+                Verdict::Valid {
+                    id,
+                    time_ms,
+                    mut body,
+                } => {
                     self.log_time_ms = self.log_time_ms.max(time_ms);
                     if self.receipts.is_listening() {
-                        self.receipts.collect(&body.joined());
+                        self.receipts.collect(&body.join());
                     }
                     let batch = ValidBatch {
                         id,
