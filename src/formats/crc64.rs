@@ -49,7 +49,7 @@ const fn tables() -> [[u64; 256]; STRIDE] {
 }
 
 /// What the checksum `crc` becomes over one zero byte.
-#[expect(clippy::arithmetic_side_effects, reason = "evaluated at compile time")]
+#[expect(clippy::arithmetic_side_effects, reason = "`bit` counts to 8")]
 const fn over_zero_byte(mut crc: u64) -> u64 {
     let mut bit = 0;
     while bit < 8 {
@@ -106,7 +106,7 @@ const fn lane_shift() -> [[u64; 256]; 8] {
 #[expect(
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
-    reason = "evaluated at compile time, where a panic is a build error and iterators are not const"
+    reason = "`bit` stays below 64, and iterators are not const"
 )]
 const fn sum_of_columns(columns: &[u64; 64], vector: u64) -> u64 {
     let mut sum = 0;
@@ -137,6 +137,22 @@ pub fn crc64(crc: u64, bytes: &[u8]) -> u64 {
         crc = entry(&TABLES, 0, low ^ byte) ^ (crc >> 8);
     }
     crc
+}
+
+/// The checksum of two parts together, from the checksum of each and the length of the second.
+#[must_use]
+pub fn crc64_joined(first: u64, second: u64, second_bytes: u64) -> u64 {
+    // What each bit becomes over 1, 2, 4, ... zero bytes.
+    let mut columns: [u64; 64] = std::array::from_fn(|bit| over_zero_byte(1 << bit));
+    let (mut shifted, mut left) = (first, second_bytes);
+    while left > 0 {
+        if left & 1 == 1 {
+            shifted = sum_of_columns(&columns, shifted);
+        }
+        columns = columns.map(|column| sum_of_columns(&columns, column));
+        left >>= 1;
+    }
+    shifted ^ second
 }
 
 /// Sums three lanes side by side and joins them.
@@ -217,6 +233,17 @@ mod tests {
     fn the_check_value_is_the_published_one() {
         assert_eq!(crc64(0, b"123456789"), 0xe9c6_d914_c4b8_d9ca);
         assert_eq!(crc64(0, b""), 0);
+    }
+
+    #[test]
+    fn the_checksums_of_two_parts_give_that_of_the_whole() {
+        let bytes: Vec<u8> = (0..5000_u32).flat_map(u32::to_le_bytes).collect();
+        for at in [0, 1, 77, 12_345, bytes.len()] {
+            let (first, second) = bytes.split_at(at);
+            let length = u64::try_from(second.len()).expect("small");
+            let joined = crc64_joined(crc64(0, first), crc64(0, second), length);
+            assert_eq!(joined, crc64(0, &bytes), "split at {at}");
+        }
     }
 
     #[test]

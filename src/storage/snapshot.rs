@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `writer` | writes, verifies and publishes a snapshot |
 //! | `reader`, `damage` | load or check a snapshot; locate its corruption |
+//! | `decoder`, `sections` | decode its keys; do that on several threads |
 //! | `files` | names, lists and removes snapshot files |
 //! | `position`, `aux_fields` | the log position and summary; scripts, functions and users |
 //! | `image` | RDB files without a log position, for DEBUG RELOAD |
@@ -17,10 +18,12 @@
 
 pub(crate) mod aux_fields;
 mod damage;
+mod decoder;
 pub mod files;
 pub(crate) mod image;
 pub mod position;
 pub mod reader;
+mod sections;
 pub mod writer;
 
 use std::io::{self, Read, Write};

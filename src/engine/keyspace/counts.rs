@@ -43,6 +43,16 @@ impl SlotCounts {
         self.change(slot, u32::MAX); // wraps: minus one
     }
 
+    /// Adds the counts of other keys.
+    pub(super) fn add(&mut self, other: &Self) {
+        self.total += other.total;
+        for (own, theirs) in self.levels.iter_mut().zip(&other.levels) {
+            for (count, more) in own.iter_mut().zip(theirs) {
+                *count += more;
+            }
+        }
+    }
+
     fn change(&mut self, slot: u16, by: u32) {
         for (counts, bits) in self.levels.iter_mut().zip(LEVEL_BITS) {
             let count = &mut counts[usize::from(slot) >> bits];

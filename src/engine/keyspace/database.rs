@@ -192,6 +192,36 @@ impl Database {
         self.slots[usize::from(slot)] = table;
     }
 
+    /// Takes over all keys of a database with the same seed. `None` if both have a key; this one is
+    /// then of no further use.
+    pub(super) fn merge(&mut self, mut other: Self) -> Option<()> {
+        if self.slots.is_empty() {
+            *self = other;
+            return Some(());
+        }
+        let seed = self.seed;
+        let rehash = |entry: &Entry| seed.hash(entry.key());
+        for (table, mut smaller) in self.slots.iter_mut().zip(other.slots) {
+            if smaller.len() > table.len() {
+                std::mem::swap(table, &mut smaller);
+            }
+            for entry in smaller {
+                let hash = rehash(&entry);
+                if table.get(hash, |own| own.key() == entry.key()).is_some() {
+                    return None;
+                }
+                table.insert_unique(hash, entry, rehash);
+            }
+        }
+        self.counts.add(&other.counts);
+        self.volatile.add(&other.volatile);
+        self.deadlines.append(&mut other.deadlines);
+        self.deadlines_sum_ms += other.deadlines_sum_ms;
+        self.field_deadlines.append(&mut other.field_deadlines);
+        self.series.merge(other.series);
+        Some(())
+    }
+
     fn key_of<'e>(&self, slot: u16, entry: &'e Entry) -> Key<'e> {
         let hash = self.seed.hash(entry.key());
         Key {

@@ -77,6 +77,16 @@ impl Replacement {
         }
     }
 
+    /// Adds the keys of a replacement for the same keyspace. It takes least time if the two have few
+    /// hash slots in common. `None` if both have a key.
+    #[must_use]
+    pub fn merge(mut self, other: Self) -> Option<Self> {
+        for (database, theirs) in self.0.databases.iter_mut().zip(other.0.databases) {
+            database.merge(theirs)?;
+        }
+        Some(self)
+    }
+
     /// Puts the scripts and libraries that belong to the data.
     pub fn put_scripts(&mut self, scripts: ScriptStore) {
         self.0.scripts = scripts;

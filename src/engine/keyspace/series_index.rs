@@ -41,6 +41,13 @@ impl SeriesIndex {
         self.labels.insert(name, labels.into());
     }
 
+    /// Adds the series of another index.
+    pub(super) fn merge(&mut self, other: Self) {
+        for (name, labels) in other.labels {
+            self.note(&name, &labels);
+        }
+    }
+
     /// Knows a series no more.
     pub(super) fn forget(&mut self, name: &[u8]) {
         let Some(labels) = self.labels.remove(name) else {

@@ -60,6 +60,11 @@ impl Fields {
         }
     }
 
+    /// Adds the fields of a later part of the file.
+    pub(super) fn extend(&mut self, later: Self) {
+        self.0.extend(later.0);
+    }
+
     /// [`LogPosition::log_time_ms`], which is available before the first key is read.
     pub(crate) fn log_time_ms(&self) -> Result<i64, InstallError> {
         self.number("hf-log-time")

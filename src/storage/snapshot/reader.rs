@@ -1,34 +1,30 @@
 //! Reads snapshots: at startup, in a rollback, after a transfer, and to verify a new one.
 //!
-//! A snapshot is loaded completely or not at all. It replaces a part of the log, so any record that
-//! this version does not support is an error.
+//! A snapshot is loaded completely or not at all.
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::sync_channel;
 
-use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::{ArrivingKey, DatabaseIndex, Replacement};
-use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
-use holdfast_engine::slots::SlotMap;
+use holdfast_engine::keyspace::{DatabaseIndex, Replacement};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::KeyRecord;
 use holdfast_wal::uncached::ReadOnce;
 
 use super::aux_fields::AuxFields;
-use super::position::{Fields, LogPosition, Summary};
+use super::decoder::{Boundary, Decoder, Head, Metadata};
+use super::position::{LogPosition, Summary};
+use super::sections::{self, SECTION_BYTES_MIN};
 use super::{InstallError, damage};
 use crate::storage::identity::Owner;
 
-/// The keys that the decoding thread sends to the inserting thread at a time.
-const KEYS_PER_BATCH: usize = 512;
-/// The capacity of the queue between the two threads.
-const BATCHES_WAITING_MAX: usize = 8;
+/// Keys are added to [`LoadProgress`] this many at a time.
+const KEYS_PER_REPORT: u64 = 512;
 
 /// The progress of a load, for INFO and the server log.
 #[derive(Debug, Default)]
@@ -39,6 +35,14 @@ pub struct LoadProgress {
     pub read_bytes: AtomicU64,
     /// Keys read.
     pub keys_count: AtomicU64,
+}
+
+impl LoadProgress {
+    fn begin(&self, total_bytes: u64) {
+        self.total_bytes.store(total_bytes, Ordering::Relaxed);
+        self.read_bytes.store(0, Ordering::Relaxed);
+        self.keys_count.store(0, Ordering::Relaxed);
+    }
 }
 
 /// A stream that reports its progress.
@@ -60,10 +64,10 @@ impl<R: Read> Read for ProgressReader<'_, R> {
 /// The priority with which a snapshot is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
-    /// At full speed, because clients are waiting.
+    /// On all cores, because clients are waiting.
     Start,
-    /// At low priority and bypassing the page cache. The leader that sent the snapshot is serving
-    /// clients, possibly on this machine.
+    /// On one thread, at low priority and bypassing the page cache. The leader that sent the snapshot
+    /// is serving clients, possibly on this machine.
     Transfer,
 }
 
@@ -78,27 +82,34 @@ pub fn load(
     encodings: &Encodings,
     owner: Owner,
     progress: &Arc<LoadProgress>,
-    into: Replacement,
+    mut into: Replacement,
 ) -> Result<(Replacement, LogPosition), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
-    progress.total_bytes.store(size, Ordering::Relaxed);
-    progress.read_bytes.store(0, Ordering::Relaxed);
-    progress.keys_count.store(0, Ordering::Relaxed);
-    let stream = ProgressReader {
-        stream: stream_for(mode, file),
-        progress,
+    let cores_count = match mode {
+        ReadMode::Start => std::thread::available_parallelism().map_or(1, NonZero::get),
+        ReadMode::Transfer => 1,
     };
-    let mut access = into.keyspace().access.clone();
-    let read = |put: &mut PutKey<'_>| {
-        read_all(stream, size, encodings, |database, record, value, head| {
-            // Idle times count from the snapshot's time, where the log continues.
-            access.set_now_ms(head.time_ms);
-            put(super::decode_key(&access, database, record, value)?)
-        })
+    let sections_count = (size / SECTION_BYTES_MIN).min(cores_count as u64);
+    progress.begin(size);
+    let read = match sections::load(&file, sections_count, encodings, progress, &into) {
+        Some((loaded, read)) => {
+            into = loaded;
+            read
+        }
+        None => {
+            progress.begin(size);
+            let stream = ProgressReader {
+                stream: stream_for(mode, file),
+                progress,
+            };
+            let read = Decoder::new(stream, size, encodings).and_then(|mut decoder| {
+                fill(&mut decoder, None, &mut into, progress)?;
+                decoder.end_file(size)
+            });
+            read.map_err(|error| locate_damage(path, error))?
+        }
     };
-    let (read, mut into) =
-        insert_in_parallel(into, progress, read).map_err(|error| locate_damage(path, error))?;
     if !owner.has_name(read.position.log_id) {
         return Err(InstallError::Field("hf-log-id"));
     }
@@ -120,48 +131,28 @@ fn stream_for(mode: ReadMode, file: File) -> Box<dyn Read> {
     }
 }
 
-/// Receives a decoded key.
-type PutKey<'a> = dyn FnMut(ArrivingKey) -> Result<(), InstallError> + 'a;
-
-/// Inserts the keys that `read` decodes into `into` on a second thread, so that decoding and
-/// inserting overlap.
-fn insert_in_parallel<T>(
-    mut into: Replacement,
+/// Puts the keys up to `end`, or up to the end of the file, into `into`.
+pub(super) fn fill<R: Read>(
+    decoder: &mut Decoder<R>,
+    end: Option<Boundary>,
+    into: &mut Replacement,
     progress: &LoadProgress,
-    read: impl FnOnce(&mut PutKey<'_>) -> Result<T, InstallError>,
-) -> Result<(T, Replacement), InstallError> {
-    let (sender, receiver) = sync_channel::<Vec<ArrivingKey>>(BATCHES_WAITING_MAX);
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().name("inserter".to_owned());
-        let inserting = thread.spawn_scoped(scope, move || {
-            for batch in receiver {
-                let keys_count = batch.len() as u64;
-                for key in batch {
-                    super::put(&mut into, key)?;
-                }
-                progress.keys_count.fetch_add(keys_count, Ordering::Relaxed);
-            }
-            Ok(into)
-        })?;
-        let disconnected = |_| InstallError::Io(io::ErrorKind::BrokenPipe.into());
-        let mut batch = Vec::with_capacity(KEYS_PER_BATCH);
-        let read = read(&mut |key| {
-            batch.push(key);
-            if batch.len() < KEYS_PER_BATCH {
-                return Ok(());
-            }
-            let full = std::mem::replace(&mut batch, Vec::with_capacity(KEYS_PER_BATCH));
-            sender.send(full).map_err(disconnected)
-        });
-        let read = read.and_then(|read| sender.send(batch).map(|()| read).map_err(disconnected));
-        drop(sender);
-        let inserted: Result<Replacement, InstallError> = inserting
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        // An insertion error comes first: it is why the reader's queue broke.
-        let into = inserted?;
-        Ok((read?, into))
-    })
+) -> Result<(), InstallError> {
+    let mut access = into.keyspace().access.clone();
+    let mut unreported = 0;
+    while let Some(value) = decoder.next_value(end)? {
+        // Idle times count from the snapshot's time, where the log continues.
+        access.set_now_ms(decoder.head().time_ms);
+        let (database, record) = decoder.key();
+        super::put(into, super::decode_key(&access, database, record, value)?)?;
+        unreported += 1;
+        if unreported == KEYS_PER_REPORT {
+            let count = std::mem::take(&mut unreported);
+            progress.keys_count.fetch_add(count, Ordering::Relaxed);
+        }
+    }
+    progress.keys_count.fetch_add(unreported, Ordering::Relaxed);
+    Ok(())
 }
 
 /// Adds the location of the corruption to an error, if the block marks reveal it.
@@ -243,22 +234,6 @@ pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     read.map_err(|error| locate_damage(path, error))
 }
 
-/// Everything in a snapshot apart from its keys.
-pub(crate) struct Metadata {
-    pub(crate) position: LogPosition,
-    summary: Summary,
-    pub(crate) aux: AuxFields,
-}
-
-/// What the fields before the first key say about the keys.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Head {
-    /// The log's time in milliseconds.
-    time_ms: i64,
-    /// Whether the staging database holds the keys of an incoming slot move.
-    pub(crate) is_staging: bool,
-}
-
 /// Reads a whole snapshot. `each` receives every key's database, record and value.
 ///
 /// # Errors
@@ -269,113 +244,10 @@ pub(crate) fn read_all<R: Read>(
     encodings: &Encodings,
     mut each: impl FnMut(u64, &KeyRecord, Value, Head) -> Result<(), InstallError>,
 ) -> Result<Metadata, InstallError> {
-    let mut reader = RdbReader::new(stream, Some(size))?;
-    let mut fields = Fields::default();
-    let mut blocks = BlockChecker::default();
-    let mut aux = AuxFields::default();
-    let mut deadlines = ArrivingDeadlines::default();
-    let mut encodings = *encodings;
-    let (mut database, mut keys_count, mut head) = (0, 0, Head::default());
-    loop {
-        let before = reader.position();
-        let Some(record) = reader.next_record()? else {
-            break;
-        };
-        let Some(record) = aux.take(record)? else {
-            continue;
-        };
-        match record {
-            Record::SelectDb(number) => database = number,
-            Record::ResizeDb { .. } => {}
-            Record::Aux { name, value } if name == BlockMark::NAME => {
-                blocks.check(&value, before, keys_count, reader.position())?;
-            }
-            Record::Aux { name, value } if name == FIELD_DEADLINES => deadlines.take(value),
-            Record::Aux { name, value } => fields.take(name, value),
-            Record::Key(record) => {
-                if keys_count == 0 {
-                    encodings = replicated_encodings(&aux.settings, encodings);
-                }
-                let mut builder = ValueBuilder::new(&encodings);
-                let name = || InstallError::NoValue(String::from_utf8_lossy(&record.key).into());
-                if reader.read_value(&mut builder)? != Content::Some {
-                    return Err(name());
-                }
-                let mut value = builder.finish().ok_or_else(name)?;
-                let given = deadlines.give(&mut value, encodings.seed);
-                given.map_err(|_| name())?;
-                if keys_count == 0 {
-                    head.time_ms = fields.log_time_ms()?;
-                    head.is_staging = aux.slots.as_ref().is_some_and(SlotMap::is_staging);
-                }
-                keys_count += 1;
-                each(database, &record, value, head)?;
-            }
-            Record::Function(_)
-            | Record::SlotInfo { .. }
-            | Record::ModuleAux { .. }
-            | Record::NotKept(_) => {
-                return Err(InstallError::NotKept { at: before });
-            }
-        }
+    let mut decoder = Decoder::new(stream, size, encodings)?;
+    while let Some(value) = decoder.next_value(None)? {
+        let (database, record) = decoder.key();
+        each(database, record, value, decoder.head())?;
     }
-    if reader.checksum() != Some(Checksum::Verified) {
-        return Err(InstallError::NoChecksum);
-    }
-    if reader.position() != size {
-        return Err(InstallError::Behind {
-            at: reader.position(),
-            size,
-        });
-    }
-    metadata(&fields, aux, keys_count)
-}
-
-/// The metadata of a snapshot in which `keys_count` keys were found.
-fn metadata(
-    fields: &Fields,
-    mut aux: AuxFields,
-    keys_count: u64,
-) -> Result<Metadata, InstallError> {
-    aux.format_level = fields.format_level()?;
-    let read = Metadata {
-        position: LogPosition::of(fields)?,
-        summary: Summary::of(fields)?,
-        aux,
-    };
-    if read.summary.keys_count != keys_count {
-        return Err(InstallError::Count {
-            expected: read.summary.keys_count,
-            found: keys_count,
-        });
-    }
-    Ok(read)
-}
-
-/// Checks each block mark against the offsets and keys that were read.
-#[derive(Debug, Default)]
-struct BlockChecker {
-    start: u64,
-    keys_count: u64,
-}
-
-impl BlockChecker {
-    fn check(
-        &mut self,
-        value: &[u8],
-        at: u64,
-        keys_count: u64,
-        end: u64,
-    ) -> Result<(), InstallError> {
-        let matches = BlockMark::decode(value).is_some_and(|mark| {
-            mark.start == self.start
-                && mark.start.checked_add(mark.length) == Some(at)
-                && self.keys_count.checked_add(mark.keys) == Some(keys_count)
-        });
-        *self = Self {
-            start: end,
-            keys_count,
-        };
-        matches.then_some(()).ok_or(InstallError::Mark { at })
-    }
+    decoder.end_file(size)
 }

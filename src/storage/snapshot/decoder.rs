@@ -1,0 +1,220 @@
+//! [`Decoder`]: turns a snapshot, or a section of one, into keys with their values, and checks
+//! everything between them.
+//!
+//! A snapshot replaces a part of the log, so any record that this version does not support is an
+//! error.
+
+use std::io::Read;
+
+use holdfast_config::layers::replicated_encodings;
+use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::slots::SlotMap;
+use holdfast_engine::value::Value;
+use holdfast_engine::values::encodings::Encodings;
+use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, Next, RdbReader, Record};
+
+use super::InstallError;
+use super::aux_fields::AuxFields;
+use super::position::{Fields, LogPosition, Summary};
+
+/// Everything in a snapshot apart from its keys.
+pub(crate) struct Metadata {
+    pub(crate) position: LogPosition,
+    pub(super) summary: Summary,
+    pub(crate) aux: AuxFields,
+}
+
+/// What the fields before the first key say about the keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Head {
+    /// The log's time in milliseconds.
+    pub(super) time_ms: i64,
+    /// Whether the staging database holds the keys of an incoming slot move.
+    pub(crate) is_staging: bool,
+}
+
+/// The start of a block, where decoding can begin.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Boundary {
+    pub(super) at: u64,
+    /// The database that is selected there.
+    pub(super) database: u64,
+}
+
+/// Reads keys one by one.
+pub(super) struct Decoder<R> {
+    reader: RdbReader<R>,
+    encodings: Encodings,
+    /// `None` before the first key.
+    head: Option<Head>,
+    /// The key of the last value.
+    key: KeyRecord,
+    database: u64,
+    prefix: ArrivingDeadlines,
+    /// Where the current block starts, and how many keys came before it.
+    block_start: u64,
+    keys_before_block: u64,
+    found: Found,
+}
+
+/// What a decoder has found beside the keys.
+#[derive(Debug, Default)]
+pub(super) struct Found {
+    fields: Fields,
+    aux: AuxFields,
+    has_aux: bool,
+    keys_count: u64,
+}
+
+impl<R: Read> Decoder<R> {
+    /// Starts at the beginning of a file of `size` bytes.
+    pub(super) fn new(stream: R, size: u64, encodings: &Encodings) -> Result<Self, InstallError> {
+        let reader = RdbReader::new(stream, Some(size))?;
+        Ok(Self::at(reader, Boundary::default(), *encodings, None))
+    }
+
+    /// A decoder for a later section of the same file. This one must have read a key.
+    pub(super) fn for_section<S: Read>(&self, stream: S, size: u64, start: Boundary) -> Decoder<S> {
+        let (version, dialect) = (self.reader.version(), self.reader.dialect());
+        let reader = RdbReader::resume(stream, Some(size), start.at, version, dialect);
+        Decoder::at(reader, start, self.encodings, self.head)
+    }
+
+    fn at(reader: RdbReader<R>, start: Boundary, encodings: Encodings, head: Option<Head>) -> Self {
+        Self {
+            reader,
+            encodings,
+            head,
+            key: KeyRecord::default(),
+            database: start.database,
+            prefix: ArrivingDeadlines::default(),
+            block_start: start.at,
+            keys_before_block: 0,
+            found: Found::default(),
+        }
+    }
+
+    /// The next key's value. `None` at the end of the file, or at the boundary `end`.
+    pub(super) fn next_value(
+        &mut self,
+        end: Option<Boundary>,
+    ) -> Result<Option<Value>, InstallError> {
+        loop {
+            let at = self.reader.position();
+            let database = self.database;
+            if at == self.block_start && end == Some(Boundary { at, database }) {
+                return Ok(None);
+            }
+            match self.reader.next_into(&mut self.key)? {
+                Next::Key => return self.read_value().map(Some),
+                Next::Other(record) => self.take(record, at)?,
+                Next::End if end.is_some() => return Err(InstallError::Mark { at }),
+                Next::End => return Ok(None),
+            }
+        }
+    }
+
+    /// The database and the key of the last value.
+    pub(super) const fn key(&self) -> (u64, &KeyRecord) {
+        (self.database, &self.key)
+    }
+
+    /// Valid once there has been a value.
+    pub(super) fn head(&self) -> Head {
+        self.head.unwrap_or_default()
+    }
+
+    fn read_value(&mut self) -> Result<Value, InstallError> {
+        if self.head.is_none() {
+            let Found { fields, aux, .. } = &self.found;
+            self.encodings = replicated_encodings(&aux.settings, self.encodings);
+            self.head = Some(Head {
+                time_ms: fields.log_time_ms()?,
+                is_staging: aux.slots.as_ref().is_some_and(SlotMap::is_staging),
+            });
+        }
+        let mut builder = ValueBuilder::new(&self.encodings);
+        let name = || InstallError::NoValue(String::from_utf8_lossy(&self.key.key).into());
+        if self.reader.read_value(&mut builder)? != Content::Some {
+            return Err(name());
+        }
+        let mut value = builder.finish().ok_or_else(name)?;
+        let given = self.prefix.give(&mut value, self.encodings.seed);
+        given.map_err(|_| name())?;
+        self.found.keys_count += 1;
+        Ok(value)
+    }
+
+    /// Handles a record that is not a key, and that starts at byte `at`.
+    fn take(&mut self, record: Record, at: u64) -> Result<(), InstallError> {
+        match self.found.aux.take(record)? {
+            None => self.found.has_aux = true,
+            Some(Record::SelectDb(number)) => self.database = number,
+            Some(Record::ResizeDb { .. }) => {}
+            Some(Record::Aux { name, value }) if name == BlockMark::NAME => {
+                self.end_block(&value, at)?;
+            }
+            Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
+                self.prefix.take(value);
+            }
+            Some(Record::Aux { name, value }) => self.found.fields.take(name, value),
+            Some(_) => return Err(InstallError::NotKept { at }),
+        }
+        Ok(())
+    }
+
+    /// Checks a block mark against the offsets and keys that were read.
+    fn end_block(&mut self, mark: &[u8], at: u64) -> Result<(), InstallError> {
+        let matches = BlockMark::decode(mark).is_some_and(|mark| {
+            mark.start == self.block_start
+                && mark.start.checked_add(mark.length) == Some(at)
+                && self.keys_before_block.checked_add(mark.keys) == Some(self.found.keys_count)
+        });
+        self.block_start = self.reader.position();
+        self.keys_before_block = self.found.keys_count;
+        matches.then_some(()).ok_or(InstallError::Mark { at })
+    }
+
+    /// Ends a section that must have been read up to byte `end`. The caller compares the checksum.
+    pub(super) fn end_section(self, end: u64) -> Result<Found, InstallError> {
+        match self.reader.position() {
+            at if at == end => Ok(self.found),
+            at => Err(InstallError::Behind { at, size: end }),
+        }
+    }
+
+    /// Ends a file that this decoder has read whole.
+    pub(super) fn end_file(self, size: u64) -> Result<Metadata, InstallError> {
+        if self.reader.checksum() != Some(Checksum::Verified) {
+            return Err(InstallError::NoChecksum);
+        }
+        self.end_section(size)?.into_metadata()
+    }
+}
+
+impl Found {
+    /// Adds what the next section has found. `None` if that has scripts, users or the like, which
+    /// belong before the first key.
+    pub(super) fn followed_by(mut self, next: Self) -> Option<Self> {
+        self.fields.extend(next.fields);
+        self.keys_count += next.keys_count;
+        (!next.has_aux).then_some(self)
+    }
+
+    /// The metadata of a whole file.
+    pub(super) fn into_metadata(mut self) -> Result<Metadata, InstallError> {
+        self.aux.format_level = self.fields.format_level()?;
+        let read = Metadata {
+            position: LogPosition::of(&self.fields)?,
+            summary: Summary::of(&self.fields)?,
+            aux: self.aux,
+        };
+        if read.summary.keys_count != self.keys_count {
+            return Err(InstallError::Count {
+                expected: read.summary.keys_count,
+                found: self.keys_count,
+            });
+        }
+        Ok(read)
+    }
+}
