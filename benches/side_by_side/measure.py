@@ -1,7 +1,7 @@
-"""Runs rows on both servers in turn. Caller: `__main__.py`.
+"""Runs rows on all servers in turn. Caller: `__main__.py`.
 
-Durable rows start both servers afresh for each round, on empty directories of one file system, and
-never run them at the same time. Rows against the volatile peer keep both preloaded servers and
+Durable rows start the servers afresh for each round, on empty directories of one file system, and
+never run them at the same time. Rows against the volatile peers keep all preloaded servers and
 alternate the load.
 """
 
@@ -25,9 +25,17 @@ KEYS = 1_000_000
 class Side:
     """All rounds of one server in one row."""
 
+    name: str
     figures: list = field(default_factory=list)
     disks: list = field(default_factory=list)
     extra: list = field(default_factory=list)
+    cpu_micros: list = field(default_factory=list)
+
+    def run(self, server, row, requests, arguments):
+        """Adds a round, with the server's CPU time per command."""
+        before = server.seconds_worked()
+        self.figures.append(load.run(server.port, row.clients, row.pipeline, requests, arguments, row.key_range))
+        self.cpu_micros.append(1e6 * (server.seconds_worked() - before) / requests)
 
     @contextlib.contextmanager
     def counting_disk(self, server):
@@ -39,22 +47,27 @@ class Side:
             self.disks.append(after.since(before))
 
 
-def durable_row(row, peer, ours, rounds, scale):
-    """Alternates fresh durable servers; returns the two sides."""
-    sides = Side(), Side()
+def durable_row(row, flavours, rounds, scale):
+    """Alternates fresh durable servers; returns their sides."""
+    sides = [Side(flavour.name) for flavour in flavours]
     requests = max(row.clients * row.pipeline, int(row.requests * scale))
     for _ in range(rounds):
-        for flavour, side in zip((peer, ours), sides, strict=True):
+        for flavour, side in zip(flavours, sides, strict=True):
             with Server(flavour) as server:
                 preload(server.port, row.preload)
                 arguments = _with_script(row, server.port)
                 warm = max(row.clients * row.pipeline, requests // 20)
                 load.run(server.port, row.clients, row.pipeline, warm, arguments, row.key_range)
                 with side.counting_disk(server):
-                    figures = load.run(server.port, row.clients, row.pipeline, requests, arguments, row.key_range)
-                side.figures.append(figures)
+                    side.run(server, row, requests, arguments)
         _progress(row.name, sides)
     return sides
+
+
+@contextlib.contextmanager
+def _started(flavours, mode):
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(Server(flavour, mode)) for flavour in flavours]
 
 
 def _with_script(row, port):
@@ -67,18 +80,18 @@ def _with_script(row, port):
     return tuple(sha if word == SCRIPT_SHA else word for word in row.arguments)
 
 
-def memory_rows(rows, peer, ours, rounds, scale):
+def memory_rows(rows, flavours, rounds, scale):
     """GETs on preloaded keys against the peer without persistence; yields (row, sides)."""
-    with Server(peer, mode="volatile") as peer_server, Server(ours) as our_server:
-        for server in (peer_server, our_server):
+    with _started(flavours, "volatile") as servers:
+        for server in servers:
             preload_strings(server.port)
         for row in rows:
-            sides = Side(), Side()
+            sides = [Side(flavour.name) for flavour in flavours]
             for _ in range(rounds):
-                for server, side in zip((peer_server, our_server), sides, strict=True):
+                for server, side in zip(servers, sides, strict=True):
                     hits = _hits(server.port)
                     requests = int(row.requests * scale)
-                    side.figures.append(load.run(server.port, row.clients, row.pipeline, requests, row.arguments))
+                    side.run(server, row, requests, row.arguments)
                     side.extra.append(_hits(server.port, hits))
                 _progress(row.name, sides)
             yield row, sides
@@ -123,11 +136,11 @@ def info(port, section):
     return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
 
 
-def get_during_set(peer, ours, rounds, scale):
+def get_during_set(flavours, rounds, scale):
     """GETs by 4 clients while 50 clients SET at pipeline 16; `extra` holds the SETs' rates."""
-    sides = Side(), Side()
+    sides = [Side(flavour.name) for flavour in flavours]
     for _ in range(rounds):
-        for flavour, side in zip((peer, ours), sides, strict=True):
+        for flavour, side in zip(flavours, sides, strict=True):
             with Server(flavour) as server:
                 preload_strings(server.port, KEYS // 10)
                 background = load.Background(server.port, 50, 16, ("SET", f"key:{'__rand_int__'}", VALUE))
@@ -146,11 +159,11 @@ def get_during_set(peer, ours, rounds, scale):
     return sides
 
 
-def many_connections(peer, ours, rounds, scale, clients=10_000):
+def many_connections(flavours, rounds, scale, clients=10_000):
     """SETs from 10,000 connections; raises when one is refused."""
-    sides = Side(), Side()
+    sides = [Side(flavour.name) for flavour in flavours]
     for _ in range(rounds):
-        for flavour, side in zip((peer, ours), sides, strict=True):
+        for flavour, side in zip(flavours, sides, strict=True):
             with Server(flavour) as server:
                 requests = max(clients * 3, int(200_000 * scale))
                 with side.counting_disk(server):
@@ -159,19 +172,19 @@ def many_connections(peer, ours, rounds, scale, clients=10_000):
     return sides
 
 
-def big_zset(peer, ours, rounds, scale):
+def big_zset(flavours, rounds, scale):
     """ZRANK, and ZADD of a new score, among 1 M members; yields (command, sides). `extra` holds how much slower than among
     10,000 members that is."""
     member = "m:__rand_int__"
-    with Server(peer) as peer_server, Server(ours) as our_server:
-        for server in (peer_server, our_server):
+    with _started(flavours, "durable") as servers:
+        for server in servers:
             for key, count in (("small", 10_000), ("big", KEYS)):
                 commands = (encode("ZADD", key, number * 7919 % count, f"m:{number:012d}") for number in range(count))
                 wire_load(server.port, commands)
         for command, *words in (("ZRANK", member), ("ZADD", "__rand_int__", member)):
-            sides = Side(), Side()
+            sides = [Side(flavour.name) for flavour in flavours]
             for _ in range(rounds):
-                for server, side in zip((peer_server, our_server), sides, strict=True):
+                for server, side in zip(servers, sides, strict=True):
                     requests = int(400_000 * scale)
                     small = load.run(server.port, 50, 16, requests, (command, "small", *words), 10_000)
                     with side.counting_disk(server):
@@ -195,4 +208,4 @@ def default_set(ours, scale, pipeline):
 
 def _progress(name, sides):
     latest = [f"{side.figures[-1].rps:,.0f}" for side in sides]
-    print(f"  {name}: {latest[0]} | {latest[1]}", file=sys.stderr, flush=True)
+    print(f"  {name}: {' | '.join(latest)}", file=sys.stderr, flush=True)

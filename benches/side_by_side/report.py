@@ -1,16 +1,12 @@
-"""Turns the rounds of both servers into medians, ratios and verdicts. Caller: `__main__.py`."""
+"""Turns the rounds of all servers into medians, ratios and verdicts. Caller: `__main__.py`."""
 
 from statistics import median
 
-_HEAD = (
-    f"{'row':22} {'redis/s':>10} {'holdfast/s':>10} {'ratio':>6} {'need':>5}  "
-    f"{'redis p50/p99/p99.9 ms':>24} {'holdfast p50/p99/p99.9':>24}  verdict"
-)
 
-
-def head():
+def head(names):
     """The table's first line."""
-    return _HEAD
+    columns = "".join(f"{name + '/s':>11} {'p50/p99/p99.9 ms':>19} {'CPU µs':>7} |" for name in names)
+    return f"{'row':22}{columns} {'ratio':>5} {'need':>5}"
 
 
 def rates(side):
@@ -23,26 +19,30 @@ def latencies(side):
     return tuple(median(getattr(f, name) for f in side.figures) for name in ("p50", "p99", "p999"))
 
 
-def line(name, sides, required, ratio=None, note=""):
-    """One line of the table and whether the requirement is met."""
-    peer, ours = sides
-    ratio = rates(ours) / rates(peer) if ratio is None else ratio
+def line(name, sides, required):
+    """One line of the table, and whether the ratio to the faster peer meets the requirement."""
+    *peers, ours = sides
+    ratio = rates(ours) / max(map(rates, peers))
     met = ratio >= required
-    spread = [f"{'/'.join(f'{ms:.2f}' for ms in latencies(side)):>24}" for side in sides]
     verdict = ("ok" if met else "BELOW") if required else "-"
-    text = f"{name:22} {rates(peer):10,.0f} {rates(ours):10,.0f} {ratio:6.2f} {required:5.2f}  "
-    return f"{text}{spread[0]} {spread[1]}  {verdict} {note}".rstrip(), met
+    return f"{name:22}{''.join(map(_column, sides))} {ratio:5.2f} {required:5.2f}  {verdict}", met
+
+
+def _column(side):
+    spread = "/".join(f"{ms:.2f}" for ms in latencies(side))
+    cpu = f"{median(side.cpu_micros):.1f}" if side.cpu_micros else ""
+    return f"{rates(side):11,.0f} {spread:>19} {cpu:>7} |"
 
 
 def disk_note(sides):
-    """What the device did in the median durable run of each side, and whether both flushed."""
+    """What the device did in the median durable run of each side, and whether all flushed."""
     parts, durable = [], True
-    for name, side in zip(("redis", "holdfast"), sides, strict=True):
+    for side in sides:
         if not side.disks:
             return "disk counters are not readable", True
         durable = durable and all(counters.durable() for counters in side.disks)
         writes = median(c.writes for c in side.disks)
         flushes = median(c.flushes for c in side.disks)
         megabytes = median(c.megabytes for c in side.disks)
-        parts.append(f"{name} {writes:,.0f} writes, {flushes:,.0f} flushes, {megabytes:,.0f} MB")
+        parts.append(f"{side.name} {writes:,.0f} writes, {flushes:,.0f} flushes, {megabytes:,.0f} MB")
     return "; ".join(parts), durable

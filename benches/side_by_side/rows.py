@@ -3,6 +3,7 @@
 Caller: `__main__.py`. Each requirement stands in the issue that asked for it; "aim" is beyond it.
 """
 
+import random
 import re
 from dataclasses import dataclass, replace
 
@@ -56,6 +57,12 @@ def _get(clients, pipeline, requests):
     )
 
 
+def _session(clients, pipeline, requests):
+    # Random digits compress about as well as serialized sessions do.
+    arguments = ("SET", "session:__rand_int__", random.Random(0).randbytes(2048).hex(), "EX", "3600")
+    return Row(f"SET 4 KB {clients}x{pipeline}", clients, pipeline, requests, arguments, 1.0, key_range=50_000)
+
+
 def _write(name, arguments, key_range):
     return Row(name, 50, 16, 500_000, tuple(arguments), 1.5, key_range=key_range)
 
@@ -89,6 +96,9 @@ ROWS = [
     _set(50, 16, 1_000_000, 1.9),
     _set(200, 16, 1_200_000, 2.0),
     _set(50, 64, 1_500_000, 2.5, 3.0),
+    _session(1, 1, 10_000),
+    _session(50, 1, 100_000),
+    _session(50, 16, 150_000),
     _write("LPUSH one key", ["LPUSH", "list", VALUE], _MANY),
     _write("LPUSH 100k keys", ["LPUSH", f"list:{_RANDOM}", VALUE], _MANY),
     _write("ZADD one key", ["ZADD", "board", _RANDOM, f"member:{_RANDOM}"], 1_000_000),

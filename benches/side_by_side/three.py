@@ -50,21 +50,21 @@ ROWS = [
 ]
 
 
-def row(which, peer, ours, rounds, scale):
-    """Alternates both trios; returns the two sides."""
+def row(which, flavours, rounds, scale):
+    """Alternates the trios; returns their sides."""
     pace = _pace()
-    sides = Side(), Side()
+    sides = [Side(flavour.name) for flavour in flavours]
     one_round = _write if which.writes else _read
     for _ in range(rounds):
-        one_round(pace, which, (peer, ours), sides, max(1.0, 8 * scale))
+        one_round(pace, which, flavours, sides, max(1.0, 8 * scale))
         so_far = [f"{rates(side):,.0f}" for side in sides]
-        print(f"  {which.name}, medians so far: {so_far[0]} | {so_far[1]}", file=sys.stderr, flush=True)
+        print(f"  {which.name}, medians so far: {' | '.join(so_far)}", file=sys.stderr, flush=True)
     return sides
 
 
 def _write(pace, which, flavours, sides, seconds):
-    trios = _redis(flavours[0], "durable"), _holdfast(flavours[1])
-    for trio, side, wait_every in zip(trios, sides, (which.pipeline, 0), strict=True):
+    for trio, side in zip(_trios(flavours, "durable"), sides, strict=True):
+        wait_every = 0 if side is sides[-1] else which.pipeline
         with trio as port:
             load = (*which.load(), "--wait-every", wait_every)
             _warm(pace, port, load, seconds)
@@ -73,12 +73,17 @@ def _write(pace, which, flavours, sides, seconds):
 
 def _read(pace, which, flavours, sides, seconds):
     """Compared with a Redis that persists nothing. The two differ by less than the machine does within seconds: so they take short turns."""
-    with _redis(flavours[0], "volatile") as theirs, _holdfast(flavours[1]) as ours:
-        for port in (theirs, ours):
+    with contextlib.ExitStack() as stack:
+        ports = [stack.enter_context(trio) for trio in _trios(flavours, "volatile")]
+        for port in ports:
             _warm(pace, port, which.load(), seconds)
         for _ in range(round(seconds / _SLICE_SECONDS)):
-            for port, side in zip((theirs, ours), sides, strict=True):
+            for port, side in zip(ports, sides, strict=True):
                 side.figures.append(_run(pace, port, *which.load(), "--seconds", _SLICE_SECONDS))
+
+
+def _trios(flavours, mode):
+    return [*(_redis(peer, mode) for peer in flavours[:-1]), _holdfast(flavours[-1])]
 
 
 def _warm(pace, port, load, seconds):

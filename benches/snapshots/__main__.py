@@ -74,7 +74,7 @@ class Memory:
 
 def _alone(flavour):
     """Options under which no snapshot is taken, and no append-only file rewritten, but when this program asks."""
-    return ("--auto-aof-rewrite-percentage", "0") if flavour.name == "redis" else ("--holdfast-snapshot-log-bytes", "0")
+    return ("--auto-aof-rewrite-percentage", "0") if flavour.name != "holdfast" else ("--holdfast-snapshot-log-bytes", "0")
 
 
 def _save(server):
