@@ -96,7 +96,7 @@ fn block_option_of(command: &[impl AsRef<[u8]>]) -> Option<usize> {
                 2
             }
             b"group" => 3,
-            b"count" => 2,
+            b"count" | b"claim" => 2,
             b"noack" => 1,
             _ => return found,
         };

@@ -47,7 +47,7 @@ pub(crate) fn accesses(command: &Registered, arguments: &[&[u8]]) -> Vec<(usize,
 pub(crate) fn access_flags(access: KeyAccess) -> Vec<&'static str> {
     let mut flags = vec![access.mode];
     flags.extend(access.access.then_some("access"));
-    flags.extend(access.change);
+    flags.extend(access.change.iter().flat_map(|words| words.split(' ')));
     flags
 }
 

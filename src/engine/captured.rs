@@ -11,6 +11,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter, RdbWriter, ValueWriter};
 
 use crate::digest::{self, Digest};
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Usage};
+use crate::options::Compatibility;
 use crate::saved::{self, Beyond};
 use crate::value::{Value, ValueRef};
 use crate::values::sorted_set::SharedElements;
@@ -30,6 +31,8 @@ pub struct CapturedKeys {
     keys: Vec<Captured>,
     /// What the values that are not in `bytes` take, shared or not.
     values_bytes: usize,
+    /// Decides the form of payloads.
+    compatibility: Compatibility,
 }
 
 #[derive(Debug)]
@@ -56,13 +59,17 @@ enum CapturedValue {
 pub struct CapturedKey<'a> {
     bytes: &'a [u8],
     captured: &'a Captured,
+    compatibility: Compatibility,
 }
 
 impl CapturedKeys {
     /// Takes those of these keys that are there, as they are now.
     #[must_use]
     pub fn of(keyspace: &Keyspace, database: DatabaseIndex, names: &[&[u8]]) -> Self {
-        let mut captured = Self::default();
+        let mut captured = Self {
+            compatibility: keyspace.options.compatibility,
+            ..Self::default()
+        };
         for name in names {
             let entry = keyspace.stored(database, keyspace.key(name));
             if let Some(entry) = entry.filter(|entry| !entry.is_expired(keyspace.now_ms())) {
@@ -143,6 +150,7 @@ impl CapturedKeys {
         self.keys.iter().map(|captured| CapturedKey {
             bytes: &self.bytes,
             captured,
+            compatibility: self.compatibility,
         })
     }
 }
@@ -186,13 +194,13 @@ impl<'a> CapturedKey<'a> {
         }
     }
 
-    /// Writes what stands before the key: the deadlines of a hash's fields.
+    /// Writes what stands before the key: what Redis 7.0 lacks of its value.
     ///
     /// # Errors
     /// What the stream under the writer says.
     pub fn write_before<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         match &self.captured.value {
-            CapturedValue::Value(value) => saved::write_field_deadlines(value.as_ref(), writer),
+            CapturedValue::Value(value) => saved::write_key_prefix(value.as_ref(), writer),
             CapturedValue::String(_) | CapturedValue::Elements(_) => Ok(()),
         }
     }
@@ -221,9 +229,12 @@ impl<'a> CapturedKey<'a> {
     pub fn payload(&self, compression: Compression) -> Vec<u8> {
         let mut writer = DumpWriter::new(compression);
         let written = match &self.captured.value {
-            CapturedValue::Value(value) => {
-                saved::write_dumped_value(self.key(), value.as_ref(), writer.value())
-            }
+            CapturedValue::Value(value) => saved::write_dumped_value_as(
+                self.compatibility,
+                self.key(),
+                value.as_ref(),
+                writer.value(),
+            ),
             CapturedValue::String(_) | CapturedValue::Elements(_) => self.write(writer.value()),
         };
         written.expect("writing to memory does not fail");

@@ -516,8 +516,8 @@ impl<'a> WriteContext<'a> {
         self.effects
     }
 
-    /// Blocks the session until one of the keys changes. The handler must not have changed or
-    /// replied anything.
+    /// Blocks the session until one of the keys changes. The handler must not have replied
+    /// anything, nor have changed anything that running it again would change once more.
     pub fn block(&mut self, block: Block) {
         debug_assert!(
             self.caller.may_block,

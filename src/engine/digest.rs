@@ -153,7 +153,8 @@ pub(crate) fn of_scored<'a>(elements: impl Iterator<Item = (&'a [u8], f64)>) -> 
 /// What `TYPE` answers for a sorted set.
 const SORTED_SET: &str = "zset";
 
-/// All of a stream but when its consumers were seen, which is each node's own knowledge.
+/// All of a stream but when its consumers were seen or active, and the order of pending entries:
+/// payloads for Redis 7.0 and followers of older versions lack them.
 fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
     for id in [stream.last_id(), stream.max_deleted_id()] {
         hash.id(id);
@@ -182,8 +183,15 @@ fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
             hash.id(id);
             hash.number(pending.delivered_ms.cast_unsigned());
             hash.number(pending.deliveries);
-            hash.bytes(&group.consumer(pending.consumer).name);
+            match pending.is_released() {
+                // No name is that long.
+                true => hash.number(u64::MAX),
+                false => hash.bytes(&group.consumer(pending.consumer).name),
+            }
         }
+    }
+    if let Some(state) = stream.idempotence().filter(|state| !state.is_default()) {
+        hash.bytes(&state.to_state().to_bytes());
     }
 }
 

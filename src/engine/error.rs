@@ -5,6 +5,7 @@ mod cluster;
 mod eight;
 mod json;
 mod moves;
+mod streams;
 mod time_series;
 
 use thiserror::Error;
@@ -12,6 +13,7 @@ use thiserror::Error;
 pub use cluster::ClusterError;
 pub use json::JsonError;
 pub use moves::MoveError;
+pub use streams::StreamError;
 pub use time_series::TimeSeriesError;
 
 use crate::scripts::HeaderError;
@@ -346,6 +348,8 @@ pub enum CommandError {
     WeightNotAFloat,
 
     // Streams.
+    #[error(transparent)]
+    Stream(Box<StreamError>),
     #[error("ERR Invalid stream ID specified as stream command argument")]
     InvalidStreamId,
     #[error("ERR invalid start ID for the interval")]

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `strings` | SET and DELEX with conditions, MSETEX, the new operators of BITOP |
 //! | `collections` | options after FIELDS, AGGREGATE COUNT |
-//! | `streams` | KEEPREF, DELREF, ACKED, IDMP, XDELEX, XACKDEL, XNACK |
+//! | `streams` | logged forms of XADD, XTRIM and XSETID; IDMP and XNACK below format level 3 |
 //! | `keys` | flushed slots, payloads, and the commands of types that the engine lacks |
 
 mod collections;
@@ -16,6 +16,7 @@ mod streams;
 mod strings;
 
 pub use keys::omitted_stream_state;
+pub use streams::{claim_by_nobody, reduce_stream};
 
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::number::parse_i64;
@@ -65,7 +66,7 @@ pub fn translate(
         b"zunionstore" | b"zinterstore" => collections::aggregate_count,
         b"xadd" | b"xtrim" => streams::add_or_trim,
         b"xdelex" => streams::xdelex,
-        b"xackdel" => streams::xackdel,
+        b"xsetid" => streams::xsetid,
         b"xnack" => streams::xnack,
         b"xcfgset" => streams::xcfgset,
         b"xidmprecord" => streams::xidmprecord,

@@ -3,6 +3,7 @@
 
 use crate::keyspace::{Keyspace, Mode};
 use crate::values::json;
+use crate::values::stream::Window;
 
 /// Whose behaviour applies where Redis 7.0 and Redis 8 disagree (`holdfast-compatibility`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct Options {
     pub compatibility: Compatibility,
     /// The `holdfast-json-*` options.
     pub json: json::Limits,
+    /// `stream-idmp-duration` and `stream-idmp-maxsize`.
+    pub idempotence: Window,
     /// `set-max-listpack-entries`: members.
     pub set_max_listpack_entries: usize,
     /// `set-max-listpack-value`: bytes of a member.

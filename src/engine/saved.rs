@@ -5,12 +5,14 @@
 //! rejects any value that commands could not have produced.
 
 mod field_deadlines;
+mod key_prefix;
+mod streams;
 
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, JSON_ID, JSON_TYPE, Part, Refused, StreamCounters, StreamId, ValueSink, ValueWriter,
-    json_payload, json_text, module_version, producers_expire_at_ms,
+    ARRAY_ID, JSON_ID, JSON_TYPE, Part, Refused, ReleasedEntry, StreamLayout, ValueSink,
+    ValueWriter, json_payload, json_text, module_version, producers_expire_at_ms,
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
@@ -18,6 +20,11 @@ pub use field_deadlines::{
     ArrivingDeadlines, FIELD_DEADLINES, field_deadlines, write_field_deadlines,
 };
 
+pub use key_prefix::{KeyPrefix, write_key_prefix};
+pub use streams::{GroupState, STREAM_STATE, StreamState, is_producer_state};
+
+use crate::level::FormatLevel;
+use crate::options::Compatibility;
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::bloom::BloomFilter;
 use crate::values::direction::Direction;
@@ -27,7 +34,7 @@ use crate::values::json::Document;
 use crate::values::list::{End, ListValue, NodeBytes};
 use crate::values::set::SetValue;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
-use crate::values::stream::{StreamBuilder, StreamValue};
+use crate::values::stream::StreamBuilder;
 use crate::values::string::{IntegerText, StringValue};
 use crate::values::time_series::TimeSeries;
 
@@ -36,6 +43,8 @@ use crate::values::time_series::TimeSeries;
 pub enum Beyond {
     /// Deadlines of a hash's fields: Redis has them since 7.4.
     FieldDeadlines,
+    /// A stream's released entries or idempotent producers: Redis has both since 8.8.
+    StreamState,
     /// A Bloom filter: the modules of Redis Stack have them, and Redis since 8.
     Bloom,
     /// A time series: as a filter.
@@ -49,6 +58,7 @@ pub enum Beyond {
 pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
     match value {
         ValueRef::Hash(hash) if hash.has_deadlines() => Some(Beyond::FieldDeadlines),
+        ValueRef::Stream(stream) if stream.has_newest_state() => Some(Beyond::StreamState),
         ValueRef::Bloom(_) => Some(Beyond::Bloom),
         ValueRef::TimeSeries(_) => Some(Beyond::TimeSeries),
         ValueRef::Json(_) => Some(Beyond::Json),
@@ -72,6 +82,7 @@ pub fn write_value<W: Write>(
             writer.finish();
             Ok(())
         }
+        ValueRef::Stream(stream) => streams::write(stream, streams::full_layout(stream), writer),
         _ => write_stock_value(value, writer),
     }
 }
@@ -110,11 +121,14 @@ pub fn write_value_for_valkey<W: Write>(
             writer.finish();
             Ok(())
         }
+        ValueRef::Stream(stream) if stream.has_active_times() => {
+            streams::write(stream, StreamLayout::Three, writer)
+        }
         _ => write_stock_value(value, writer),
     }
 }
 
-/// Writes the value at `key` as DUMP does. A time series is no part of rules in it, as in Redis.
+/// Writes the value at `key` as DUMP does in mode 7. A time series is no part of rules in it, as in Redis.
 ///
 /// # Errors
 /// What the stream under the writer says.
@@ -123,16 +137,31 @@ pub fn write_dumped_value<W: Write>(
     value: ValueRef<'_>,
     writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
-    let ValueRef::TimeSeries(series) = value else {
-        return write_value(value, writer);
-    };
-    let mut alone = series.clone();
-    alone.untie();
-    write_value_for_redis(key, ValueRef::TimeSeries(&alone), writer)
+    write_dumped_value_as(Compatibility::Seven, key, value, writer)
 }
 
-/// Writes a value as Redis 7.0 has it: without the deadlines of fields, which
-/// [`write_field_deadlines`] writes.
+/// The same in either mode. In mode 7, active times alone do not make a stream's payload one that
+/// Redis 7.0 refuses: they are left out.
+pub(crate) fn write_dumped_value_as<W: Write>(
+    compatibility: Compatibility,
+    key: &[u8],
+    value: ValueRef<'_>,
+    writer: ValueWriter<'_, W>,
+) -> io::Result<()> {
+    match value {
+        ValueRef::TimeSeries(series) => {
+            let mut alone = series.clone();
+            alone.untie();
+            write_value_for_redis(key, ValueRef::TimeSeries(&alone), writer)
+        }
+        ValueRef::Stream(stream) if !compatibility.is_eight() && !stream.has_newest_state() => {
+            write_stock_value(value, writer)
+        }
+        _ => write_value(value, writer),
+    }
+}
+
+/// Writes a value as Redis 7.0 has it: without what [`write_key_prefix`] writes.
 ///
 /// # Errors
 /// What the stream under the writer says.
@@ -146,7 +175,7 @@ pub fn write_stock_value<W: Write>(
         ValueRef::Set(set) => write_set(set, &mut writer)?,
         ValueRef::Hash(hash) => write_hash(hash, &mut writer)?,
         ValueRef::SortedSet(set) => write_sorted_set(set, &mut writer)?,
-        ValueRef::Stream(stream) => return write_stream(stream, writer),
+        ValueRef::Stream(stream) => return streams::write(stream, StreamLayout::Two, writer),
         ValueRef::Bloom(filter) => writer.module(BloomFilter::MODULE_ID, &filter.to_record())?,
         ValueRef::Json(document) => writer.module(JSON_ID, &json_payload(&document.to_text()))?,
         ValueRef::TimeSeries(series) => {
@@ -217,45 +246,13 @@ fn write_sorted_set<W: Write>(
         .try_for_each(|(member, score)| writer.scored(member.to_bytes(&mut text), score))
 }
 
-fn write_stream<W: Write>(stream: &StreamValue, writer: ValueWriter<'_, W>) -> io::Result<()> {
-    let mut writer = writer.stream(stream.nodes_count())?;
-    for (id, block) in stream.nodes() {
-        writer.node(id, block)?;
-    }
-    let counters = StreamCounters {
-        first_id: stream.first_id(),
-        max_deleted_id: stream.max_deleted_id(),
-        entries_added: stream.entries_added(),
-    };
-    let groups = stream.groups();
-    writer.meta(stream.len(), stream.last_id(), counters, groups.len())?;
-    for (name, group) in groups {
-        writer.group(
-            name,
-            group.last_id,
-            group.entries_read,
-            group.pending_count(),
-        )?;
-        for (id, pending) in group.pending_from(StreamId::MIN) {
-            writer.pending(id, pending.delivered_ms, pending.deliveries)?;
-        }
-        writer.consumers(group.consumers_count())?;
-        for consumer in group.consumers() {
-            writer.consumer(&consumer.name, consumer.seen_ms, consumer.pending_count())?;
-            consumer
-                .pending_from(StreamId::MIN)
-                .try_for_each(|id| writer.owned(id))?;
-        }
-    }
-    writer.finish();
-    Ok(())
-}
-
 /// Builds one value from the parts that a reader hands over.
 #[derive(Debug)]
 pub struct ValueBuilder<'e> {
     encodings: &'e Encodings,
     state: State,
+    /// Whether streams keep the state that format level 3 added.
+    keeps_stream_state: bool,
 }
 
 #[derive(Debug)]
@@ -276,7 +273,16 @@ impl<'e> ValueBuilder<'e> {
         Self {
             encodings,
             state: State::Nothing,
+            keeps_stream_state: true,
         }
+    }
+
+    /// Builds only what a cluster at this level can hold of a stream. Below level 3 it drops active
+    /// times and producers, and gives released entries to a consumer with the empty name.
+    #[must_use]
+    pub fn at_level(mut self, level: FormatLevel) -> Self {
+        self.keeps_stream_state = level >= FormatLevel::THREE;
+        self
     }
 
     /// The value, or `None` if no part came or what came is not a value.
@@ -361,6 +367,7 @@ impl<'e> ValueBuilder<'e> {
     }
 
     fn stream_part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        let keeps_state = self.keeps_stream_state;
         let stream = self.stream()?;
         match part {
             Part::StreamNode { master_id, entries } => {
@@ -381,8 +388,21 @@ impl<'e> ValueBuilder<'e> {
                 let is_new = stream.begin_group(name, last_id, entries_read);
                 is_new.then_some(()).ok_or(TWICE)
             }
-            Part::StreamConsumer { name, seen_ms, .. } => {
+            Part::StreamProducers(bytes) => {
+                let is_valid = !keeps_state || stream.set_producers(bytes);
+                is_valid
+                    .then_some(())
+                    .ok_or(Refused("a stream's producers"))
+            }
+            Part::StreamConsumer {
+                name,
+                seen_ms,
+                active_ms,
+            } => {
                 let is_new = stream.add_consumer(name, seen_ms);
+                if let Some(active_ms) = active_ms.filter(|_| keeps_state) {
+                    stream.set_active(active_ms);
+                }
                 is_new.then_some(()).ok_or(TWICE)
             }
             Part::StreamPending {
@@ -454,8 +474,8 @@ pub fn absent_module(id: u64) -> Option<&'static str> {
     Some(named.map_or(UNKNOWN, |(_, words)| words))
 }
 
-/// Names the state of a stream that this server cannot hold, if it is still in force at `now_ms`.
-/// [`ValueBuilder`] drops it, as logs of earlier releases require, so callers must ask first.
+/// Names the state of a stream that needs format level 3, if it is still in force at `now_ms`.
+/// Below that level [`ValueBuilder`] drops it, as older logs require, so callers must ask first.
 #[must_use]
 pub fn absent_stream_state(part: &Part<'_>, now_ms: i64) -> Option<&'static str> {
     let Part::StreamProducers(producers) = part else {
@@ -515,13 +535,24 @@ impl ValueSink for ValueBuilder<'_> {
             | Part::StreamMeta(_)
             | Part::StreamGroup { .. }
             | Part::StreamConsumer { .. }
-            | Part::StreamPending { .. } => self.stream_part(part),
+            | Part::StreamPending { .. }
+            | Part::StreamProducers(_) => self.stream_part(part),
             Part::Module { id, payload } => {
                 let value = read_module(id, payload)?;
                 self.whole(value)
             }
             // Nothing of the value itself is lost.
-            Part::StreamProducers(_) | Part::NotKept(_) => Ok(()),
+            Part::NotKept(_) => Ok(()),
+        }
+    }
+
+    fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
+        match &mut self.state {
+            State::Stream(stream) if self.keeps_stream_state => {
+                stream.add_released(entries);
+                true
+            }
+            _ => false,
         }
     }
 }

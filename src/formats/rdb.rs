@@ -7,7 +7,7 @@
 //! | `reader` | files as rows of records |
 //! | `salvage` | what is certain of a damaged value |
 //! | `skip` | where a value ends, without looking into it |
-//! | `value`, `stream`, `stream_id`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
+//! | `value`, `stream`, `stream_id`, `stream_producers`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
 //! | `module_values` | what modules save, taken apart and put together |
 //! | `json` | JSON documents as RedisJSON and valkey-json save them |
 //! | `series` | time series as Redis's module saves them |
@@ -34,6 +34,7 @@ mod series;
 mod skip;
 mod stream;
 mod stream_id;
+mod stream_producers;
 mod stream_writer;
 mod value;
 mod value_writer;
@@ -53,14 +54,15 @@ pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
 pub use json::{JSON_ID, JSON_TYPE, json_payload, json_text};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::Compression;
-pub use part::{Part, Refused, StreamCounters, StreamId, StreamMeta, ValueSink};
+pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};
 pub use reader::{Checksum, KeyRecord, Next, RdbReader, Record};
 pub use salvage::{Completeness, Salvaged, SalvagedKind};
 pub use series::{
     SeriesHead, SeriesLine, SeriesMemory, SeriesReader, SeriesRule, SeriesSample, SeriesTotals,
     SeriesWriter,
 };
-pub use stream::{RELEASED_ENTRIES, StreamLayout, producers_expire_at_ms};
+pub use stream::{RELEASED_ENTRIES, StreamLayout};
+pub use stream_producers::{ProducerIds, ProducerState, producers_expire_at_ms};
 pub use stream_writer::StreamWriter;
 pub use value::{Content, Dialect, ZIPMAP_COUNT_255};
 pub use value_writer::ValueWriter;

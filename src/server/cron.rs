@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::node::clients::{idle, pause, replicas, tracking};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::exec::{blocking, completion};
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
@@ -59,6 +59,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     leadership::transfer_if_disk_is_bad(&mut core.shard, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
+    wake_timed_waiters(core);
     eviction::check_limit(core);
     settings::compare_with_leader(core);
     source::lead(core);
@@ -80,5 +81,16 @@ fn record_longest_fsync(core: &mut Core) {
         core.process
             .latency_mut()
             .note_longest_fsync(micros, core.config.latency_threshold_ms);
+    }
+}
+
+/// Reruns the blocked commands that asked for it by now: XREADGROUP with CLAIM. They write, so they
+/// wait while a slot move has frozen writes.
+fn wake_timed_waiters(core: &mut Core) {
+    if core.may_write_in_background() && !sharding::moves::is_frozen(core) {
+        let keyspace = core.shard.keyspace_mut();
+        let now_ms = keyspace.now_ms();
+        keyspace.interest.wake_due(now_ms);
+        blocking::serve_touched_keys(core);
     }
 }

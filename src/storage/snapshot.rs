@@ -30,7 +30,7 @@ use std::io::{self, Read, Write};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{AccessClock, ArrivingKey, DatabaseIndex, Entry, Replacement};
-use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::FormatError;
@@ -190,7 +190,7 @@ fn write_database<W: Write>(
     let expiring = keyspace.volatile_len(database) as u64;
     writer.resize_db(keyspace.len(database) as u64, expiring)?;
     for entry in keyspace.iter(database) {
-        saved::write_field_deadlines(entry.value(), writer)?;
+        saved::write_key_prefix(entry.value(), writer)?;
         let value = writer.key(entry.key(), attributes(keyspace, entry))?;
         saved::write_stock_value(entry.value(), value)?;
     }
@@ -223,7 +223,7 @@ pub fn read<R: Read>(
     let access = into.keyspace().access.clone();
     let mut database = 0;
     let mut aux = AuxFields::default();
-    let mut deadlines = ArrivingDeadlines::default();
+    let mut prefix = KeyPrefix::default();
     while let Some(record) = reader.next_record()? {
         let Some(record) = aux.take(record)? else {
             continue;
@@ -236,12 +236,12 @@ pub fn read<R: Read>(
                     let name =
                         || InstallError::NoValue(String::from_utf8_lossy(&record.key).into());
                     let mut value = builder.finish().ok_or_else(name)?;
-                    let given = deadlines.give(&mut value, encodings.seed);
+                    let given = prefix.give(&mut value, encodings.seed);
                     given.map_err(|_| name())?;
                     put(into, decode_key(&access, database, &record, value)?)?;
                 }
             }
-            Record::Aux { name, value } if name == FIELD_DEADLINES => deadlines.take(value),
+            Record::Aux { name, value } if KeyPrefix::has_field(&name) => prefix.take(&name, value),
             other => debug!(?other, "skipped a record in a snapshot"),
         }
     }

@@ -22,6 +22,7 @@ mod rotation;
 mod sharding;
 mod shards;
 mod shutdown;
+mod streams;
 mod supervised;
 
 use std::fs::{self, File};

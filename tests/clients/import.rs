@@ -127,7 +127,6 @@ fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
         (rdb(&[b"\x30\x01k\x00"]), "newer server"),
         (rdb(&[KEY, KEY]), "BUSYKEY"),
         (rdb(&[KEY, ARRAY]), "an array"),
-        (rdb(&[IDEMPOTENT]), "IDMP"),
         (
             rdb(&[&function("#!lua name=bad\nnot lua")]),
             "library `bad`",
@@ -238,7 +237,7 @@ fn what_redis_loads_is_imported() {
 }
 
 #[test]
-fn absent_types_and_stream_state_are_skipped_on_request() {
+fn absent_types_are_skipped_on_request() {
     let mut importer = Importer::start(&["--holdfast-import-skips-modules", "yes"]);
     let bytes = [rdb(&[ARRAY, KEY, IDEMPOTENT]), aof(&["arset arr 1 b"])].concat();
     assert_eq!(importer.import(&bytes), Ok(()));
@@ -246,7 +245,30 @@ fn absent_types_and_stream_state_are_skipped_on_request() {
         &mut importer.client,
         &[("EXISTS k s", "2"), ("DBSIZE", "2")],
     );
-    assert_eq!(importer.client.info("import_last_skipped"), 3);
+    assert_eq!(importer.client.info("import_last_skipped"), 2);
+}
+
+#[test]
+fn idempotent_ids_are_imported_from_format_level_3_on() {
+    let mut importer = Importer::start(&[]);
+    assert_eq!(importer.import(&rdb(&[IDEMPOTENT])), Ok(()));
+    expect(
+        &mut importer.client,
+        &[("XADD s IDMP p i * f v", "9999999999999-0")],
+    );
+
+    let mut older = crate::host::Host::at_level(2);
+    std::fs::write(older.path("input"), rdb(&[IDEMPOTENT])).expect("a file");
+    let folder = older.path("");
+    let mut client = older.start(&["--holdfast-files-dir", folder.to_str().expect("text")]);
+    expect(
+        &mut client,
+        &[("HOLDFAST IMPORT input", "Background import started")],
+    );
+    eventually("it fails", || {
+        client.ask("INFO persistence").contains("IDMP")
+    });
+    expect(&mut client, &[("DBSIZE", "0")]);
 }
 
 #[test]

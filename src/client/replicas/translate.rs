@@ -5,6 +5,7 @@ use holdfast_config::ExportTarget;
 use holdfast_engine::Keyspace;
 use holdfast_engine::effects::{Effects, Piece, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::newer::claim_by_nobody;
 use holdfast_engine::saved::{self, Beyond, ValueBuilder};
 use holdfast_engine::value::{Value, ValueRef};
 use holdfast_formats::rdb::{self, Compression, DumpWriter};
@@ -76,6 +77,11 @@ impl<'a> Translator<'a> {
         let has_hsetex = matches!(self.target, ExportTarget::Redis8 | ExportTarget::Valkey9);
         let is_kept = match name.to_ascii_uppercase().as_slice() {
             b"HSETEX" if !has_hsetex => return self.hsetex(key, rest),
+            b"XNACK" => return self.xnack(key, rest),
+            b"XDELEX" => {
+                return self.push(&[&[b"XDEL", *key], rest.get(3..).unwrap_or_default()].concat());
+            }
+            b"XCFGSET" | b"XIDMPRECORD" => self.keeps(Beyond::StreamState, key),
             b"RESTORE" => return self.restore(command),
             b"FUNCTION" if key.eq_ignore_ascii_case(b"RESTORE") => {
                 return self.restore_functions(command);
@@ -131,6 +137,16 @@ impl<'a> Translator<'a> {
         }
     }
 
+    /// `rest` is as it is logged: `group FAIL IDS count id ... RETRYCOUNT count FORCE`.
+    fn xnack(&mut self, key: &[u8], rest: &[&[u8]]) {
+        self.keeps(Beyond::StreamState, key);
+        if let [group, _, _, _, ids @ .., _, deliveries, _] = rest {
+            for id in ids {
+                self.push(&claim_by_nobody(key, group, id, deliveries));
+            }
+        }
+    }
+
     fn expire_fields(&mut self, key: &[u8], time: &[u8], fields: &[&[u8]]) {
         if self.keeps(Beyond::FieldDeadlines, key) {
             let count = fields.len().to_string();
@@ -162,7 +178,10 @@ impl<'a> Translator<'a> {
             hash.forget_deadlines();
         }
         if saved::beyond_stock(value.as_ref()).is_some_and(|beyond| !self.keeps(beyond, key)) {
-            return self.push(&[b"DEL", key]);
+            match &mut value {
+                Value::Stream(stream) => stream.forget_newest_state(),
+                _ => return self.push(&[b"DEL", key]),
+            }
         }
         let mut writer = DumpWriter::new(Compression::Lzf);
         saved::write_dumped_value(key, value.as_ref(), writer.value())
@@ -214,7 +233,9 @@ impl<'a> Translator<'a> {
                     self.expire_fields(key, at_ms.to_string().as_bytes(), &[field]);
                 }
             }
-        } else if saved::beyond_stock(entry.value()).is_some_and(|it| !self.keeps(it, key)) {
+        } else if saved::beyond_stock(entry.value())
+            .is_some_and(|it| it != Beyond::StreamState && !self.keeps(it, key))
+        {
             self.push(&[b"DEL", key]);
         }
     }

@@ -156,6 +156,20 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("stream-idmp-duration", 1, 86_400, "100").sets(
+        "For how many seconds a new stream remembers an idempotent id of XADD. XCFGSET changes it for one stream.",
+        |config, value| {
+            config.engine.idempotence.duration_seconds = value.size() as u64;
+            Ok(())
+        },
+    ),
+    integer("stream-idmp-maxsize", 1, 10_000, "100").sets(
+        "How many idempotent ids a new stream remembers for each producer. XCFGSET changes it for one stream.",
+        |config, value| {
+            config.engine.idempotence.ids_max = value.size() as u64;
+            Ok(())
+        },
+    ),
     memory("stream-node-max-bytes", 0, LONG_MAX, "4096").sets(
         "Maximum size of a stream node; 0 means no limit.",
         |config, value| {

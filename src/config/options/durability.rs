@@ -159,7 +159,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     yes_no("holdfast-import-skips-modules", "no").sets(
-        "Whether an import skips and logs unsupported data: values of modules, arrays, vector sets and idempotent ids of streams. \
+        "Whether an import skips and logs unsupported data: values of modules, arrays, vector sets and, below format level 3, idempotent ids of streams. \
          Otherwise the first such key fails the import.",
         |config, value| {
             config.transfers.skips_modules = value.is_yes();

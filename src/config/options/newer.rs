@@ -6,7 +6,6 @@ use crate::kind::Origin;
 use crate::parsers;
 
 const ARRAYS: &str = "Arrays and vector sets are not supported.";
-const IDEMPOTENT_XADD: &str = "XADD has no IDMP option.";
 const COMMAND_LOG: &str = "Only slow commands are logged, not large requests or replies.";
 const SLOW_LOG: &str = "A slow log entry keeps at most 32 arguments of 128 bytes.";
 const TUNING: &str = "It tunes internals of Redis or Valkey that Holdfast does not have.";
@@ -54,8 +53,6 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("array-sparse-kmax", 0, 256, "10").ignored(ARRAYS),
     integer("array-sparse-kmin", 0, 256, "5").ignored(ARRAYS),
     yes_no("vset-force-single-threaded-execution", "no").ignored(ARRAYS),
-    integer("stream-idmp-duration", 1, 86_400, "100").ignored(IDEMPOTENT_XADD),
-    integer("stream-idmp-maxsize", 1, 10_000, "100").ignored(IDEMPOTENT_XADD),
     integer("slowlog-entry-max-argc", 2, INT_MAX, "32").only_default(SLOW_LOG),
     integer("slowlog-entry-max-string-len", 1, LONG_MAX, "128").only_default(SLOW_LOG),
     integer("commandlog-request-larger-than", -1, LONG_MAX, "1048576").only("-1", COMMAND_LOG),

@@ -41,6 +41,8 @@ pub(super) const NAMES: &[&str] = &[
     "set-max-intset-entries",
     "set-max-listpack-entries",
     "set-max-listpack-value",
+    "stream-idmp-duration",
+    "stream-idmp-maxsize",
     "stream-node-max-bytes",
     "stream-node-max-entries",
     "tracking-table-max-keys",

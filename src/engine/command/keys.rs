@@ -9,7 +9,7 @@ pub struct KeyAccess {
     pub mode: &'static str,
     /// Whether it reads the value, or facts of it, into its reply.
     pub access: bool,
-    /// `update`, `insert` or `delete`, where it changes the key.
+    /// `update`, `insert` or `delete`, where it changes the key; XACKDEL has `update delete`.
     pub change: Option<&'static str>,
 }
 
@@ -88,6 +88,9 @@ impl KeySpec {
     pub const INSERT: Self = Self::at(1, access("RW", false, Some("insert")));
     /// One key at argument 1, elements removed (`RW`, delete).
     pub const DELETE: Self = Self::at(1, access("RW", false, Some("delete")));
+    /// The first argument, of which a part is changed and a part is deleted.
+    pub(crate) const CHANGE_AND_DELETE: Self =
+        Self::at(1, access("RW", false, Some("update delete")));
     /// One key at argument 1, elements taken out and returned (`RW`, access, delete).
     pub const TAKE: Self = Self::at(1, access("RW", true, Some("delete")));
     /// One key at argument 1, overwritten (`OW`, update).

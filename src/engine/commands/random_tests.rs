@@ -58,9 +58,18 @@ impl Random {
                     let kind = ["l", "S", "z", "H"][self.index(4)];
                     harness.dumped(&format!("{kind}:{}", self.below(3)))
                 }
+                "E" => self.stream_entry(harness).into_bytes(),
                 word => self.word(word, now_ms).into_bytes(),
             })
             .collect()
+    }
+
+    /// The id of an entry of the first key, if that is a stream.
+    fn stream_entry(&mut self, harness: &mut Harness) -> String {
+        let entries = harness.run("XRANGE key:0 - +");
+        let is_id = |word: &&str| word.contains('-') && word.starts_with(char::is_numeric);
+        let ids: Vec<&str> = entries.split('|').filter(is_id).chain(["1"]).collect();
+        ids[self.index(ids.len())].to_owned()
     }
 
     fn word(&mut self, word: &str, now_ms: i64) -> String {

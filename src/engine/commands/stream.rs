@@ -5,22 +5,31 @@
 //! XGROUP SETID. A stream stays when its last entry goes.
 //!
 //! - `ids` ids as clients write them · `trimming` MAXLEN and MINID · `effects` what groups log
-//! - `add`, `edit`, `read` entries · `reading` XREAD and XREADGROUP
-//! - `group`, `pending`, `claim` consumer groups · `info` XINFO
+//! - `references` KEEPREF, DELREF and ACKED · `idempotence` IDMP, XCFGSET and XIDMPRECORD
+//! - `add`, `edit`, `delete`, `read` entries · `reading` XREAD and XREADGROUP · `delivery` what a consumer gets
+//! - `group`, `pending`, `claim`, `release` consumer groups · `info` XINFO
 
 mod add;
 mod claim;
+mod delete;
+mod delivery;
 mod edit;
 mod effects;
 mod group;
+mod idempotence;
 pub(crate) mod ids;
 mod info;
 mod pending;
 mod read;
 mod reading;
+mod references;
+mod release;
 mod trimming;
 
 use holdfast_resp::Reply;
+
+pub(crate) use idempotence::{content_id, due_expiry};
+pub(crate) use release::Release;
 
 use crate::command::Command;
 use crate::commands::element::write_element;
@@ -33,7 +42,11 @@ pub const COMMANDS: &[Command<Handler>] = &[
     add::XADD,
     add::XTRIM,
     edit::XDEL,
+    delete::XDELEX,
+    delete::XACKDEL,
     edit::XSETID,
+    idempotence::XCFGSET,
+    idempotence::XIDMPRECORD,
     read::XLEN,
     read::XRANGE,
     read::XREVRANGE,
@@ -41,6 +54,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     reading::XREADGROUP,
     group::XGROUP,
     pending::XACK,
+    release::XNACK,
     pending::XPENDING,
     claim::XCLAIM,
     claim::XAUTOCLAIM,
@@ -50,6 +64,10 @@ pub const COMMANDS: &[Command<Handler>] = &[
 /// Writes an entry: its id and its fields with their values.
 fn write_entry(reply: &mut Reply, entry: &Entry<'_>) {
     reply.array(2);
+    write_id_and_fields(reply, entry);
+}
+
+fn write_id_and_fields(reply: &mut Reply, entry: &Entry<'_>) {
     ids::write(reply, entry.id);
     reply.array(entry.len() * 2);
     for (field, value) in entry.pairs() {
@@ -77,6 +95,10 @@ fn counter(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
+#[cfg(test)]
+mod group_tests;
+#[cfg(test)]
+mod idempotence_tests;
 #[cfg(test)]
 mod lag_tests;
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Drives commands over a small keyspace in the families' tests: a line in, the reply out, and a
 //! second keyspace that lives from the effects alone.
 
+use std::collections::BTreeMap;
+
 use holdfast_resp::{Protocol, Reply, split_inline};
 
 use super::CommandTable;
@@ -11,7 +13,8 @@ use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Expiry, Keyspace};
 use crate::level::FormatLevel;
 use crate::replay::replay;
-use crate::value::Value;
+use crate::saved::StreamState;
+use crate::value::{Value, ValueRef};
 use crate::values::encodings::Encodings;
 
 /// The time at which every test begins, in milliseconds since 1970.
@@ -152,6 +155,8 @@ impl Harness {
             self.logged,
             self.note
         );
+        let (own, replicas) = (stream_states(&self.keyspace), stream_states(&self.replica));
+        assert_eq!(own, replicas, "{} {}", self.logged, self.note);
         let (own, replicas) = (&self.keyspace.scripts, &self.replica.scripts);
         assert!(own.holds_the_same(replicas), "{}", self.logged);
         let (own, replicas) = (&self.keyspace.users, &self.replica.users);
@@ -212,6 +217,20 @@ impl Harness {
             .map(|notice| format!("{} {}", notice.event, String::from_utf8_lossy(&notice.key)));
         heard.collect::<Vec<_>>().join(", ")
     }
+}
+
+/// What digests leave out of streams: active times, and the order of released entries.
+fn stream_states(keyspace: &Keyspace) -> BTreeMap<(u32, &[u8]), StreamState> {
+    let numbers = (0..keyspace.databases_count()).filter(|&it| keyspace.len(DatabaseIndex(it)) > 0);
+    let entries = numbers.flat_map(|number| {
+        let entries = keyspace.iter(DatabaseIndex(number));
+        entries.map(move |entry| (number, entry))
+    });
+    let states = entries.filter_map(|(number, entry)| match entry.value() {
+        ValueRef::Stream(stream) => Some(((number, entry.key()), StreamState::of(stream))),
+        _ => None,
+    });
+    states.collect()
 }
 
 /// Effects as text.

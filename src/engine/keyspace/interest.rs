@@ -38,6 +38,8 @@ impl Touch {
 pub struct Interest {
     registered: HashMap<Place, usize, Hashing>,
     touched: Vec<(Place, Touch)>,
+    /// When the commands that wait for a key are to look again although it has not changed.
+    timers: HashMap<Place, i64, Hashing>,
 }
 
 impl Interest {
@@ -53,8 +55,23 @@ impl Interest {
             *count -= 1;
             if *count == 0 {
                 self.registered.remove(&place);
+                self.timers.remove(&place);
             }
         }
+    }
+
+    /// Has those who wait for a key look again at this time, or at an earlier one that is already set.
+    /// Each of them that goes on waiting must then ask again.
+    pub(crate) fn wake_at(&mut self, database: DatabaseIndex, key: &[u8], at_ms: i64) {
+        let timer = self.timers.entry((database, key.into())).or_insert(at_ms);
+        *timer = at_ms.min(*timer);
+    }
+
+    /// Touches the keys whose timers are due.
+    pub fn wake_due(&mut self, now_ms: i64) {
+        let due = self.timers.extract_if(|_, at_ms| *at_ms <= now_ms);
+        self.touched
+            .extend(due.map(|(place, _)| (place, Touch::Wake)));
     }
 
     /// Notes what happened to a key; `touch` is asked only if that is registered.

@@ -82,13 +82,15 @@ fn delete_slots(out: &mut Output<'_>, first: &[u8], last: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// `RESTORE key ttl payload ...` of an absent type, or of a stream with newer state.
+/// `RESTORE key ttl payload ...` of an absent type, or of a stream with state that needs a higher format level.
 pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     // The type codes of modules, and those from the streams of Redis 8.6 on.
     let payload = words
         .get(3)
         .filter(|payload| matches!(payload.first(), Some(7 | 26..)))?;
-    let mut builder = ValueBuilder::new(&out.keyspace.encodings);
+    let mut builder =
+        ValueBuilder::new(&out.keyspace.encodings).at_level(out.keyspace.format_level());
+    let holds_stream_state = out.holds_stream_state();
     let (now_ms, mut omitted) = (out.keyspace.now_ms(), None);
     let mut sink = |part: Part<'_>| {
         if let Part::Module { id, .. } = part
@@ -97,7 +99,9 @@ pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
             omitted = Some(Omitted::Data(what));
             return Ok(());
         }
-        omitted = omitted_stream_state(&part, now_ms).or(omitted);
+        if !holds_stream_state {
+            omitted = omitted_stream_state(&part, now_ms).or(omitted);
+        }
         builder.part(part)
     };
     rdb::restore(payload, &mut sink).ok()?;
@@ -113,7 +117,7 @@ pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// What a stream in the engine lacks of this part of its RDB form.
+/// What a stream lacks of this part of its RDB form below format level 3.
 #[must_use]
 pub fn omitted_stream_state(part: &Part<'_>, now_ms: i64) -> Option<Omitted> {
     match part {

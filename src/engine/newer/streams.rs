@@ -1,43 +1,29 @@
-//! The stream commands and options of Redis 8.2 to 8.8.
+//! The stream commands that Redis logs in a form that it refuses from clients, and those whose state a
+//! cluster below format level 3 cannot hold.
 
-use holdfast_formats::rdb::{RELEASED_ENTRIES, StreamId};
+use holdfast_formats::rdb::{Compression, DumpWriter, RELEASED_ENTRIES, StreamId};
 
-use super::{Omitted, Output, counted, is, is_any};
-use crate::commands::stream::ids;
-use crate::number::parse_i64;
-use crate::saved::IDEMPOTENT_IDS;
+use super::{Omitted, Output, is, is_any};
+use crate::args::Args;
+use crate::commands::stream::{Release, content_id, due_expiry, ids};
+use crate::level::FormatLevel;
+use crate::saved::{self, IDEMPOTENT_IDS};
 use crate::value::ValueRef;
-use crate::values::direction::Direction;
-use crate::values::stream::StreamValue;
+use crate::values::stream::{COUNTER_MAX, StreamValue, Window};
 
 pub(super) const IDEMPOTENCE_SETTINGS: Omitted =
     Omitted::Detail("a stream's settings and expired state for idempotent producers (IDMP)");
-/// For how long Redis remembers an idempotent id by default.
-const IDEMPOTENCE_MS: u64 = 100_000;
 
-/// What happens to the pending entries of a deleted entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum References {
-    /// KEEPREF: they stay, as before Redis 8.2.
-    #[default]
-    Kept,
-    /// DELREF: they are removed.
-    Deleted,
-    /// ACKED: the entry is deleted only if every group has read and acknowledged it.
-    Acknowledged,
-}
+impl<'k> Output<'k> {
+    pub(super) fn holds_stream_state(&self) -> bool {
+        self.keyspace.format_level() >= FormatLevel::THREE
+    }
 
-impl References {
-    fn of(word: &[u8]) -> Option<Self> {
-        let names = [
-            ("KEEPREF", Self::Kept),
-            ("DELREF", Self::Deleted),
-            ("ACKED", Self::Acknowledged),
-        ];
-        names
-            .into_iter()
-            .find(|(name, _)| is(word, name))
-            .map(|(_, references)| references)
+    fn stream(&self, key: &[u8]) -> Option<&'k StreamValue> {
+        match self.value(key)? {
+            ValueRef::Stream(stream) => Some(stream),
+            _ => None,
+        }
     }
 }
 
@@ -48,9 +34,10 @@ struct Options<'w> {
     trim: Option<[&'w [u8]; 2]>,
     is_approximate: bool,
     has_limit: bool,
-    references: Option<References>,
-    is_idempotent: bool,
-    no_create: Option<&'w [u8]>,
+    references: Option<&'w [u8]>,
+    /// The producer, and its idempotent id unless the content gives that.
+    producer: Option<(&'w [u8], Option<&'w [u8]>)>,
+    may_not_create: bool,
     /// The id and the fields of XADD.
     entry: &'w [&'w [u8]],
 }
@@ -76,19 +63,19 @@ impl<'w> Options<'w> {
                     rest
                 }
                 [name, rest @ ..] if is(name, "NOMKSTREAM") => {
-                    options.no_create = Some(name);
+                    options.may_not_create = true;
                     rest
                 }
-                [name, rest @ ..] if References::of(name).is_some() => {
-                    options.references = References::of(name);
+                [name, rest @ ..] if is_any(name, &["KEEPREF", "DELREF", "ACKED"]) => {
+                    options.references = Some(name);
                     rest
                 }
-                [name, _, rest @ ..] if is(name, "IDMPAUTO") => {
-                    options.is_idempotent = true;
+                [name, producer, rest @ ..] if is(name, "IDMPAUTO") => {
+                    options.producer = Some((producer, None));
                     rest
                 }
-                [name, _, _, rest @ ..] if is(name, "IDMP") => {
-                    options.is_idempotent = true;
+                [name, producer, id, rest @ ..] if is(name, "IDMP") => {
+                    options.producer = Some((producer, Some(id)));
                     rest
                 }
                 entry => return Self { entry, ..options },
@@ -98,235 +85,214 @@ impl<'w> Options<'w> {
 }
 
 /// XADD and XTRIM. Servers log an approximate trim as an exact one, but leave its LIMIT in place,
-/// which then means nothing.
+/// which then means nothing. They log IDMP with the id that the entry got.
 pub(super) fn add_or_trim(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let (key, options) = (*words.get(1)?, Options::read(&words[2..]));
-    let is_newer = options.references.is_some() || options.is_idempotent || options.has_limit;
-    if !is_newer || options.is_approximate {
+    if options.is_approximate || (options.producer.is_none() && !options.has_limit) {
         return None;
     }
-    let mut added = None;
     if is(words[0], "XADD") {
+        let (id, fields) = options.entry.split_first()?;
         // Redis logs a duplicate, which added nothing, with `*` in place of an id.
-        if options.is_idempotent && *options.entry.first()? == b"*" {
-            return out.value(key).map(|_| out.omit(IDEMPOTENCE_SETTINGS));
+        if options.producer.is_some() && *id == b"*" {
+            return count_duplicate(out, key);
         }
-        let id = ids::parse(options.entry.first()?, 0).ok()?;
-        if options.is_idempotent {
-            omit_idempotent_id(out, id);
-        }
-        if options.no_create.is_some() && out.value(key).is_none() {
+        let id = ids::parse(id, 0).ok()?;
+        if options.may_not_create && out.value(key).is_none() {
             return Some(());
         }
         out.push(&[&words[..2], options.entry].concat());
-        added = Some(id);
-    } else if !options.entry.is_empty() || options.trim.is_none() || options.is_idempotent {
+        match options.producer {
+            Some((producer, Some(given))) => record(out, key, (producer, given), id),
+            Some((producer, None)) => record(out, key, (producer, &content_id(fields)), id),
+            None => {}
+        }
+    } else if !options.entry.is_empty() || options.trim.is_none() || options.producer.is_some() {
         return None;
     }
-    let Some([strategy, threshold]) = options.trim else {
+    if let Some([strategy, threshold]) = options.trim {
+        let references = options.references.unwrap_or(b"KEEPREF");
+        out.push(&[b"XTRIM", key, strategy, threshold, references]);
+    }
+    Some(())
+}
+
+fn count_duplicate(out: &mut Output<'_>, key: &[u8]) -> Option<()> {
+    let state = out.stream(key)?.idempotence();
+    if !out.holds_stream_state() {
+        out.omit(IDEMPOTENCE_SETTINGS);
         return Some(());
-    };
-    match (options.references.unwrap_or_default(), out.value(key)) {
-        (References::Deleted, Some(ValueRef::Stream(stream))) => {
-            let trimmed = trimmed(stream, added, [strategy, threshold], |_| true)?;
-            remove_references(out, key, stream, &trimmed);
-        }
-        (References::Acknowledged, Some(ValueRef::Stream(stream))) => {
-            let is_free = |id| !is_referenced(stream, id, None);
-            let trimmed = trimmed(stream, added, [strategy, threshold], is_free)?;
-            delete_trimmed(out, key, stream, added, &trimmed);
-            return Some(());
-        }
-        _ => {}
     }
-    out.push(&[b"XTRIM", key, strategy, threshold]);
+    let count = state.map_or(0, |state| state.duplicates_count);
+    let count = count.saturating_add(1).min(COUNTER_MAX).to_string();
+    out.push(&[b"XCFGSET", key, b"IDMP-DUPLICATES", count.as_bytes()]);
     Some(())
 }
 
-/// The ids of a stream once `added` is in it.
-fn all_ids(stream: &StreamValue, added: Option<StreamId>) -> impl Iterator<Item = StreamId> {
-    let entries = stream.range(StreamId::MIN, StreamId::MAX, Direction::Forward);
-    entries.map(|entry| entry.id).chain(added)
-}
-
-/// The ids that a trim removes, if it may remove only those that are free.
-fn trimmed(
-    stream: &StreamValue,
-    added: Option<StreamId>,
-    [strategy, threshold]: [&[u8]; 2],
-    is_free: impl Fn(StreamId) -> bool,
-) -> Option<Vec<StreamId>> {
-    let all = all_ids(stream, added);
-    Some(if is(strategy, "MAXLEN") {
-        let length_max = u64::try_from(parse_i64(threshold)?).ok()?;
-        let excess = (stream.len() + u64::from(added.is_some())).saturating_sub(length_max);
-        all.filter(|id| is_free(*id))
-            .take(usize::try_from(excess).ok()?)
-            .collect()
-    } else {
-        let id_min = ids::parse(threshold, 0).ok()?;
-        all.take_while(|id| *id < id_min)
-            .filter(|id| is_free(*id))
-            .collect()
-    })
-}
-
-/// Trims the oldest entries, and deletes the others one by one.
-fn delete_trimmed(
-    out: &mut Output<'_>,
-    key: &[u8],
-    stream: &StreamValue,
-    added: Option<StreamId>,
-    trimmed: &[StreamId],
-) {
-    let oldest = all_ids(stream, added)
-        .zip(trimmed)
-        .take_while(|(id, trimmed)| id == *trimmed)
-        .count();
-    let length = stream.len() + u64::from(added.is_some()) - oldest as u64;
-    out.push(&[b"XTRIM", key, b"MAXLEN", length.to_string().as_bytes()]);
-    for id in &trimmed[oldest..] {
-        out.push(&[b"XDEL", key, id.to_string().as_bytes()]);
-    }
-}
-
-/// Whether a group has yet to read or acknowledge an entry. The pending entries of `except` do not count.
-fn is_referenced(stream: &StreamValue, id: StreamId, except: Option<&[u8]>) -> bool {
-    stream.groups().any(|(name, group)| {
-        group.last_id < id || except != Some(name) && group.pending(id).is_some()
-    })
-}
-
-fn remove_references(out: &mut Output<'_>, key: &[u8], stream: &StreamValue, ids: &[StreamId]) {
-    for (name, group) in stream.groups() {
-        for id in ids.iter().filter(|id| group.pending(**id).is_some()) {
-            out.push(&[b"XACK", key, name, id.to_string().as_bytes()]);
-        }
-    }
-}
-
-/// Takes `IDS count id ...` out of the options, and returns the ids and the other options.
-fn split_ids<'w>(options: &'w [&'w [u8]]) -> Option<(Vec<StreamId>, Vec<&'w [u8]>)> {
-    let at = options.iter().position(|word| is(word, "IDS"))?;
-    let (texts, rest) = counted(&options[at + 1..], 1)?;
-    let ids = texts
-        .iter()
-        .map(|text| ids::parse(text, 0).ok())
-        .collect::<Option<_>>()?;
-    Some((ids, [&options[..at], rest].concat()))
-}
-
-/// `XDELEX key [KEEPREF|DELREF|ACKED] IDS count id ...`
-pub(super) fn xdelex(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    delete(out, words.get(1)?, None, &words[2..])
-}
-
-/// `XACKDEL key group [KEEPREF|DELREF|ACKED] IDS count id ...`
-pub(super) fn xackdel(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    delete(out, words.get(1)?, Some(words.get(2)?), &words[3..])
-}
-
-/// Deletes entries; with a group, only those that are pending in it, which are acknowledged first.
-fn delete(out: &mut Output<'_>, key: &[u8], group: Option<&[u8]>, options: &[&[u8]]) -> Option<()> {
-    let (mut ids, options) = split_ids(options)?;
-    let references = match options[..] {
-        [] => References::Kept,
-        [word] => References::of(word)?,
-        _ => return None,
+/// `XIDMPRECORD key producer idempotent-id id`
+pub(super) fn xidmprecord(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let [_, key, producer, id, entry] = words else {
+        return None;
     };
-    let stream = match out.value(key) {
-        None => return Some(()),
-        Some(ValueRef::Stream(stream)) => stream,
-        Some(_) => return None,
-    };
-    if let Some(name) = group {
-        ids.retain(|id| {
-            stream
-                .group(name)
-                .is_some_and(|group| group.pending(*id).is_some())
+    record(out, key, (producer, id), ids::parse(entry, 0).ok()?);
+    Some(())
+}
+
+/// Logged commands run as if no time had passed, so the ids that have expired are removed here. So is
+/// an earlier use of this one, which the server had forgotten without logging that.
+fn record(out: &mut Output<'_>, key: &[u8], (producer, id): (&[u8], &[u8]), entry: StreamId) {
+    let now_ms = out.keyspace.now_ms();
+    if !out.holds_stream_state() {
+        let until_ms = entry
+            .ms
+            .saturating_add(Window::default().duration_seconds * 1000);
+        return out.omit(match until_ms > u64::try_from(now_ms).unwrap_or(0) {
+            true => Omitted::Data(IDEMPOTENT_IDS),
+            false => IDEMPOTENCE_SETTINGS,
         });
-        for id in &ids {
-            out.push(&[b"XACK", key, name, id.to_string().as_bytes()]);
+    }
+    let stream = out.stream(key);
+    if let Some(through_ms) = stream.and_then(|stream| due_expiry(stream, now_ms)) {
+        out.push(&[
+            b"XCFGSET",
+            key,
+            b"IDMP-EXPIRE",
+            through_ms.to_string().as_bytes(),
+        ]);
+    }
+    let earlier = stream.and_then(|stream| stream.idempotence()?.stored(producer, id));
+    if earlier.is_some_and(|earlier| earlier != entry) {
+        out.push(&[b"XCFGSET", key, b"IDMP-FORGET", producer, id]);
+    }
+    out.push(&[
+        b"XIDMPRECORD",
+        key,
+        producer,
+        id,
+        entry.to_string().as_bytes(),
+    ]);
+}
+
+/// `XSETID key id ...` below the largest deleted id, which servers before Redis 7.2 accept. No command
+/// leads to that state any more, so the stream is replaced.
+pub(super) fn xsetid(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let [_, key, id, ..] = words else {
+        return None;
+    };
+    let (stream, id) = (out.stream(key)?, ids::parse(id, 0).ok()?);
+    if id >= stream.max_deleted_id() || stream.last().is_some_and(|last| id < last.id) {
+        return None;
+    }
+    let (mut added, mut max_deleted) = (None, StreamId::MIN);
+    for option in words[3..].chunks(2) {
+        match option {
+            [name, count] if is(name, "ENTRIESADDED") => {
+                added = Some(u64::try_from(crate::number::parse_i64(count)?).ok()?);
+            }
+            [name, id] if is(name, "MAXDELETEDID") => max_deleted = ids::parse(id, 0).ok()?,
+            _ => return None,
         }
     }
-    match references {
-        References::Kept => {}
-        References::Deleted => remove_references(out, key, stream, &ids),
-        References::Acknowledged => ids.retain(|id| !is_referenced(stream, *id, group)),
-    }
-    for id in ids {
-        out.push(&[b"XDEL", key, id.to_string().as_bytes()]);
-    }
+    let mut stream = stream.clone();
+    stream.set_ids(id, added, max_deleted);
+    let mut writer = DumpWriter::new(Compression::None);
+    saved::write_value(ValueRef::Stream(&stream), writer.value()).ok()?;
+    let entry = out.keyspace.stored(out.database, out.keyspace.key(key))?;
+    let ttl = entry.expires_at_ms().unwrap_or(0).to_string();
+    out.push(&[
+        b"RESTORE",
+        key,
+        ttl.as_bytes(),
+        &writer.finish(),
+        b"REPLACE",
+        b"ABSTTL",
+    ]);
     Some(())
 }
 
-/// `XNACK key group SILENT|FAIL|FATAL IDS count id ... [RETRYCOUNT count] [FORCE]`. As in RDB data, a
-/// released entry goes to the consumer with the empty name, and can be claimed at once.
+/// `XNACK key group ...` below format level 3. As in RDB data, a released entry goes to the consumer
+/// with the empty name, and can be claimed at once.
 pub(super) fn xnack(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    let [_, key, name, mode, options @ ..] = words else {
+    let ([_, key, group, ..], false) = (words, out.holds_stream_state()) else {
         return None;
     };
-    let (ids, mut options) = split_ids(options)?;
-    let is_forced = options.iter().any(|word| is(word, "FORCE"));
-    options.retain(|word| !is(word, "FORCE"));
-    let given_count = match options[..] {
-        _ if !is_any(mode, &["SILENT", "FAIL", "FATAL"]) => return None,
-        [] => is(mode, "FATAL").then_some(i64::MAX.unsigned_abs()),
-        [option, count] if is(option, "RETRYCOUNT") => Some(u64::try_from(parse_i64(count)?).ok()?),
-        _ => return None,
-    };
-    let ValueRef::Stream(stream) = out.value(key)? else {
-        return None;
-    };
-    let group = stream.group(name)?;
+    let release = Release::read(&mut Args::new(words, 3)).ok()?;
+    let stream = out.stream(key).filter(|it| it.group(group).is_some())?;
     // XCLAIM would drop the pending entry of a deleted entry, so that one keeps its consumer.
-    for id in ids.into_iter().filter(|id| stream.get(*id).is_some()) {
-        let deliveries = match group.pending(id) {
-            Some(pending) => pending
-                .deliveries
-                .saturating_sub(u64::from(is(mode, "SILENT"))),
-            None if is_forced => 0,
-            None => continue,
-        };
-        let (id, count) = (
-            id.to_string(),
-            given_count.unwrap_or(deliveries).to_string(),
-        );
-        let claim: [&[u8]; 6] = [b"XCLAIM", key, name, b"", b"0", id.as_bytes()];
-        let options: [&[u8]; 6] = [
-            b"TIME",
-            b"0",
-            b"RETRYCOUNT",
-            count.as_bytes(),
-            b"FORCE",
-            b"JUSTID",
-        ];
-        out.push(&[claim, options].concat());
+    for &id in release.ids.iter().filter(|id| stream.get(**id).is_some()) {
+        if let Some(deliveries) = release.deliveries_of(stream, group, id) {
+            let (id, count) = (id.to_string(), deliveries.to_string());
+            out.push(&claim_by_nobody(
+                key,
+                group,
+                id.as_bytes(),
+                count.as_bytes(),
+            ));
+        }
     }
     out.omit(Omitted::Detail(RELEASED_ENTRIES));
     Some(())
 }
 
-/// `XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]`
+/// What stands for the release of an entry where there is no XNACK.
+#[must_use]
+pub const fn claim_by_nobody<'w>(
+    key: &'w [u8],
+    group: &'w [u8],
+    id: &'w [u8],
+    deliveries: &'w [u8],
+) -> [&'w [u8]; 12] {
+    [
+        b"XCLAIM",
+        key,
+        group,
+        b"",
+        b"0",
+        id,
+        b"TIME",
+        b"0",
+        b"RETRYCOUNT",
+        deliveries,
+        b"FORCE",
+        b"JUSTID",
+    ]
+}
+
+/// `XCFGSET key ...` below format level 3.
 pub(super) fn xcfgset(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let mut names = words.get(2..)?.iter().step_by(2);
-    let is_known = names.all(|name| is_any(name, &["IDMP-DURATION", "IDMP-MAXSIZE"]));
-    is_known.then(|| out.omit(IDEMPOTENCE_SETTINGS))
+    let known = [
+        "IDMP-DURATION",
+        "IDMP-MAXSIZE",
+        "IDMP-EXPIRE",
+        "IDMP-DUPLICATES",
+    ];
+    let is_known = names.all(|name| is_any(name, &known)) || is(words.get(2)?, "IDMP-FORGET");
+    (is_known && !out.holds_stream_state()).then(|| out.omit(IDEMPOTENCE_SETTINGS))
 }
 
-/// `XIDMPRECORD key producer idempotent-id id`
-pub(super) fn xidmprecord(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    let [_, _, _, _, id] = words else {
+/// Holdfast's own `XDELEX key TRIMMED IDS count id ...` below format level 3.
+pub(super) fn xdelex(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let [_, key, option, _, _, ids @ ..] = words else {
         return None;
     };
-    omit_idempotent_id(out, ids::parse(id, 0).ok()?);
-    Some(())
+    let applies = is(option, "TRIMMED") && !out.holds_stream_state();
+    applies.then(|| out.push(&[&[b"XDEL", *key], ids].concat()))
 }
 
-fn omit_idempotent_id(out: &mut Output<'_>, id: StreamId) {
-    let now_ms = u64::try_from(out.keyspace.now_ms()).unwrap_or(0);
-    out.omit(match id.ms.saturating_add(IDEMPOTENCE_MS) > now_ms {
-        true => Omitted::Data(IDEMPOTENT_IDS),
-        false => IDEMPOTENCE_SETTINGS,
-    });
+/// Takes from a stream what needs format level 3, and says what that was.
+pub fn reduce_stream(stream: &mut StreamValue, now_ms: i64) -> Vec<Omitted> {
+    let mut omitted = Vec::new();
+    if stream.groups().any(|(_, group)| group.released_count() > 0) {
+        omitted.push(Omitted::Detail(RELEASED_ENTRIES));
+    }
+    if let Some(state) = stream.idempotence().filter(|state| !state.is_default()) {
+        omitted.push(match state.tracked(now_ms) {
+            (_, 0) => IDEMPOTENCE_SETTINGS,
+            _ => Omitted::Data(IDEMPOTENT_IDS),
+        });
+    }
+    stream.forget_newest_state();
+    stream.forget_active_times();
+    omitted
 }

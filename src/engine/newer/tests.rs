@@ -3,6 +3,7 @@
 use super::{Omitted, Translation, translate};
 use crate::commands::testing::Harness;
 use crate::keyspace::DatabaseIndex;
+use crate::level::FormatLevel;
 
 fn translated(harness: &Harness, line: &str) -> Option<Translation> {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -11,7 +12,10 @@ fn translated(harness: &Harness, line: &str) -> Option<Translation> {
 
 /// Replays the lines of `log`, and returns the reply to `question` without its RESP headers.
 fn after(log: &str, question: &str) -> String {
-    let mut harness = Harness::new();
+    after_in(Harness::new(), log, question)
+}
+
+fn after_in(mut harness: Harness, log: &str, question: &str) -> String {
     for line in log.split("; ") {
         let replies = match translated(&harness, line) {
             None => vec![harness.run(line)],
@@ -133,6 +137,36 @@ fn streams_end_as_on_the_server() {
         );
         assert_eq!(after(&log, "XPENDING s g"), pending, "{line}");
     }
+}
+
+#[test]
+fn logged_idempotent_additions_keep_their_ids_at_level_3() {
+    // The server had forgotten `i` before the third line, and logs the repetition in the fourth.
+    let log = "xadd s IDMP p i 1700000000000-1 f v; xadd s IDMPAUTO p MAXLEN = 0 LIMIT 9 1700000000000-2 f v; \
+        xadd s IDMP p i 1700000000000-3 f v; xadd s IDMP p i * f v";
+    for (question, want) in [
+        ("XADD s IDMP p i * f w", "1700000000000-3"),
+        ("XADD s IDMPAUTO p * f v", "1700000000000-2"),
+        ("XLEN s", ":1"),
+    ] {
+        assert_eq!(
+            after_in(Harness::new().at_level(FormatLevel::THREE), log, question),
+            want,
+            "{question}"
+        );
+    }
+    let info = after_in(
+        Harness::new().at_level(FormatLevel::THREE),
+        log,
+        "XINFO STREAM s",
+    );
+    assert!(info.contains("iids-added :3 iids-duplicates :1 "), "{info}");
+}
+
+#[test]
+fn a_last_id_that_redis_7_0_lowered_below_a_deleted_entry_is_kept() {
+    let log = "XADD s 1 f v; XADD s 5 f v; XDEL s 5; XSETID s 3";
+    assert_eq!(after(log, "XADD s 3-* f v"), "3-1");
 }
 
 #[test]

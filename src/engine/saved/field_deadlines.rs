@@ -15,7 +15,7 @@ use crate::value::{Value, ValueRef};
 pub const FIELD_DEADLINES: &[u8] = b"hf-field-deadlines";
 
 /// A piece ends when it has so many bytes.
-const PIECE_BYTES: usize = 64 << 10;
+pub(super) const PIECE_BYTES: usize = 64 << 10;
 
 /// Writes the deadlines of a value's fields, if it is a hash that has some.
 ///

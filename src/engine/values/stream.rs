@@ -7,24 +7,28 @@
 //! Files: `node` some entries in one block; `id_map` sorted maps that clones share; `entries` all of
 //! the entries; `trim` what goes from the front;
 //! `group` consumers and what they have not acknowledged; `progress` how far a group has come;
-//! `builder` streams from files.
+//! `idempotence` repeated additions; `builder` streams from files.
 
 mod builder;
 mod entries;
 mod group;
 mod id_map;
+mod idempotence;
 mod node;
 mod progress;
 mod trim;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
 
 pub use builder::StreamBuilder;
-pub(crate) use group::COUNTER_MAX;
+pub(crate) use group::{COUNTER_MAX, NEVER_ACTIVE};
 pub use group::{Consumer, ConsumerId, Group, Pending};
+pub(crate) use idempotence::Idempotence;
+pub use idempotence::Window;
 pub use node::{Entry, Pair};
 pub use trim::{Bound, Trim};
 
@@ -46,6 +50,7 @@ struct Stream {
     max_deleted_id: StreamId,
     entries_added: u64,
     groups: BTreeMap<Box<[u8]>, Group>,
+    idempotence: Option<Arc<Idempotence>>,
 }
 
 impl StreamValue {
@@ -171,6 +176,25 @@ impl StreamValue {
         self.0.entries.trim(trim)
     }
 
+    /// The entries that a trim with DELREF takes.
+    pub(crate) fn to_trim(&self, trim: &Trim) -> Vec<StreamId> {
+        self.0.entries.to_trim(trim, StreamId::MAX, |_| true)
+    }
+
+    /// The entries that a trim with ACKED takes.
+    pub(crate) fn acknowledged_to_trim(&self, trim: &Trim) -> Vec<StreamId> {
+        let read_by_all = self.groups().map(|(_, group)| group.last_id).min();
+        let last = read_by_all.unwrap_or(StreamId::MAX);
+        self.0
+            .entries
+            .to_trim(trim, last, |id| !self.is_referenced(id))
+    }
+
+    /// Takes an entry out as a trim does, so that the largest deleted id stays; whether it was there.
+    pub(crate) fn trim_entry(&mut self, id: StreamId) -> bool {
+        self.0.entries.remove(id)
+    }
+
     /// Sets what the stream remembers of entries that are gone. The caller has checked that the last
     /// id is not below an entry's.
     pub fn set_ids(&mut self, last_id: StreamId, added: Option<u64>, max_deleted: StreamId) {
@@ -212,6 +236,18 @@ impl StreamValue {
         self.0.groups.remove(name)
     }
 
+    /// The groups by name, to be changed.
+    pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = (&[u8], &mut Group)> {
+        let groups = self.0.groups.iter_mut();
+        groups.map(|(name, group)| (name.as_ref(), group))
+    }
+
+    /// Whether a group has yet to read or to acknowledge an id.
+    pub(crate) fn is_referenced(&self, id: StreamId) -> bool {
+        self.groups()
+            .any(|(_, group)| group.last_id < id || group.pending(id).is_some())
+    }
+
     /// A group has read these entries, which follow its last one: moves its counters on.
     pub fn advance(&mut self, name: &[u8], ids: &[StreamId]) {
         for &id in ids {
@@ -224,6 +260,44 @@ impl StreamValue {
                 group.entries_read = entries_read;
             }
         }
+    }
+
+    // ---- state of newer servers ------------------------------------------------------------------
+
+    /// What it remembers of producers, if it ever had one or a setting.
+    pub(crate) fn idempotence(&self) -> Option<&Idempotence> {
+        self.0.idempotence.as_deref()
+    }
+
+    /// The same, to be changed.
+    pub(crate) fn idempotence_mut(&mut self) -> &mut Idempotence {
+        Arc::make_mut(self.0.idempotence.get_or_insert_default())
+    }
+
+    /// Whether it has released entries or idempotent producers, which need Redis 8.8.
+    pub(crate) fn has_newest_state(&self) -> bool {
+        self.idempotence().is_some_and(|state| !state.is_default())
+            || self.groups().any(|(_, group)| group.released_count() > 0)
+    }
+
+    /// Whether a consumer has a recorded active time, which needs Redis 7.2.
+    pub(crate) fn has_active_times(&self) -> bool {
+        let mut consumers = self.groups().flat_map(|(_, group)| group.consumers());
+        consumers.any(|consumer| consumer.recorded_active_ms().is_some())
+    }
+
+    /// Reduces it to what servers before Redis 8.6 hold: it forgets its producers, and a consumer with
+    /// the empty name gets the released entries.
+    pub fn forget_newest_state(&mut self) {
+        self.0.idempotence = None;
+        self.groups_mut()
+            .for_each(|(_, group)| group.adopt_released());
+    }
+
+    /// Drops the active times of consumers, which Redis 7.0 lacks.
+    pub fn forget_active_times(&mut self) {
+        self.groups_mut()
+            .for_each(|(_, group)| group.forget_active_times());
     }
 
     // ---- storing -------------------------------------------------------------------------------
@@ -252,7 +326,8 @@ impl StreamValue {
         let of_groups: usize = groups
             .map(|(name, group)| name.len() + BYTES_PER_GROUP + group.allocated_bytes())
             .sum();
-        size_of::<Stream>() + self.0.entries.allocated_bytes() + of_groups
+        let of_producers = self.idempotence().map_or(0, Idempotence::allocated_bytes);
+        size_of::<Stream>() + self.0.entries.allocated_bytes() + of_groups + of_producers
     }
 
     /// About how many allocations freeing it visits: what decides whether another thread does.
@@ -262,7 +337,7 @@ impl StreamValue {
             .groups()
             .map(|(_, group)| 1 + group.pending_count() + group.consumers_count())
             .sum();
-        1 + self.nodes_count() + of_groups
+        1 + self.nodes_count() + of_groups + self.idempotence().map_or(0, Idempotence::ids_count)
     }
 }
 

@@ -6,7 +6,9 @@
 pub(crate) const VERSION_WRITTEN: u16 = 10;
 /// The version of payloads with what Redis has had since 7.4.
 pub(crate) const VERSION_OF_FIELD_DEADLINES: u16 = 12;
-/// The version of payloads that hold an array.
+/// The version of payloads that hold a stream with the active times of its consumers.
+pub(crate) const VERSION_OF_ACTIVE_TIMES: u16 = 11;
+/// The version of payloads that hold an array, or a stream with the state of Redis 8.8.
 pub(crate) const VERSION_OF_ARRAYS: u16 = 14;
 /// The newest version of Redis that the reader knows.
 pub const VERSION_REDIS_MAX: u32 = 14;

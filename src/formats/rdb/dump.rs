@@ -1,15 +1,15 @@
 //! DUMP payloads: one value, a version and a checksum, as DUMP gives and RESTORE takes.
 //!
 //! Called by the engine's DUMP, RESTORE and COPY-like commands. Layout: type code, value, u16
-//! version, u64 checksum of all before. Written as version 10, or 12 where fields of a hash have deadlines; read up to the newest known version,
+//! version, u64 checksum of all before. Written as version 10, or the first one that has the type code; read up to the newest known version,
 //! always checked in every respect, because any client can send one.
 
 use std::io;
 
 use super::codes::{
-    VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX, VERSION_VALKEY,
-    VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT, type_code::ARRAY,
-    type_code::HASH_EXPIRING,
+    VERSION_OF_ACTIVE_TIMES, VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX,
+    VERSION_VALKEY, VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT,
+    type_code::ARRAY, type_code::HASH_EXPIRING, type_code::STREAM_3, type_code::STREAM_5,
 };
 use super::input::Input;
 use super::output::{Compression, Output};
@@ -133,7 +133,8 @@ impl DumpWriter {
         let mut payload = self.output.into_bytes();
         let version = match payload.first() {
             Some(&HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES,
-            Some(&ARRAY) => VERSION_OF_ARRAYS,
+            Some(&STREAM_3) => VERSION_OF_ACTIVE_TIMES,
+            Some(&(ARRAY | STREAM_5)) => VERSION_OF_ARRAYS,
             _ => VERSION_WRITTEN,
         };
         payload.extend(version.to_le_bytes());

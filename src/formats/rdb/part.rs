@@ -134,7 +134,7 @@ pub enum Part<'a> {
         consumer: usize,
     },
     /// After all groups of a stream, if it has any: by what it recognises repeated additions of its
-    /// producers, as in the file. Only Redis 8.6 and newer have a use for it.
+    /// producers, as in the file. `ProducerState::parse` decodes it.
     StreamProducers(&'a [u8]),
     /// A whole value of a module, or an array (`ARRAY_ID`).
     Module {
@@ -145,6 +145,15 @@ pub enum Part<'a> {
     },
     /// Something that the value had and that no part carries. For the log.
     NotKept(&'static str),
+}
+
+/// A pending entry that XNACK has taken from its consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReleasedEntry {
+    /// Which entry.
+    pub id: StreamId,
+    /// How often it was delivered.
+    pub deliveries: u64,
 }
 
 /// A receiver's no to a part: reading stops with this reason.
@@ -158,6 +167,12 @@ pub trait ValueSink {
     /// # Errors
     /// Ends the reading of this value; the receiver drops what it has of it.
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused>;
+
+    /// Offers the released entries of the last group, in the order of their release, after its
+    /// consumers. Returns whether it takes them. If not, see [`super::RELEASED_ENTRIES`].
+    fn released(&mut self, _entries: &[ReleasedEntry]) -> bool {
+        false
+    }
 }
 
 impl<F: FnMut(Part<'_>) -> Result<(), Refused>> ValueSink for F {

@@ -2,15 +2,15 @@
 //!
 //! Called by `value` for type codes 15, 19, 21, 26 and 27. Always holds of what is handed over: ids
 //! rise strictly, counts in nodes are those of their entries, the length handed over is their sum,
-//! and each pending entry belongs to exactly one consumer of its group.
+//! and each pending entry belongs to exactly one consumer of its group, or is released.
 
 use std::collections::HashMap;
 use std::io::Read;
 
 use super::codes::ENTRIES_READ_UNKNOWN;
 use super::input::Input;
-use super::output::{put_length, put_plain_string};
-use super::part::{Part, StreamCounters, StreamId, StreamMeta};
+use super::part::{Part, ReleasedEntry, StreamCounters, StreamId, StreamMeta};
+use super::stream_producers::ProducerState;
 use super::value::{Receiver, read_listpack};
 use crate::error::FormatError;
 use crate::listpack::{Element, Iter as ListpackIter, Listpack};
@@ -28,8 +28,9 @@ pub enum StreamLayout {
     Four,
 }
 
-/// The `Part::NotKept` of a group with pending entries that have no consumer. They are handed over
-/// as those of a consumer with the empty name, which is how XPENDING of Redis shows them.
+/// The `Part::NotKept` of a group with pending entries that have no consumer. A sink that does not
+/// take them in `ValueSink::released` gets them as those of a consumer with the empty name, which is
+/// how XPENDING of Redis shows them.
 pub const RELEASED_ENTRIES: &str =
     "that pending entries were released by XNACK: a consumer with an empty name owns them";
 
@@ -40,9 +41,6 @@ enum Released {
     Absent,
 }
 
-/// For how many seconds and entries streams remember additions unless they are told otherwise.
-const REMEMBERED_SECONDS: u64 = 100;
-const REMEMBERED_ENTRIES: u64 = 100;
 /// Marks of a stream entry.
 const ENTRY_DELETED: i64 = 1;
 const ENTRY_SAME_FIELDS: i64 = 2;
@@ -259,21 +257,10 @@ fn read_group<R: Read>(
         if names.insert(name.clone(), consumer).is_some() {
             return Err(input.corrupt("a stream consumer comes twice"));
         }
-        read_owned(input, &mut pending, consumer)?;
+        read_owned(input, &mut pending, consumer, |_| ())?;
     }
-    let unnamed = names.get(&Vec::new()).copied();
-    if released == Released::Listed
-        && read_owned(input, &mut pending, unnamed.unwrap_or(names.len()))? > 0
-    {
-        receiver.part(input.position(), Part::NotKept(RELEASED_ENTRIES))?;
-        if unnamed.is_none() {
-            let part = Part::StreamConsumer {
-                name: b"",
-                seen_ms: 0,
-                active_ms: None,
-            };
-            receiver.part(input.position(), part)?;
-        }
+    if released == Released::Listed {
+        read_released(input, &mut pending, &names, receiver)?;
     }
     for entry in pending {
         let consumer = entry
@@ -290,12 +277,51 @@ fn read_group<R: Read>(
     Ok(())
 }
 
-/// Reads a list of ids, and gives those pending entries to `consumer`. Returns how many there were.
+/// Reads the ids of a group's released entries. Those that the sink takes leave `pending`.
+fn read_released<R: Read>(
+    input: &mut Input<R>,
+    pending: &mut Vec<Pending>,
+    names: &HashMap<Vec<u8>, usize>,
+    receiver: &mut Receiver<'_>,
+) -> Result<(), FormatError> {
+    const NOBODY: usize = usize::MAX;
+    let mut entries = Vec::new();
+    read_owned(input, pending, NOBODY, |entry| {
+        entries.push(ReleasedEntry {
+            id: entry.id,
+            deliveries: entry.deliveries,
+        });
+    })?;
+    if entries.is_empty() {
+        return Ok(());
+    }
+    if receiver.0.released(&entries) {
+        pending.retain(|entry| entry.consumer != Some(NOBODY));
+        return Ok(());
+    }
+    let unnamed = names.get(&Vec::new()).copied();
+    for entry in pending.iter_mut().filter(|it| it.consumer == Some(NOBODY)) {
+        entry.consumer = Some(unnamed.unwrap_or(names.len()));
+    }
+    receiver.part(input.position(), Part::NotKept(RELEASED_ENTRIES))?;
+    if unnamed.is_some() {
+        return Ok(());
+    }
+    let part = Part::StreamConsumer {
+        name: b"",
+        seen_ms: 0,
+        active_ms: None,
+    };
+    receiver.part(input.position(), part)
+}
+
+/// Reads a list of ids, gives those pending entries to `consumer`, and shows them to `each`.
 fn read_owned<R: Read>(
     input: &mut Input<R>,
     pending: &mut [Pending],
     consumer: usize,
-) -> Result<u64, FormatError> {
+    mut each: impl FnMut(&Pending),
+) -> Result<(), FormatError> {
     let owned = input.length()?;
     for _ in 0..owned {
         let id = read_raw_id(input)?;
@@ -306,8 +332,9 @@ fn read_owned<R: Read>(
             .filter(|entry| entry.consumer.is_none())
             .ok_or_else(|| input.corrupt("a consumer's entry is not its group's"))?;
         entry.consumer = Some(consumer);
+        each(entry);
     }
-    Ok(owned)
+    Ok(())
 }
 
 /// A group's pending entries, ids rising.
@@ -335,51 +362,11 @@ fn read_producers<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
 ) -> Result<(), FormatError> {
-    let (mut copy, mut text) = (Vec::new(), Vec::new());
-    let settings = [input.length()?, input.length()?];
-    let producers = input.length()?;
-    for number in settings.into_iter().chain([producers]) {
-        put_length(&mut copy, number);
+    let state = ProducerState::read(input)?;
+    if state == ProducerState::default() {
+        return Ok(());
     }
-    for _ in 0..producers {
-        input.string(&mut text)?;
-        put_plain_string(&mut copy, &text);
-        let additions = input.length()?;
-        put_length(&mut copy, additions);
-        for _ in 0..additions {
-            input.string(&mut text)?;
-            put_plain_string(&mut copy, &text);
-            let id = read_id(input)?;
-            put_length(&mut copy, id.ms);
-            put_length(&mut copy, id.sequence);
-        }
-    }
-    let [added, duplicates] = [input.length()?, input.length()?];
-    put_length(&mut copy, added);
-    put_length(&mut copy, duplicates);
-    let is_untouched = settings == [REMEMBERED_SECONDS, REMEMBERED_ENTRIES];
-    if !is_untouched || producers > 0 || added > 0 || duplicates > 0 {
-        receiver.part(input.position(), Part::StreamProducers(&copy))?;
-    }
-    Ok(())
-}
-
-/// When a stream forgets the last idempotent id that it remembers, in Unix milliseconds. `None` if it
-/// remembers none. `producers` is what `Part::StreamProducers` carries.
-#[must_use]
-pub fn producers_expire_at_ms(producers: &[u8]) -> Option<u64> {
-    let input = &mut Input::new(producers, u64::try_from(producers.len()).ok());
-    let seconds = input.length().ok()?;
-    let _entries_max = input.length().ok()?;
-    let mut newest_ms = None;
-    for _ in 0..input.length().ok()? {
-        input.skip_string().ok()?;
-        for _ in 0..input.length().ok()? {
-            input.skip_string().ok()?;
-            newest_ms = newest_ms.max(Some(read_id(input).ok()?.ms));
-        }
-    }
-    Some(newest_ms?.saturating_add(seconds.saturating_mul(1000)))
+    receiver.part(input.position(), Part::StreamProducers(&state.to_bytes()))
 }
 
 /// An id as two lengths.

@@ -2,7 +2,8 @@
 //!
 //! Given out by `ValueWriter::stream`. The order of calls is the order in the file: each node, `meta`,
 //! then for each group `group`, its pending entries, `consumers`, and for each consumer
-//! `consumer` and the ids of its pending entries. Always holds, asserted: every announced count is met.
+//! `consumer` and the ids of its pending entries. The fourth layout also has `released` after each
+//! group, and `producers` at the end. Always holds, asserted: every announced count is met.
 
 use std::io::{self, Write};
 
@@ -10,6 +11,7 @@ use super::codes::ENTRIES_READ_UNKNOWN;
 use super::output::Output;
 use super::part::{StreamCounters, StreamId};
 use super::stream::StreamLayout;
+use super::stream_producers::ProducerState;
 use crate::listpack::Listpack;
 
 /// Writes one stream.
@@ -167,6 +169,35 @@ impl<'w, W: Write> StreamWriter<'w, W> {
     pub fn owned(&mut self, id: StreamId) -> io::Result<()> {
         count_down(&mut self.owned_left, "a consumer's entries");
         self.output.bytes(&raw_id(id))
+    }
+
+    /// Ends a group with the ids of its released entries, in the order of their release. Only the
+    /// fourth layout has them; in the others a consumer must own every pending entry.
+    ///
+    /// # Errors
+    /// As `node`.
+    pub fn released(&mut self, ids: &[StreamId]) -> io::Result<()> {
+        self.assert_group_whole();
+        if self.layout < StreamLayout::Four {
+            assert!(ids.is_empty(), "released entries in an older layout");
+            return Ok(());
+        }
+        self.output.length(as_length(ids.len()))?;
+        ids.iter()
+            .try_for_each(|&id| self.output.bytes(&raw_id(id)))
+    }
+
+    /// Follows the last group: an encoded `ProducerState`, or none for the default. Only the fourth
+    /// layout has it, and needs it; the others leave it out.
+    ///
+    /// # Errors
+    /// As `node`.
+    pub fn producers(&mut self, state: Option<&[u8]>) -> io::Result<()> {
+        match state {
+            _ if self.layout < StreamLayout::Four => Ok(()),
+            Some(state) => self.output.bytes(state),
+            None => self.output.bytes(&ProducerState::default().to_bytes()),
+        }
     }
 
     /// Ends the stream.

@@ -278,7 +278,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.stream_as(StreamLayout::Two, nodes)
     }
 
-    /// The same in the layout of other versions; the newest, with producers, is not written.
+    /// The same in the layout of other versions. The fourth is written as Redis 8.8 does (type 27).
     ///
     /// # Errors
     /// As `string`.
@@ -291,7 +291,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
             StreamLayout::One => code::STREAM,
             StreamLayout::Two => code::STREAM_2,
             StreamLayout::Three => code::STREAM_3,
-            StreamLayout::Four => panic!("streams with producers are not written"),
+            StreamLayout::Four => code::STREAM_5,
         };
         self.start(code, Kind::Whole)?;
         StreamWriter::new(self.output, layout, nodes)

@@ -166,6 +166,11 @@ pub(crate) fn is_busy(core: &Core) -> bool {
     core.sharding.moves.attempt.is_some() || open_move(core).is_some()
 }
 
+/// Whether a move has frozen the writes to its slots.
+pub(crate) const fn is_frozen(core: &Core) -> bool {
+    core.sharding.moves.pause.is_some()
+}
+
 /// The step that the current move has reached on this node.
 pub(crate) fn stage(core: &Core) -> Option<&'static str> {
     let moves = &core.sharding.moves;

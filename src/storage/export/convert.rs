@@ -276,8 +276,12 @@ impl<'a> Converter<'a> {
                 (Beyond::FieldDeadlines, Value::Hash(hash)) => {
                     hash.forget_deadlines();
                 }
+                (Beyond::StreamState, Value::Stream(stream)) => stream.forget_newest_state(),
                 _ => return Ok(()),
             }
+        }
+        if let (ExportTarget::Redis7_0, Value::Stream(stream)) = (self.target, &mut value) {
+            stream.forget_active_times();
         }
         if self.database != Some(database) {
             self.database = Some(database);

@@ -29,6 +29,8 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
 pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
     use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack, Valkey9};
     match (target, beyond) {
+        // No target is as new as Redis 8.8.
+        (_, Beyond::StreamState) => false,
         (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries | Beyond::Json) => {
             false
         }
@@ -115,6 +117,7 @@ impl Losses {
 const fn name_of(beyond: Beyond) -> &'static str {
     match beyond {
         Beyond::FieldDeadlines => "deadlines of hash fields",
+        Beyond::StreamState => "XNACK and IDMP state of streams",
         Beyond::Bloom => "Bloom filters",
         Beyond::TimeSeries => "time series",
         Beyond::Json => "JSON documents",

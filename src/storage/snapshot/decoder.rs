@@ -7,7 +7,7 @@
 use std::io::Read;
 
 use holdfast_config::layers::replicated_encodings;
-use holdfast_engine::saved::{ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::saved::{KeyPrefix, ValueBuilder};
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
@@ -50,7 +50,7 @@ pub(super) struct Decoder<R> {
     /// The key of the last value.
     key: KeyRecord,
     database: u64,
-    prefix: ArrivingDeadlines,
+    prefix: KeyPrefix,
     /// Where the current block starts, and how many keys came before it.
     block_start: u64,
     keys_before_block: u64,
@@ -87,7 +87,7 @@ impl<R: Read> Decoder<R> {
             head,
             key: KeyRecord::default(),
             database: start.database,
-            prefix: ArrivingDeadlines::default(),
+            prefix: KeyPrefix::default(),
             block_start: start.at,
             keys_before_block: 0,
             found: Found::default(),
@@ -154,8 +154,8 @@ impl<R: Read> Decoder<R> {
             Some(Record::Aux { name, value }) if name == BlockMark::NAME => {
                 self.end_block(&value, at)?;
             }
-            Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
-                self.prefix.take(value);
+            Some(Record::Aux { name, value }) if KeyPrefix::has_field(&name) => {
+                self.prefix.take(&name, value);
             }
             Some(Record::Aux { name, value }) => self.found.fields.take(name, value),
             Some(_) => return Err(InstallError::NotKept { at }),

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::saved::FIELD_DEADLINES;
+use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::rdb::{RdbReader, RdbWriter, Record};
 use holdfast_raft::SnapshotPosition;
 
@@ -158,7 +158,7 @@ fn read_fields<R: Read>(stream: R, size: Option<u64>) -> Result<Fields, InstallE
     for _ in 0..HEAD_FIELDS_MAX {
         match reader.next_record()? {
             // This field belongs to the first key.
-            Some(Record::Aux { name, .. }) if name == FIELD_DEADLINES => break,
+            Some(Record::Aux { name, .. }) if KeyPrefix::has_field(&name) => break,
             Some(Record::Aux { name, value }) => fields.take(name, value),
             _ => break,
         }

@@ -2,9 +2,9 @@
 //! It fails the import, or is skipped and logged on request.
 
 use holdfast_config::Config;
-use holdfast_engine::newer::{Omitted, omitted_stream_state};
+use holdfast_engine::newer::Omitted;
 use holdfast_engine::saved::{ValueBuilder, absent_module};
-use holdfast_formats::rdb::{Part, Refused, ValueSink};
+use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, ValueSink};
 use tracing::warn;
 
 /// How messages name the per-key metadata that Redis 8.6 saves for modules.
@@ -34,7 +34,6 @@ impl ModulePolicy {
 /// Builds a value, and notes what it leaves out.
 pub(super) struct ModuleFilter<'e> {
     pub(super) builder: ValueBuilder<'e>,
-    pub(super) now_ms: i64,
     pub(super) omitted: Vec<Omitted>,
     /// Whether the whole value is left out.
     pub(super) is_absent: bool,
@@ -49,9 +48,11 @@ impl ValueSink for ModuleFilter<'_> {
             self.is_absent = true;
             return Ok(());
         }
-        self.omitted
-            .extend(omitted_stream_state(&part, self.now_ms));
         self.builder.part(part)
+    }
+
+    fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
+        self.builder.released(entries)
     }
 }
 

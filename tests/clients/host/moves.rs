@@ -3,6 +3,7 @@
 use super::Host;
 use super::failover::{await_blocked, cluster};
 use super::shards::Group;
+use super::streams;
 use crate::expect;
 use crate::node::{Client, eventually};
 
@@ -94,6 +95,16 @@ fn fill(client: &mut Client) {
         let line = format!("SETRANGE {{a}}filler{number} 100000 x");
         expect(client, &[(&line, "100001")]);
     }
+}
+
+#[test]
+fn a_stream_moves_with_its_idempotent_ids_and_released_entries() {
+    let hosts = two_shards(&[]);
+    let mut client = hosts[0].client();
+    let id = streams::fill(&mut client, "{a}s");
+    let before = streams::described(&mut client, "{a}s");
+    move_to(&hosts, 1);
+    streams::expect_filled(&mut hosts[1].client(), "{a}s", &before, &id);
 }
 
 #[test]

@@ -98,6 +98,32 @@ fn run(client: &mut Client, lines: &[&str]) {
 }
 
 #[test]
+fn a_replica_gets_newer_stream_commands_as_old_ones() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    super::streams::fill(&mut client, "s");
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    assert_eq!(replica.snapshot(), "REDIS0010 s");
+    run(
+        &mut client,
+        &[
+            "XNACK s g SILENT IDS 1 2",
+            "XACK s g 2",
+            "XTRIM s MAXLEN 0 ACKED",
+            "XADD s IDMP p i * f v",
+            "XIDMPRECORD s p j 1",
+            "RENAME s t",
+            "SET end 1",
+        ],
+    );
+    let release = "XCLAIM s g  0 2-0 TIME 0 RETRYCOUNT 0 FORCE JUSTID";
+    assert_eq!(
+        replica.writes(),
+        [release, "XACK s g 2", "XDEL s 2-0", "RENAME s t"]
+    );
+}
+
+#[test]
 fn each_replica_is_sent_what_its_format_can_load() {
     let mut host = Host::new("true");
     let mut client = host.start(&["--logfile", "server.log"]);

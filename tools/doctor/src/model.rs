@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `item` | what every reader yields |
 //! | `value`, `kind`, `stream` | a decoded value, its type, and the entries of a stream |
-//! | `aux_fields` | scripts, users and hash field TTLs, which RDB files keep in auxiliary fields |
+//! | `stream_state` | a stream's released entries and idempotent producers |
+//! | `aux_fields` | scripts, users, hash field TTLs and stream state, which RDB files keep in auxiliary fields |
 //! | `image`, `json_lines` | decode items from an intact RDB image, and keys from JSON |
 //! | `json_text` | JSON lines as UTF-8 text |
 //! | `digest` | a hash that is equal for equal contents |
@@ -20,6 +21,7 @@ pub mod key_stats;
 pub(crate) mod kind;
 pub mod memory_estimate;
 mod stream;
+mod stream_state;
 mod value;
 
 pub use aux_fields::AuxField;

@@ -64,6 +64,7 @@ fn every_form_holds_the_same_keys() {
             let lost_keys = lost("vector sets, which only Redis 8 has");
             let lost_of_values = lost("when fields of hashes expire")
                 + lost("what streams remember of their producers (IDMP)")
+                + lost(holdfast_formats::rdb::RELEASED_ENTRIES)
                 + lost("what modules keep beside keys (KEY_META)");
             assert_eq!(
                 (difference.only_first.count, difference.only_second.count),

@@ -65,18 +65,25 @@ fn what_only_redis_8_6_holds_beside_keys_is_listed_as_lost_and_differs() {
     let records = newest_records();
     let records: Vec<&[u8]> = records.iter().map(Vec::as_slice).collect();
     write_file(&folder.join("in.rdb"), b"REDIS0013", &records);
-    for form in ["rdb12", "valkey80", "aof", "json"] {
+    for (form, differing) in [
+        ("rdb12", 2),
+        ("valkey80", 2),
+        ("rdb14", 1),
+        ("aof", 1),
+        ("json", 1),
+    ] {
         let (status, said) = convert(form, folder);
         assert_eq!(status, Some(1), "{form}: {said}");
-        for lost in [
-            "what modules keep beside keys (KEY_META) (1)\n  of key text",
-            "what streams remember of their producers (IDMP) (1)\n  of key stream",
-        ] {
-            assert!(said.contains(lost), "{form}: {said}");
-        }
+        let metadata = "what modules keep beside keys (KEY_META) (1)\n  of key text";
+        assert!(said.contains(metadata), "{form}: {said}");
+        let producers = "what streams remember of their producers (IDMP) (1)\n  of key stream";
+        assert_eq!(said.contains(producers), differing == 2, "{form}: {said}");
         let differs = doctor(&["diff", "in.rdb", form], folder);
         let found = String::from_utf8_lossy(&differs.stdout).into_owned();
-        assert!(found.contains("2 keys differ"), "{form}: {found}");
+        assert!(
+            found.contains(&format!("{differing} keys differ")),
+            "{form}: {found}"
+        );
     }
     let itself = doctor(&["diff", "in.rdb", "in.rdb"], folder);
     assert_eq!(itself.status.code(), Some(0), "{itself:?}");
@@ -96,12 +103,10 @@ fn what_commands_cannot_take_over_of_the_image_before_them_is_listed_as_lost() {
         let (status, said) = convert(form, folder.path());
         assert_eq!(status, Some(1), "{form}: {said}");
         assert!(said.contains("3 keys written"), "{form}: {said}");
-        for lost in [
-            "what modules keep beside keys (KEY_META), in 1 keys starting with text",
-            "what streams remember of their producers (IDMP), in 1 keys starting with stream",
-        ] {
-            assert!(said.contains(lost), "{form}: {said}");
-        }
+        let metadata = "what modules keep beside keys (KEY_META), in 1 keys starting with text";
+        assert!(said.contains(metadata), "{form}: {said}");
+        let producers = "what streams remember of their producers (IDMP) (1)\n  of key stream";
+        assert_eq!(said.contains(producers), form == "rdb12", "{form}: {said}");
     }
 }
 

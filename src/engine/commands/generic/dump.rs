@@ -1,7 +1,7 @@
 //! DUMP and RESTORE: one value as bytes that any Redis can read.
 
 use holdfast_formats::rdb::{
-    self, Compression, DumpWriter, Part, Refused, RestoreError, ValueSink,
+    self, Compression, DumpWriter, Part, Refused, ReleasedEntry, RestoreError, ValueSink,
 };
 use holdfast_resp::Reply;
 
@@ -13,6 +13,7 @@ use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key, Mode};
+use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{self, DecimalBuffer};
 use crate::saved::{self, ValueBuilder};
@@ -79,7 +80,8 @@ fn dump(
             let trimmed = without_expired_fields(context, value);
             let value = trimmed.as_ref().map_or(value, Value::as_ref);
             let mut writer = DumpWriter::new(Compression::Lzf);
-            let written = saved::write_dumped_value(key.bytes, value, writer.value());
+            let mode = context.keyspace.options.compatibility;
+            let written = saved::write_dumped_value_as(mode, key.bytes, value, writer.value());
             written.expect("writing to memory does not fail");
             reply.bulk(&writer.finish());
         }
@@ -195,26 +197,57 @@ fn restore(
 }
 
 fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, CommandError> {
-    let mut builder = ValueBuilder::new(&context.keyspace.encodings);
-    let mut absent = None;
-    let mut sink = |part: Part<'_>| {
-        absent = match part {
-            Part::Module { id, .. } => saved::absent_module(id),
-            _ if context.keyspace.mode() == Mode::Replay => None,
-            _ => saved::absent_stream_state(&part, context.now_ms()),
-        };
-        absent.map_or_else(|| builder.part(part), |what| Err(Refused(what)))
+    let is_replay = context.keyspace.mode() == Mode::Replay;
+    let level = match is_replay && payload.first() == Some(&STREAM_OF_8_6) {
+        true => FormatLevel::TWO,
+        false => context.keyspace.format_level(),
+    };
+    let mut sink = PayloadSink {
+        builder: ValueBuilder::new(&context.keyspace.encodings).at_level(level),
+        refuses_ids_at_ms: (!is_replay && level < FormatLevel::THREE).then(|| context.now_ms()),
+        absent: None,
     };
     let restored = rdb::restore(payload, &mut sink);
-    restored.map_err(|error| match (error, absent) {
+    restored.map_err(|error| match (error, sink.absent) {
         (RestoreError::VersionOrChecksum, _) => CommandError::DumpTrailer,
         (RestoreError::BadData(_), Some(what)) => CommandError::DumpUnsupported(what),
         (RestoreError::BadData(_), None) => CommandError::DumpData,
     })?;
-    builder.finish().ok_or(CommandError::DumpData)
+    sink.builder.finish().ok_or(CommandError::DumpData)
 }
 
-/// The value encoded again, if release 0.1.0 could not replay `payload` from the log.
+/// The type code of a stream with producers. Older versions logged it and dropped the producers, so
+/// replay still drops them, and this version logs the next type code instead.
+const STREAM_OF_8_6: u8 = 26;
+
+/// Builds a payload's value, and names what it cannot hold.
+struct PayloadSink<'e> {
+    builder: ValueBuilder<'e>,
+    /// Idempotent ids that are in force at this time would be lost.
+    refuses_ids_at_ms: Option<i64>,
+    absent: Option<&'static str>,
+}
+
+impl ValueSink for PayloadSink<'_> {
+    fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        self.absent = match (&part, self.refuses_ids_at_ms) {
+            (Part::Module { id, .. }, _) => saved::absent_module(*id),
+            (_, Some(now_ms)) => saved::absent_stream_state(&part, now_ms),
+            (_, None) => None,
+        };
+        match self.absent {
+            Some(what) => Err(Refused(what)),
+            None => self.builder.part(part),
+        }
+    }
+
+    fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
+        self.builder.released(entries)
+    }
+}
+
+/// The value encoded again, if `payload` would not replay as that value on every node. The result has
+/// only what the format level lets the value have.
 fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
     if matches!(rdb::payload_version(payload), Some(..=13 | 80)) && !is_new_type(payload) {
         return None;
@@ -225,10 +258,10 @@ fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
     Some(writer.finish())
 }
 
-/// Whether a payload starts with a type code of RDB 14, or with key metadata that may precede one.
+/// Whether a payload starts with a type code from Redis 8.6 on, or with key metadata that may precede one.
 /// Readers do not tie type codes to the version in the trailer.
 fn is_new_type(payload: &[u8]) -> bool {
-    matches!(payload.first(), Some(27..))
+    matches!(payload.first(), Some(STREAM_OF_8_6..))
 }
 
 fn put(

@@ -105,7 +105,7 @@ impl Generator {
             (_, "aggregator" | "reducer") => &["max"],
             (_, "encoding") => &["u8"],
             (_, "filterExpr") => &["m=1"],
-            (_, "id" | "last-id") => &["0", "1", "5", ">"],
+            (_, "id" | "last-id" | "stream-id") => &["0", "1", "5", ">"],
             (_, "json" | "json-string") => &["1", "\"m\""],
             (_, "path") => &["$", "$.*", ".a"],
             (_, "operation") => &["AND", "OR", "NOT"],

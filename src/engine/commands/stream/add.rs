@@ -1,20 +1,25 @@
 //! XADD and XTRIM.
 
+use std::borrow::Cow;
+
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
-use super::counter;
+use super::idempotence::{self, Producer};
 use super::ids::{self, AddedId};
-use super::trimming::{self, TrimOptions};
+use super::trimming::{self, TrimOptions, Trimming};
+use super::{counter, references};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
-use crate::error::CommandError;
+use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
-use crate::keyspace::Key;
+use crate::keyspace::{Key, Mode};
+use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
+use crate::values::encodings::Encodings;
 use crate::values::stream::StreamValue;
 
 pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, xadd)
@@ -30,6 +35,8 @@ pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, 
         &[
             Argument::key("key"),
             Argument::word("nomkstream", "NOMKSTREAM").optional(),
+            references::ARGUMENT,
+            idempotence::ARGUMENT,
             Argument::block("trim", trimming::ARGUMENTS).optional(),
             Argument::one_of(
                 "id_or_auto",
@@ -53,7 +60,7 @@ pub(super) const XTRIM: Command<Handler> = Command::write("xtrim", Group::Stream
         "Takes entries from the front of a stream.",
         &[
             Argument::key("key"),
-            Argument::block("trim", trimming::ARGUMENTS),
+            Argument::block("trim", trimming::ARGUMENTS_OF_XTRIM),
         ],
     );
 
@@ -81,54 +88,109 @@ fn added_id(wanted: AddedId, last: StreamId, now_ms: i64) -> Result<StreamId, Co
         .ok_or(CommandError::AddedIdTooSmall)
 }
 
+/// The arguments of XADD after the key.
+struct Addition<'a> {
+    may_create: bool,
+    producer: Option<Producer<'a>>,
+    trimming: Option<Trimming>,
+    id: AddedId,
+    fields: &'a [&'a [u8]],
+}
+
+impl<'a> Addition<'a> {
+    fn read(args: &mut Args<'a>, encodings: &Encodings) -> Result<Self, CommandError> {
+        let wrong_arity = || CommandError::WrongArity("xadd".into());
+        let (mut options, mut may_create, mut producer) = (TrimOptions::default(), true, None);
+        while args.peek() != Some(b"*") {
+            if args.accept("NOMKSTREAM") {
+                may_create = false;
+            } else if !options.read_next(args)? && !Producer::read(&mut producer, args)? {
+                break;
+            }
+        }
+        let id = args.peek().map(AddedId::parse).transpose()?;
+        if producer.is_some() && id.is_some_and(|id| id != AddedId::Made) {
+            return Err(StreamError::ProducerWithId.into());
+        }
+        let trimming = options.finish(encodings)?;
+        let id = id.ok_or_else(wrong_arity)?;
+        args.next()?;
+        let fields = args.take_rest();
+        if fields.len() < 2 || !fields.len().is_multiple_of(2) {
+            return Err(wrong_arity());
+        }
+        if id == AddedId::Given(StreamId::MIN) {
+            return Err(CommandError::AddedIdZero);
+        }
+        Ok(Self {
+            may_create,
+            producer,
+            trimming,
+            id,
+            fields,
+        })
+    }
+
+    /// The producer and its idempotent id.
+    fn idempotent_id(&self) -> Option<(&'a [u8], Cow<'a, [u8]>)> {
+        let Producer { name, id } = self.producer?;
+        let of_content = || Cow::Owned(idempotence::content_id(self.fields).to_vec());
+        Some((name, id.map_or_else(of_content, Cow::Borrowed)))
+    }
+}
+
 fn xadd(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let wrong_arity = || CommandError::WrongArity("xadd".into());
-    let encodings = context.encodings();
+    let (encodings, now_ms) = (context.encodings(), context.now_ms());
+    let (level, mode) = (context.keyspace.format_level(), context.keyspace.mode());
     let key = context.key(args.next()?);
-    let (mut options, mut may_create) = (TrimOptions::default(), true);
-    while args.peek() != Some(b"*") {
-        if args.accept("NOMKSTREAM") {
-            may_create = false;
-        } else if !options.read_next(args)? {
-            break;
-        }
-    }
-    let wanted = args.peek().map(AddedId::parse).transpose()?;
-    let trim = options.finish(&encodings)?;
-    let wanted = wanted.ok_or_else(wrong_arity)?;
-    args.next()?;
-    let fields = args.take_rest();
-    if fields.len() < 2 || !fields.len().is_multiple_of(2) {
-        return Err(wrong_arity());
-    }
-    if wanted == AddedId::Given(StreamId::MIN) {
-        return Err(CommandError::AddedIdZero);
+    let addition = Addition::read(args, &encodings)?;
+    let idempotent_id = addition.idempotent_id();
+    if idempotent_id.is_some() {
+        level.require(FormatLevel::THREE)?;
     }
     let found = context.get::<StreamValue>(key)?;
-    let Some(last) = found
-        .map(StreamValue::last_id)
-        .or(may_create.then_some(StreamId::MIN))
-    else {
+    if found.is_none() && !addition.may_create {
         reply.null();
         return Ok(());
-    };
-    let id = added_id(wanted, last, context.now_ms())?;
-    if !StreamValue::can_hold(fields) {
+    }
+    if let Some((producer, id)) = &idempotent_id
+        && let Some(earlier) = found.and_then(|it| it.idempotence()?.find(producer, id, now_ms))
+    {
+        idempotence::count_duplicate(context, key);
+        ids::write(reply, earlier);
+        return Ok(());
+    }
+    let (is_new, last) = (found.is_none(), found.map(StreamValue::last_id));
+    let id = added_id(addition.id, last.unwrap_or(StreamId::MIN), now_ms)?;
+    if !StreamValue::can_hold(addition.fields) {
         return Err(CommandError::StreamElementsTooLarge);
     }
     let stream = context.get_or_create::<StreamValue>(key)?;
-    stream.append(id, fields, &encodings);
-    let trimmed = trim.map_or(0, |trim| stream.trim(&trim));
-    let length = stream.len();
+    stream.append(id, addition.fields, &encodings);
+    let expiry = idempotence::due_expiry(stream, now_ms).filter(|_| mode == Mode::Execute);
+    let trimming = addition.trimming.map(|it| it.apply(stream, level));
+    let mut trimmed = trimming.unwrap_or_default();
     context.changed(key, NotifyClasses::STREAM, "xadd");
-    if trimmed > 0 {
+    if trimmed.count() > 0 {
         context.notify(key, NotifyClasses::STREAM, "xtrim");
     }
-    log(context, key, id, (trimmed > 0).then_some(length), fields);
+    // XIDMPRECORD needs its entry, which the trim may take, so the trim is logged after it.
+    let length = idempotent_id.is_none().then(|| trimmed.take_front());
+    log(context, key, id, length.flatten(), addition.fields);
+    if is_new {
+        idempotence::adopt_options(context, key);
+    }
+    if let Some(through_ms) = expiry {
+        idempotence::expire(context, key, through_ms);
+    }
+    if let Some((producer, idempotent_id)) = &idempotent_id {
+        idempotence::record(context, key, (producer, idempotent_id), id);
+    }
+    trimmed.log(context, key);
     ids::write(reply, id);
     Ok(())
 }
@@ -164,16 +226,16 @@ fn xtrim(
             return Err(CommandError::Syntax);
         }
     }
-    let trim = options.finish(&context.encodings())?;
-    let trim = trim.ok_or(CommandError::TrimMissing)?;
+    let trimming = options.finish(&context.encodings())?;
+    let trimming = trimming.ok_or(CommandError::TrimMissing)?;
+    let level = context.keyspace.format_level();
     let found = context.get_mut::<StreamValue>(key)?;
-    let (trimmed, length) = found.map_or((0, 0), |stream| (stream.trim(&trim), stream.len()));
-    if trimmed > 0 {
+    let trimmed = found.map(|stream| trimming.apply(stream, level));
+    let trimmed = trimmed.unwrap_or_default();
+    reply.integer(counter(trimmed.count()));
+    if trimmed.count() > 0 {
         context.changed(key, NotifyClasses::STREAM, "xtrim");
-        let mut text = DecimalBuffer::new();
-        let length = text.format(counter(length));
-        context.log(&[b"XTRIM", key.bytes, b"MAXLEN", b"=", length]);
+        trimmed.log(context, key);
     }
-    reply.integer(counter(trimmed));
     Ok(())
 }

@@ -6,7 +6,7 @@
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
-use super::effects::{self, PendingBudget, Place, Position};
+use super::effects::{self, Clock, PendingBudget, Place, Position, Visit};
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
@@ -16,7 +16,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Mode;
 use crate::number::parse_i64;
-use crate::values::stream::{COUNTER_MAX, ConsumerId, Group, Pending, StreamValue};
+use crate::values::stream::{COUNTER_MAX, Pending, StreamValue};
 
 const KEY: Argument = Argument::key("key");
 const GROUP: Argument = Argument::string("group");
@@ -75,7 +75,9 @@ pub(super) const XAUTOCLAIM: Command<Handler> =
 struct Claim<'a> {
     consumer: &'a [u8],
     idle_ms_min: i64,
-    now_ms: i64,
+    clock: Clock,
+    /// The consumer's active time if it gets an entry. `None` if this is no activity.
+    active_ms: Option<i64>,
     /// When they count as delivered.
     delivered_ms: i64,
     /// What the number of deliveries becomes, if that was said.
@@ -91,14 +93,17 @@ struct Claimed {
     entries: Vec<(StreamId, Pending)>,
     /// Entries that were pending and are not in the stream any more.
     gone: Vec<StreamId>,
-    new_consumer: bool,
+    visit: Option<Visit>,
 }
 
 impl Claim<'_> {
     /// Claims the entries among these that it may.
     fn take(&self, stream: &mut StreamValue, name: &[u8], wanted: &[StreamId]) -> Claimed {
         let mut claimed = Claimed::default();
-        let mut known = None;
+        let Some(group) = stream.group_mut(name) else {
+            return claimed;
+        };
+        let visit = *claimed.visit.insert(self.clock.visit(group, self.consumer));
         for &id in wanted {
             let is_there = stream.get(id).is_some();
             let Some(group) = stream.group_mut(name) else {
@@ -114,7 +119,9 @@ impl Claim<'_> {
             if !self.may_take(before) {
                 continue;
             }
-            let consumer = *known.get_or_insert_with(|| self.consumer(group, &mut claimed));
+            if let Some(active_ms) = self.active_ms {
+                visit.note_active(group, active_ms);
+            }
             let before = before.map_or(1, |before| before.deliveries);
             let more = u64::from(!self.just_ids);
             let pending = Pending {
@@ -123,7 +130,7 @@ impl Claim<'_> {
                     .deliveries
                     .unwrap_or(before.saturating_add(more))
                     .min(COUNTER_MAX),
-                consumer,
+                consumer: visit.consumer,
             };
             group.assign(id, pending);
             claimed.entries.push((id, pending));
@@ -140,21 +147,8 @@ impl Claim<'_> {
 
     fn is_idle(&self, pending: Pending) -> bool {
         self.idle_ms_min == 0
-            || self.now_ms.saturating_sub(pending.delivered_ms) >= self.idle_ms_min
-    }
-
-    /// The consumer, which is made only for what it gets.
-    fn consumer(&self, group: &mut Group, claimed: &mut Claimed) -> ConsumerId {
-        match group.find_consumer(self.consumer) {
-            Some(found) => {
-                group.see(found, self.now_ms);
-                found
-            }
-            None => {
-                claimed.new_consumer = true;
-                group.add_consumer(self.consumer, self.now_ms)
-            }
-        }
+            || pending.is_released()
+            || self.clock.now_ms.saturating_sub(pending.delivered_ms) >= self.idle_ms_min
     }
 
     fn write(&self, stream: &StreamValue, claimed: &Claimed, reply: &mut Reply) {
@@ -167,24 +161,33 @@ impl Claim<'_> {
         }
     }
 
-    /// Records what was done; whether anything was.
+    /// Records what was done.
     fn log(
         &self,
         context: &mut WriteContext<'_>,
         place: Place<'_>,
         claimed: &Claimed,
         last_id: StreamId,
-    ) -> bool {
-        let changed_any = !claimed.entries.is_empty() || !claimed.gone.is_empty();
-        if changed_any {
+    ) {
+        if !claimed.entries.is_empty() || !claimed.gone.is_empty() {
             context.changed_beside(place.key);
         }
-        if claimed.new_consumer {
-            effects::notify_consumer(context, place);
+        if let Some(visit) = claimed.visit {
+            visit.log(context, place, self.consumer, &claimed.entries);
         }
         effects::log_acknowledged(context, place, &claimed.gone);
+        // An effect has one time for both its entry and its consumer, so another time takes one more.
+        if let Some(delivered_ms) = self.active_ms.filter(|ms| *ms != self.delivered_ms)
+            && let Some(&(id, pending)) = claimed.entries.first()
+            && effects::records_activity(context.keyspace)
+        {
+            let pending = Pending {
+                delivered_ms,
+                ..pending
+            };
+            effects::log_pending(context, place, self.consumer, &[(id, pending)], last_id);
+        }
         effects::log_pending(context, place, self.consumer, &claimed.entries, last_id);
-        changed_any
     }
 }
 
@@ -238,6 +241,11 @@ impl Options {
         }
         Ok(options)
     }
+
+    /// Whether they are those with which servers log a delivery.
+    const fn is_as_logged(&self) -> bool {
+        self.force && self.just_ids && self.deliveries.is_some() && self.delivered_ms.is_some()
+    }
 }
 
 fn read_number(args: &mut Args<'_>, option: &'static str) -> Result<i64, CommandError> {
@@ -268,11 +276,18 @@ fn xclaim(
     let delivered_ms = options
         .delivered_ms
         .filter(|ms| is_replay || (0..=now_ms).contains(ms));
+    let delivered_ms = delivered_ms.unwrap_or(now_ms);
+    let active_ms = match options.is_as_logged() {
+        true => Some(delivered_ms),
+        // A replayed effect without FORCE is a consumer's read of its own entries.
+        false => (!is_replay).then_some(now_ms),
+    };
     let claim = Claim {
         consumer,
         idle_ms_min,
-        now_ms,
-        delivered_ms: delivered_ms.unwrap_or(now_ms),
+        clock: Clock::of(context),
+        active_ms,
+        delivered_ms,
         deliveries: options.deliveries,
         takes_unowned: options.force,
         just_ids: options.just_ids,
@@ -288,6 +303,10 @@ fn xclaim(
     let moves_on = options.last_id.is_some_and(|last| last > group.last_id);
     group.last_id = options.last_id.unwrap_or(StreamId::MIN).max(group.last_id);
     let position = Position::of(group);
+    // A blocked XREADGROUP with CLAIM has not reckoned with a delivery in the past.
+    if delivered_ms < now_ms && group.has_claim_order() && !claimed.entries.is_empty() {
+        context.wake_waiting(place.key);
+    }
     claim.log(context, place, &claimed, position.last_id);
     if moves_on && claimed.entries.is_empty() {
         context.changed_beside(place.key);
@@ -333,7 +352,8 @@ fn xautoclaim(
     let claim = Claim {
         consumer,
         idle_ms_min,
-        now_ms,
+        clock: Clock::of(context),
+        active_ms: Some(now_ms),
         delivered_ms: now_ms,
         deliveries: None,
         takes_unowned: false,

@@ -8,8 +8,9 @@ use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
-use crate::error::CommandError;
+use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
+use crate::keyspace::Mode;
 use crate::notify::NotifyClasses;
 use crate::values::stream::StreamValue;
 
@@ -93,9 +94,14 @@ fn xsetid(
             return Err(CommandError::Syntax);
         }
     }
+    // Older logs hold such commands.
+    let is_replay = context.keyspace.mode() == Mode::Replay;
     let Some(stream) = context.get_mut::<StreamValue>(key)? else {
         return Err(CommandError::NoSuchKey);
     };
+    if last_id < stream.max_deleted_id() && !is_replay {
+        return Err(StreamError::SetIdBelowMaxDeleted.into());
+    }
     if stream.last().is_some_and(|last| last_id < last.id) {
         return Err(CommandError::SetIdBelowTop);
     }

@@ -4,14 +4,18 @@
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
+use smallvec::SmallVec;
 
 use super::{counter, ids};
 use crate::context::{Caller, WriteContext};
 use crate::error::CommandError;
-use crate::keyspace::Key;
+use crate::keyspace::{Key, Keyspace};
+use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
-use crate::values::stream::{Group, Pending};
+use crate::values::stream::{ConsumerId, Group, NEVER_ACTIVE, Pending};
 
+/// The option of XDELEX that only effects use.
+pub(super) const TRIMMED: &str = "TRIMMED";
 /// Ids in one effect, at most.
 const IDS_MAX: usize = 1_000;
 /// About what the effect for one pending entry takes, besides the names in it.
@@ -72,8 +76,86 @@ impl Position {
     }
 }
 
+/// Whether consumers have an active time. Older nodes would not keep it.
+pub(super) fn records_activity(keyspace: &Keyspace) -> bool {
+    keyspace.format_level() >= FormatLevel::THREE
+}
+
+/// A consumer that a command has named.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Visit {
+    pub(super) consumer: ConsumerId,
+    pub(super) is_new: bool,
+    records_activity: bool,
+}
+
+/// When consumers are named, and whether their active times are recorded.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    pub(super) now_ms: i64,
+    records_activity: bool,
+}
+
+impl Clock {
+    pub(super) fn of(context: &WriteContext<'_>) -> Self {
+        Self {
+            now_ms: context.now_ms(),
+            records_activity: records_activity(context.keyspace),
+        }
+    }
+
+    /// Notes that a consumer was seen, and makes it if need be.
+    pub(super) fn visit(self, group: &mut Group, name: &[u8]) -> Visit {
+        let found = group.find_consumer(name);
+        let visit = Visit {
+            consumer: found.unwrap_or_else(|| group.add_consumer(name, self.now_ms)),
+            is_new: found.is_none(),
+            records_activity: self.records_activity,
+        };
+        group.see(visit.consumer, self.now_ms);
+        if visit.is_new {
+            visit.note_active(group, NEVER_ACTIVE);
+        }
+        visit
+    }
+}
+
+impl Visit {
+    /// The consumer was given an entry at this time.
+    pub(super) fn note_active(self, group: &mut Group, active_ms: i64) {
+        if self.records_activity {
+            group.note_active(self.consumer, active_ms);
+        }
+    }
+
+    /// Announces a consumer that came into being by being named. It is logged unless the effect of
+    /// one of `pending` makes it.
+    pub(super) fn log(
+        self,
+        context: &mut WriteContext<'_>,
+        place: Place<'_>,
+        name: &[u8],
+        pending: &[(StreamId, Pending)],
+    ) {
+        if !self.is_new {
+            return;
+        }
+        context.changed_beside(place.key);
+        context.notify(place.key, NotifyClasses::STREAM, "xgroup-createconsumer");
+        if pending.is_empty() {
+            context.log(&[
+                b"XGROUP",
+                b"CREATECONSUMER",
+                place.key.bytes,
+                place.group,
+                name,
+            ]);
+        }
+    }
+}
+
 /// Records that entries are pending now, all with one consumer, which this makes if need be. One
-/// command an entry, as Redis sends them to its replicas.
+/// command an entry, as Redis sends them to its replicas. Their times are the consumer's active time.
 pub(super) fn log_pending(
     context: &mut WriteContext<'_>,
     place: Place<'_>,
@@ -81,25 +163,49 @@ pub(super) fn log_pending(
     entries: &[(StreamId, Pending)],
     last_id: StreamId,
 ) {
-    let last_id = ids::text(last_id);
+    let tail: &[&[u8]] = &[b"FORCE", b"JUSTID", b"LASTID", &ids::text(last_id)];
+    log_claims(context, place, consumer, entries, tail);
+}
+
+/// Records that a consumer has read its own pending entries again. That is no activity, which the
+/// effect shows by its lack of FORCE.
+pub(super) fn log_read_again(
+    context: &mut WriteContext<'_>,
+    place: Place<'_>,
+    consumer: &[u8],
+    entries: &[(StreamId, Pending)],
+    last_id: StreamId,
+) {
+    match records_activity(context.keyspace) {
+        true => log_claims(context, place, consumer, entries, &[b"JUSTID"]),
+        false => log_pending(context, place, consumer, entries, last_id),
+    }
+}
+
+fn log_claims(
+    context: &mut WriteContext<'_>,
+    place: Place<'_>,
+    consumer: &[u8],
+    entries: &[(StreamId, Pending)],
+    tail: &[&[u8]],
+) {
     for (id, pending) in entries {
         let (mut time, mut deliveries) = (DecimalBuffer::new(), DecimalBuffer::new());
-        context.log(&[
+        let id = ids::text(*id);
+        let mut command: SmallVec<[&[u8]; 14]> = SmallVec::from_slice(&[
             b"XCLAIM",
             place.key.bytes,
             place.group,
             consumer,
             b"0",
-            &ids::text(*id),
+            &id,
             b"TIME",
             time.format(pending.delivered_ms),
             b"RETRYCOUNT",
             deliveries.format(counter(pending.deliveries)),
-            b"FORCE",
-            b"JUSTID",
-            b"LASTID",
-            &last_id,
         ]);
+        command.extend_from_slice(tail);
+        context.log(&command);
     }
 }
 
@@ -118,22 +224,6 @@ pub(super) fn log_position(context: &mut WriteContext<'_>, place: Place<'_>, pos
     ]);
 }
 
-/// Tells of a consumer that came into being by being named.
-pub(super) fn notify_consumer(context: &mut WriteContext<'_>, place: Place<'_>) {
-    context.notify(place.key, NotifyClasses::STREAM, "xgroup-createconsumer");
-}
-
-/// Records a consumer that has nothing pending; one that has comes with it.
-pub(super) fn log_consumer(context: &mut WriteContext<'_>, place: Place<'_>, consumer: &[u8]) {
-    context.log(&[
-        b"XGROUP",
-        b"CREATECONSUMER",
-        place.key.bytes,
-        place.group,
-        consumer,
-    ]);
-}
-
 /// Records that entries are pending no more.
 pub(super) fn log_acknowledged(
     context: &mut WriteContext<'_>,
@@ -141,9 +231,64 @@ pub(super) fn log_acknowledged(
     gone: &[StreamId],
 ) {
     for gone in gone.chunks(IDS_MAX) {
-        let ids: Vec<Vec<u8>> = gone.iter().map(|&id| ids::text(id)).collect();
-        let mut command: Vec<&[u8]> = vec![b"XACK", place.key.bytes, place.group];
-        command.extend(ids.iter().map(Vec::as_slice));
-        context.log(&command);
+        log_ids(context, &[b"XACK", place.key.bytes, place.group], gone, &[]);
     }
+}
+
+/// Records that entries were released, each with its delivery count.
+pub(super) fn log_released(
+    context: &mut WriteContext<'_>,
+    place: Place<'_>,
+    released: &[(StreamId, u64)],
+) {
+    let runs = released.chunk_by(|(_, one), (_, other)| one == other);
+    for run in runs.flat_map(|run| run.chunks(IDS_MAX)) {
+        let ids: Vec<StreamId> = run.iter().map(|&(id, _)| id).collect();
+        let (count, deliveries) = (ids.len().to_string(), run[0].1.to_string());
+        let Place { key, group } = place;
+        let head = [
+            b"XNACK",
+            key.bytes,
+            group,
+            b"FAIL",
+            b"IDS",
+            count.as_bytes(),
+        ];
+        log_ids(
+            context,
+            &head,
+            &ids,
+            &[b"RETRYCOUNT", deliveries.as_bytes(), b"FORCE"],
+        );
+    }
+}
+
+/// Records that entries were deleted by their ids.
+pub(super) fn log_deleted(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[StreamId]) {
+    for gone in gone.chunks(IDS_MAX) {
+        log_ids(context, &[b"XDEL", key.bytes], gone, &[]);
+    }
+}
+
+/// Records that a trim took entries that were not at the front. It needs format level 3.
+pub(super) fn log_trimmed(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[StreamId]) {
+    for gone in gone.chunks(IDS_MAX) {
+        let count = gone.len().to_string();
+        let head = [
+            b"XDELEX",
+            key.bytes,
+            TRIMMED.as_bytes(),
+            b"IDS",
+            count.as_bytes(),
+        ];
+        log_ids(context, &head, gone, &[]);
+    }
+}
+
+fn log_ids(context: &mut WriteContext<'_>, head: &[&[u8]], ids: &[StreamId], tail: &[&[u8]]) {
+    let texts: Vec<Vec<u8>> = ids.iter().map(|&id| ids::text(id)).collect();
+    let mut command = head.to_vec();
+    command.extend(texts.iter().map(Vec::as_slice));
+    command.extend(tail);
+    context.log(&command);
 }

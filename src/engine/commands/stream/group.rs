@@ -3,8 +3,8 @@
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
-use super::effects::Place;
-use super::{count, counter, ids};
+use super::effects::{Clock, Place};
+use super::{count, counter, idempotence, ids};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags, Group as CommandGroup, KeySpec};
@@ -243,6 +243,9 @@ fn create(
         announce(context, place, "xgroup-create");
     }
     options.log(context, b"CREATE");
+    if is_new {
+        idempotence::adopt_options(context, place.key);
+    }
     reply.ok();
     Ok(())
 }
@@ -295,11 +298,11 @@ fn createconsumer(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (place, consumer) = (read_place(context, args)?, args.next()?);
-    let now_ms = context.now_ms();
+    let clock = Clock::of(context);
     let group = group(context, place)?;
     let is_new = group.find_consumer(consumer).is_none();
     if is_new {
-        group.add_consumer(consumer, now_ms);
+        clock.visit(group, consumer);
         changed(context, place, "xgroup-createconsumer");
     }
     reply.integer(is_new.into());

@@ -3,7 +3,18 @@
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
+use crate::command::Argument;
 use crate::error::CommandError;
+
+/// How `IDS count id ...` is documented.
+pub(super) const COUNTED: Argument = Argument::block(
+    "ids",
+    &[
+        Argument::integer("numids"),
+        Argument::string("id").multiple(),
+    ],
+)
+.token("IDS");
 
 /// Longest text that is an id, in bytes; Redis draws the same line.
 const TEXT_BYTES_MAX: usize = 127;

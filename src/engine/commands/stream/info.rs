@@ -4,7 +4,7 @@ use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
 use super::group::no_group;
-use super::{count, counter, ids, write_entry};
+use super::{count, counter, idempotence, ids, write_entry};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags, Group as CommandGroup, KeySpec};
@@ -12,7 +12,7 @@ use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::values::direction::Direction;
-use crate::values::stream::{Entry, Group, StreamValue};
+use crate::values::stream::{Entry, Group, NEVER_ACTIVE, StreamValue};
 
 const KEY: Argument = Argument::key("key");
 
@@ -88,8 +88,9 @@ fn stream(
 ) -> Result<(), CommandError> {
     let stream = find(context, args)?;
     if args.is_done() {
-        reply.map(10);
+        reply.map(16);
         write_facts(stream, reply);
+        write_producers(context, stream, reply);
         reply.bulk(b"groups");
         reply.integer(count(stream.groups().len()));
         reply.bulk(b"first-entry");
@@ -99,8 +100,9 @@ fn stream(
         return Ok(());
     }
     let count_max = read_full(args)?;
-    reply.map(9);
+    reply.map(15);
     write_facts(stream, reply);
+    write_producers(context, stream, reply);
     reply.bulk(b"entries");
     let entries = stream.range(StreamId::MIN, StreamId::MAX, Direction::Forward);
     let entries = entries.take(count_max);
@@ -152,6 +154,27 @@ fn write_facts(stream: &StreamValue, reply: &mut Reply) {
     ids::write(reply, stream.first_id());
 }
 
+/// Six facts about idempotent producers that both forms go on with.
+fn write_producers(context: &ReadContext<'_>, stream: &StreamValue, reply: &mut Reply) {
+    let window = idempotence::window_of(context.keyspace, stream);
+    let state = stream.idempotence();
+    let (producers, ids) = state.map_or((0, 0), |state| state.tracked(context.now_ms()));
+    for (name, number) in [
+        ("idmp-duration", counter(window.duration_seconds)),
+        ("idmp-maxsize", counter(window.ids_max)),
+        ("pids-tracked", count(producers)),
+        ("iids-tracked", count(ids)),
+        ("iids-added", state.map_or(0, |it| counter(it.added_count))),
+        (
+            "iids-duplicates",
+            state.map_or(0, |it| counter(it.duplicates_count)),
+        ),
+    ] {
+        reply.bulk(name.as_bytes());
+        reply.integer(number);
+    }
+}
+
 fn write_or_null(reply: &mut Reply, entry: Option<Entry<'_>>) {
     match entry {
         Some(entry) => write_entry(reply, &entry),
@@ -183,12 +206,14 @@ fn write_group_in_full(
     count_max: usize,
     reply: &mut Reply,
 ) {
-    reply.map(7);
+    reply.map(8);
     reply.bulk(b"name");
     reply.bulk(name);
     write_progress(stream, group, reply);
     reply.bulk(b"pel-count");
     reply.integer(count(group.pending_count()));
+    reply.bulk(b"nacked-count");
+    reply.integer(count(group.released_count()));
     reply.bulk(b"pending");
     reply.array(group.pending_count().min(count_max));
     for (id, pending) in group.pending_from(StreamId::MIN).take(count_max) {
@@ -201,11 +226,13 @@ fn write_group_in_full(
     reply.bulk(b"consumers");
     reply.array(group.consumers_count());
     for consumer in group.consumers() {
-        reply.map(4);
+        reply.map(5);
         reply.bulk(b"name");
         reply.bulk(&consumer.name);
         reply.bulk(b"seen-time");
         reply.integer(consumer.seen_ms);
+        reply.bulk(b"active-time");
+        reply.integer(consumer.active_ms());
         reply.bulk(b"pel-count");
         reply.integer(count(consumer.pending_count()));
         reply.bulk(b"pending");
@@ -252,13 +279,18 @@ fn consumers(
     let group = stream.group(name).ok_or_else(|| no_group(key, name))?;
     reply.array(group.consumers_count());
     for consumer in group.consumers() {
-        reply.map(3);
+        reply.map(4);
         reply.bulk(b"name");
         reply.bulk(&consumer.name);
         reply.bulk(b"pending");
         reply.integer(count(consumer.pending_count()));
         reply.bulk(b"idle");
         reply.integer(context.now_ms().saturating_sub(consumer.seen_ms).max(0));
+        reply.bulk(b"inactive");
+        reply.integer(match consumer.active_ms() {
+            NEVER_ACTIVE => -1,
+            active_ms => context.now_ms().saturating_sub(active_ms).max(0),
+        });
     }
     Ok(())
 }

@@ -160,16 +160,18 @@ fn write_summary(group: &Group, reply: &mut Reply) {
 fn write_entries(group: &Group, filters: &Filters<'_>, now_ms: i64, reply: &mut Reply) {
     let consumer = filters.consumer.map(|name| group.find_consumer(name));
     let idle_ms = |pending: &Pending| now_ms.saturating_sub(pending.delivered_ms);
+    let is_idle =
+        |pending: &Pending| pending.is_released() || idle_ms(pending) >= filters.idle_ms_min;
     let entries: Vec<(StreamId, Pending)> = match consumer {
         Some(None) => Vec::new(),
         Some(Some(consumer)) => of_consumer(group, consumer, filters)
-            .filter(|(_, pending)| idle_ms(pending) >= filters.idle_ms_min)
+            .filter(|(_, pending)| is_idle(pending))
             .take(filters.count)
             .collect(),
         None => group
             .pending_from(filters.start)
             .take_while(|(id, _)| *id <= filters.end)
-            .filter(|(_, pending)| idle_ms(pending) >= filters.idle_ms_min)
+            .filter(|(_, pending)| is_idle(pending))
             .take(filters.count)
             .collect(),
     };
@@ -178,7 +180,10 @@ fn write_entries(group: &Group, filters: &Filters<'_>, now_ms: i64, reply: &mut 
         reply.array(4);
         ids::write(reply, id);
         reply.bulk(&group.consumer(pending.consumer).name);
-        reply.integer(idle_ms(&pending).max(0));
+        reply.integer(match pending.is_released() {
+            true => -1,
+            false => idle_ms(&pending).max(0),
+        });
         reply.integer(counter(pending.deliveries));
     }
 }

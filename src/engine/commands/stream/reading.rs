@@ -1,22 +1,24 @@
 //! XREAD and XREADGROUP: entries of several streams from ids on, or as soon as there are some.
 //!
-//! A command that has waited answers for the stream that woke it alone, as Redis does.
+//! A command that has waited answers for the stream that woke it alone, as Redis 7.0 does. In mode 8, or
+//! with CLAIM, it looks at all of its streams again.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::{Protocol, Reply};
 
-use super::effects::{self, PendingBudget, Place, Position};
+use super::delivery::{From, Reader};
+use super::effects::PendingBudget;
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
 use crate::commands::waiting::pass_over;
-use crate::context::{Block, Caller, OnTimeout, WriteContext};
-use crate::error::CommandError;
+use crate::context::{Block, OnTimeout, WriteContext};
+use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::values::direction::Direction;
-use crate::values::stream::{COUNTER_MAX, Pending, StreamValue};
+use crate::values::stream::StreamValue;
 
 const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
 const BLOCK: Argument = Argument::integer("milliseconds").token("BLOCK").optional();
@@ -61,6 +63,7 @@ pub(super) const XREADGROUP: Command<Handler> =
                 .token("GROUP"),
                 COUNT,
                 BLOCK,
+                Argument::integer("min-idle-time").token("CLAIM").optional(),
                 Argument::word("noack", "NOACK").optional(),
                 STREAMS,
             ],
@@ -73,53 +76,48 @@ struct Wanted<'a> {
     wait: Option<Option<u64>>,
     keys: &'a [&'a [u8]],
     after: &'a [&'a [u8]],
-}
-
-/// For whom a group is read.
-struct Reader<'a> {
-    group: &'a [u8],
-    consumer: &'a [u8],
-    /// Entries need no acknowledgement.
-    no_ack: bool,
-}
-
-/// From where on a stream is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum From {
-    /// After this id.
-    Id(StreamId),
-    /// `>`: after the last one that the group has delivered.
-    New,
+    /// After a wait, only the stream that has ended it is read.
+    reads_one_after_wait: bool,
 }
 
 fn read<'a>(
     args: &mut Args<'a>,
-    caller: Caller,
+    context: &WriteContext<'_>,
     is_of_group: bool,
 ) -> Result<(Wanted<'a>, Option<Reader<'a>>), CommandError> {
+    let is_eight = context.keyspace.options.compatibility.is_eight();
     let mut wanted = Wanted {
         count: usize::MAX,
         wait: None,
         keys: &[],
         after: &[],
+        reads_one_after_wait: !is_eight,
     };
-    let (mut names, mut no_ack) = (None, false);
+    let (mut names, mut no_ack, mut claim_idle_ms) = (None, false, None);
     let only_of_group = |word| (!is_of_group).then_some(CommandError::OnlyWithGroup(word));
     while wanted.keys.is_empty() {
         let has_value = args.remaining() > 1;
         if has_value && args.accept("BLOCK") {
-            if caller.in_script {
+            if context.caller.in_script {
                 let name = String::from_utf8_lossy(args.name()).into();
                 return Err(CommandError::WaitInScript(name));
             }
             wanted.wait = Some(read_timeout(args.next()?)?);
+        } else if has_value && args.accept("CLAIM") {
+            only_of_group("CLAIM").map_or(Ok(()), Err)?;
+            claim_idle_ms = Some(read_idle_time(args.next()?)?);
+            wanted.reads_one_after_wait = false;
         } else if has_value && args.accept("COUNT") {
             let count = usize::try_from(args.next_i64()?).unwrap_or(0);
             wanted.count = if count == 0 { usize::MAX } else { count };
         } else if has_value && args.accept("STREAMS") {
             let count = args.remaining();
             if !count.is_multiple_of(2) {
-                return Err(CommandError::StreamsUnbalanced);
+                return Err(match (is_eight, is_of_group) {
+                    (false, _) => CommandError::StreamsUnbalanced,
+                    (true, false) => StreamError::Unbalanced("xread", "ID, '+', or '$'").into(),
+                    (true, true) => StreamError::Unbalanced("xreadgroup", "ID or '>'").into(),
+                });
             }
             wanted.keys = args.take(count / 2)?;
             wanted.after = args.take_rest();
@@ -140,6 +138,8 @@ fn read<'a>(
         group,
         consumer,
         no_ack,
+        claim_idle_ms,
+        count_max: wanted.count,
     });
     Ok((wanted, reader))
 }
@@ -152,13 +152,20 @@ fn stream_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
         at += match word.to_ascii_lowercase().as_slice() {
             b"streams" => break,
             b"group" => 3,
-            b"count" | b"block" => 2,
+            b"count" | b"block" | b"claim" => 2,
             _ => 1,
         };
     }
     let first = at + 1;
     let keys = first..first + words.len().saturating_sub(first) / 2;
     keys.map(|at| (at, KeySpec::READ.access)).collect()
+}
+
+fn read_idle_time(text: &[u8]) -> Result<i64, StreamError> {
+    let ms = crate::number::parse_i64(text).ok_or(StreamError::ClaimTimeNotAnInteger)?;
+    (ms >= 0)
+        .then_some(ms)
+        .ok_or(StreamError::ClaimTimeNegative)
 }
 
 fn read_timeout(text: &[u8]) -> Result<Option<u64>, CommandError> {
@@ -171,7 +178,7 @@ impl<'a> Wanted<'a> {
     /// The streams to look at, each with what stands for its id: all of them, or the one that woke
     /// the command.
     fn streams(&self, context: &WriteContext<'_>) -> Vec<(Key<'a>, &'a [u8])> {
-        let (skipped, taken) = if context.caller.has_waited {
+        let (skipped, taken) = if context.caller.has_waited && self.reads_one_after_wait {
             (context.caller.woken_by, 1)
         } else {
             (0, usize::MAX)
@@ -218,7 +225,7 @@ fn write_streams(reply: &mut Reply, body: impl FnOnce(&mut Reply) -> usize) -> b
 }
 
 /// Writes the key of a stream, whose entries follow.
-fn write_key(reply: &mut Reply, key: Key<'_>) {
+pub(super) fn write_key(reply: &mut Reply, key: Key<'_>) {
     if reply.protocol() == Protocol::Resp2 {
         reply.array(2);
     }
@@ -230,7 +237,7 @@ fn xread(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (wanted, _) = read(args, context.caller, false)?;
+    let (wanted, _) = read(args, context, false)?;
     let mut streams = Vec::new();
     for (key, after) in wanted.streams(context) {
         let found = context
@@ -295,7 +302,7 @@ fn xreadgroup(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (wanted, reader) = read(args, context.caller, true)?;
+    let (wanted, reader) = read(args, context, true)?;
     let reader = reader.ok_or(CommandError::GroupMissing)?;
     let mut streams = Vec::new();
     for (key, after) in wanted.streams(context) {
@@ -312,75 +319,36 @@ fn xreadgroup(
         streams.push((key, from));
     }
     if let Some(budget) = PendingBudget::of(context.caller, reply) {
-        check_effects(context, budget, &streams, &reader, wanted.count)?;
+        reader.check_effects(context, budget, &streams)?;
     }
     let found_any = write_streams(reply, |reply| {
-        let written = streams.iter().filter(|&&(key, from)| {
-            let place = Place {
-                key,
-                group: reader.group,
-            };
-            match from {
-                From::New => deliver(context, place, &reader, wanted.count, reply),
-                From::Id(after) => {
-                    deliver_again(context, place, &reader, after, wanted.count, reply)
-                }
-            }
+        let written = streams.iter().filter(|&&(key, from)| match from {
+            From::New => reader.deliver(context, key, reply),
+            From::Id(after) => reader.deliver_again(context, key, after, reply),
         });
         written.count()
     });
-    if !found_any {
-        wanted.wait(context, reply, &[]);
+    if found_any {
+        return Ok(());
     }
-    Ok(())
-}
-
-/// Refuses a read that would log too much, before anything has been delivered.
-fn check_effects(
-    context: &mut WriteContext<'_>,
-    mut budget: PendingBudget,
-    streams: &[(Key<'_>, From)],
-    reader: &Reader<'_>,
-    count_max: usize,
-) -> Result<(), CommandError> {
-    for &(key, from) in streams {
-        let stream = context.looking().get::<StreamValue>(key)?;
-        let Some((stream, group)) = stream.and_then(|it| Some((it, it.group(reader.group)?)))
-        else {
-            continue;
-        };
-        let place = Place {
-            key,
-            group: reader.group,
-        };
-        match (
-            from,
-            group.last_id.next(),
-            group.find_consumer(reader.consumer),
-        ) {
-            (From::New, Some(first), _) if !reader.no_ack => {
-                let new = stream.range(first, StreamId::MAX, Direction::Forward);
-                budget.spend(place, reader.consumer, new.take(count_max))?;
-            }
-            (From::Id(after), _, Some(consumer)) => {
-                let first = after.next().unwrap_or(StreamId::MAX);
-                let own = group.consumer(consumer).pending_from(first);
-                budget.spend(place, reader.consumer, own.take(count_max))?;
-            }
-            _ => {}
+    if wanted.wait.is_some() && context.caller.may_block {
+        for &(key, _) in &streams {
+            reader.wake_when_claimable(context, key);
         }
     }
+    wanted.wait(context, reply, &[]);
     Ok(())
 }
 
-/// Whether the group is there. A command that has waited for it is told in other words that it is
-/// not.
+/// Whether the group is there. In mode 7, a command that has waited for it is told in other words
+/// that it is not.
 fn check_group(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
     group: &[u8],
 ) -> Result<(), CommandError> {
-    let has_waited = context.caller.has_waited;
+    let has_waited =
+        context.caller.has_waited && !context.keyspace.options.compatibility.is_eight();
     let found = match context.looking().get::<StreamValue>(key) {
         Ok(None) | Err(CommandError::WrongType) if has_waited => {
             return Err(CommandError::AwaitedStreamGone);
@@ -395,129 +363,4 @@ fn check_group(
     } else {
         no_key_or_group(key.bytes, group, " in XREADGROUP with GROUP option")
     })
-}
-
-/// Gives a consumer the entries that its group has not delivered yet; whether there were any.
-fn deliver(
-    context: &mut WriteContext<'_>,
-    place: Place<'_>,
-    reader: &Reader<'_>,
-    count_max: usize,
-    reply: &mut Reply,
-) -> bool {
-    let now_ms = context.now_ms();
-    let Ok(Some(stream)) = context.get_mut::<StreamValue>(place.key) else {
-        return false;
-    };
-    let last = stream.last().map(|last| last.id);
-    let Some(group) = stream.group_mut(place.group) else {
-        return false;
-    };
-    let has_more = last.is_some_and(|last| last > group.last_id);
-    let Some(first) = group.last_id.next().filter(|_| has_more) else {
-        return false;
-    };
-    let found = group.find_consumer(reader.consumer);
-    let consumer = found.unwrap_or_else(|| group.add_consumer(reader.consumer, now_ms));
-    group.see(consumer, now_ms);
-    write_key(reply, place.key);
-    let mut delivered = Vec::new();
-    let entries = stream.range(first, StreamId::MAX, Direction::Forward);
-    reply.array_of(|reply| {
-        let entries = entries.take(count_max);
-        delivered.extend(entries.map(|entry| {
-            write_entry(reply, &entry);
-            entry.id
-        }));
-        delivered.len()
-    });
-    stream.advance(place.group, &delivered);
-    let pending = Pending {
-        delivered_ms: now_ms,
-        deliveries: 1,
-        consumer,
-    };
-    let pending: Vec<(StreamId, Pending)> = if reader.no_ack {
-        Vec::new()
-    } else {
-        delivered.iter().map(|&id| (id, pending)).collect()
-    };
-    let Some(group) = stream.group_mut(place.group) else {
-        return false;
-    };
-    pending
-        .iter()
-        .for_each(|&(id, entry)| group.assign(id, entry));
-    let position = Position::of(group);
-    context.changed_beside(place.key);
-    if found.is_none() {
-        effects::notify_consumer(context, place);
-        if pending.is_empty() {
-            effects::log_consumer(context, place, reader.consumer);
-        }
-    }
-    effects::log_pending(context, place, reader.consumer, &pending, position.last_id);
-    effects::log_position(context, place, position);
-    true
-}
-
-/// Gives a consumer again what it has not acknowledged, those after an id. There is always an
-/// answer, if an empty one.
-fn deliver_again(
-    context: &mut WriteContext<'_>,
-    place: Place<'_>,
-    reader: &Reader<'_>,
-    after: StreamId,
-    count_max: usize,
-    reply: &mut Reply,
-) -> bool {
-    let now_ms = context.now_ms();
-    let Ok(Some(stream)) = context.get_mut::<StreamValue>(place.key) else {
-        return false;
-    };
-    let Some(group) = stream.group_mut(place.group) else {
-        return false;
-    };
-    let found = group.find_consumer(reader.consumer);
-    let consumer = found.unwrap_or_else(|| group.add_consumer(reader.consumer, now_ms));
-    group.see(consumer, now_ms);
-    let first = after.next().unwrap_or(StreamId::MAX);
-    let own = group.consumer(consumer).pending_from(first);
-    let own: Vec<StreamId> = own.take(count_max).collect();
-    write_key(reply, place.key);
-    reply.array(own.len());
-    let mut pending = Vec::new();
-    for id in own {
-        let Some(entry) = stream.get(id) else {
-            reply.array(2);
-            ids::write(reply, id);
-            reply.null_array();
-            continue;
-        };
-        write_entry(reply, &entry);
-        let Some(group) = stream.group_mut(place.group) else {
-            continue;
-        };
-        if let Some(before) = group.pending(id) {
-            let again = Pending {
-                delivered_ms: now_ms,
-                deliveries: before.deliveries.saturating_add(1).min(COUNTER_MAX),
-                consumer,
-            };
-            group.assign(id, again);
-            pending.push((id, again));
-        }
-    }
-    let last_id = stream.group(place.group).map(|group| group.last_id);
-    if found.is_none() {
-        effects::notify_consumer(context, place);
-        effects::log_consumer(context, place, reader.consumer);
-    }
-    if let Some(last_id) = last_id {
-        effects::log_pending(context, place, reader.consumer, &pending, last_id);
-    }
-    if found.is_none() || !pending.is_empty() {
-        context.changed_beside(place.key);
-    }
-    true
 }

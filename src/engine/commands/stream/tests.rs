@@ -198,7 +198,7 @@ fn claims_are_logged_with_their_times_and_drop_what_is_gone() {
     harness.wait_ms(100);
     let now_ms = START_MS + 100;
     assert_eq!(harness.run("XCLAIM s g bob 1000 1-2"), "*0");
-    assert_eq!(harness.logged, "");
+    assert_eq!(harness.logged, "XGROUP CREATECONSUMER s g bob");
     assert_eq!(harness.run("XCLAIM s g bob 50 1-1 1-2 JUSTID"), "*1|$3|1-2");
     assert_eq!(
         harness.logged,
@@ -382,17 +382,19 @@ fn facts_tell_how_far_a_group_has_come() {
         ),
         (
             "XINFO CONSUMERS s g",
-            "*1|*6|$4|name|$5|alice|$7|pending|:2|$4|idle|:7",
+            "*1|*8|$4|name|$5|alice|$7|pending|:2|$4|idle|:7|$8|inactive|:7",
         ),
-        ("XSETID s 5 ENTRIESADDED 9 MAXDELETEDID 3", "+OK"),
         ("XSETID s 1", "-ERR The ID specified in XSETID is smaller than the target stream top item"),
-        ("XSETID s 5 ENTRIESADDED 1", "-ERR The entries_added specified in XSETID is smaller than the target stream length"),
+        ("XSETID s 5 ENTRIESADDED 9 MAXDELETEDID 3", "+OK"),
+                ("XSETID s 5 ENTRIESADDED 1", "-ERR The entries_added specified in XSETID is smaller than the target stream length"),
         ("XSETID s 5 MAXDELETEDID 6", "-ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"),
         ("XSETID none 5", "-ERR no such key"),
         (
             "XINFO STREAM s",
-            "*20|$6|length|:3|$15|radix-tree-keys|:1|$16|radix-tree-nodes|:2|$17|last-generated-id|$3|5-0|\
-             $20|max-deleted-entry-id|$3|3-0|$13|entries-added|:9|$23|recorded-first-entry-id|$3|1-1|$6|groups|:1|\
+            "*32|$6|length|:3|$15|radix-tree-keys|:1|$16|radix-tree-nodes|:2|$17|last-generated-id|$3|5-0|\
+             $20|max-deleted-entry-id|$3|3-0|$13|entries-added|:9|$23|recorded-first-entry-id|$3|1-1|\
+             $13|idmp-duration|:100|$12|idmp-maxsize|:100|$12|pids-tracked|:0|$12|iids-tracked|:0|\
+             $10|iids-added|:0|$15|iids-duplicates|:0|$6|groups|:1|\
              $11|first-entry|*2|$3|1-1|*2|$1|f|$1|1|$10|last-entry|*2|$3|2-0|*2|$1|f|$1|3",
         ),
         ("XINFO STREAM none", "-ERR no such key"),

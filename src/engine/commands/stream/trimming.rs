@@ -1,15 +1,26 @@
-//! `MAXLEN|MINID [=|~] threshold [LIMIT count]`, as XADD and XTRIM take it.
+//! `MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]`, as XADD and XTRIM take it, and
+//! the effects of a trim.
+
+use holdfast_formats::DecimalBuffer;
+use holdfast_formats::rdb::StreamId;
 
 use crate::args::Args;
 use crate::command::Argument;
+use crate::context::WriteContext;
 use crate::error::CommandError;
+use crate::keyspace::Key;
+use crate::level::FormatLevel;
+use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
-use crate::values::stream::{Bound, Trim};
+use crate::values::stream::{Bound, StreamValue, Trim};
 
-use super::ids;
+use super::references::{self, Dropped, References};
+use super::{counter, effects, ids};
 
 /// How the options are documented.
-pub(super) const ARGUMENTS: &[Argument] = &[
+pub(super) const ARGUMENTS: &[Argument] = ARGUMENTS_OF_XTRIM.split_at(4).0;
+/// The same with the condition, which XADD lists by itself.
+pub(super) const ARGUMENTS_OF_XTRIM: &[Argument] = &[
     Argument::one_of(
         "strategy",
         &[
@@ -27,6 +38,7 @@ pub(super) const ARGUMENTS: &[Argument] = &[
     .optional(),
     Argument::string("threshold"),
     Argument::integer("count").token("LIMIT").optional(),
+    references::ARGUMENT,
 ];
 
 /// The options as far as they were read.
@@ -35,11 +47,15 @@ pub(super) struct TrimOptions {
     bound: Option<Bound>,
     is_approximate: bool,
     limit: Option<u64>,
+    references: Option<References>,
 }
 
 impl TrimOptions {
     /// Reads one option; whether the next argument was one.
     pub(super) fn read_next(&mut self, args: &mut Args<'_>) -> Result<bool, CommandError> {
+        if References::read(&mut self.references, args) {
+            return Ok(true);
+        }
         // A word without its value is no option: XADD takes it for an id, XTRIM for an error.
         if args.remaining() < 2 {
             return Ok(false);
@@ -79,7 +95,7 @@ impl TrimOptions {
     }
 
     /// The trim that they ask for, if they do.
-    pub(super) fn finish(self, encodings: &Encodings) -> Result<Option<Trim>, CommandError> {
+    pub(super) fn finish(self, encodings: &Encodings) -> Result<Option<Trimming>, CommandError> {
         let Some(bound) = self.bound else {
             let is_limited = self.limit.is_some_and(|limit| limit > 0);
             return if is_limited {
@@ -96,11 +112,91 @@ impl TrimOptions {
             None if self.is_approximate => limit_unsaid(encodings),
             None => 0,
         };
-        Ok(Some(Trim {
+        let trim = Trim {
             bound,
             only_whole_nodes: self.is_approximate,
             removed_max: (removed_max > 0).then_some(removed_max),
-        }))
+        };
+        let references = self.references.unwrap_or_default();
+        Ok(Some(Trimming { trim, references }))
+    }
+}
+
+/// A trim that is asked for.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Trimming {
+    trim: Trim,
+    references: References,
+}
+
+impl Trimming {
+    pub(super) fn apply(&self, stream: &mut StreamValue, level: FormatLevel) -> Trimmed {
+        let mut trimmed = Trimmed::default();
+        let mut ids = match self.references {
+            References::Kept => {
+                trimmed.front_count = stream.trim(&self.trim);
+                trimmed.length = stream.len();
+                return trimmed;
+            }
+            References::Deleted => stream.to_trim(&self.trim),
+            References::Acknowledged => stream.acknowledged_to_trim(&self.trim),
+        };
+        if self.references == References::Deleted {
+            trimmed.dropped = Dropped::from_all_groups(stream, &ids);
+        }
+        let entries = stream.range(StreamId::MIN, StreamId::MAX, Direction::Forward);
+        let pairs = ids.iter().zip(entries);
+        let front_count = pairs.take_while(|(id, entry)| **id == entry.id).count();
+        trimmed.length = stream.len() - front_count as u64;
+        trimmed.front_count = stream.trim(&Trim {
+            bound: Bound::Length(trimmed.length),
+            only_whole_nodes: false,
+            removed_max: None,
+        });
+        trimmed.others = ids.split_off(front_count);
+        for &id in &trimmed.others {
+            // Older nodes know only XDEL for this, which also raises the largest deleted id.
+            match level >= FormatLevel::THREE {
+                true => stream.trim_entry(id),
+                false => stream.remove(id),
+            };
+        }
+        trimmed
+    }
+}
+
+/// What a trim has removed.
+#[derive(Debug, Default)]
+pub(super) struct Trimmed {
+    /// How many entries went from the front, and the length that this left.
+    front_count: u64,
+    length: u64,
+    /// The entries after one that had to stay.
+    others: Vec<StreamId>,
+    dropped: Dropped,
+}
+
+impl Trimmed {
+    pub(super) const fn count(&self) -> u64 {
+        self.front_count + self.others.len() as u64
+    }
+
+    /// The length to which the front was trimmed, for a caller that logs this part itself.
+    pub(super) fn take_front(&mut self) -> Option<u64> {
+        (std::mem::take(&mut self.front_count) > 0).then_some(self.length)
+    }
+
+    pub(super) fn log(mut self, context: &mut WriteContext<'_>, key: Key<'_>) {
+        if let Some(length) = self.take_front() {
+            let mut text = DecimalBuffer::new();
+            let length = text.format(counter(length));
+            context.log(&[b"XTRIM", key.bytes, b"MAXLEN", b"=", length]);
+        }
+        match context.keyspace.format_level() >= FormatLevel::THREE {
+            true => effects::log_trimmed(context, key, &self.others),
+            false => effects::log_deleted(context, key, &self.others),
+        }
+        self.dropped.log(context, key);
     }
 }
 

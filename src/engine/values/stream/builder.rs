@@ -4,10 +4,10 @@
 //! each group with its consumers and their pending entries.
 
 use holdfast_formats::Listpack;
-use holdfast_formats::rdb::{StreamId, StreamMeta};
+use holdfast_formats::rdb::{ReleasedEntry, StreamId, StreamMeta};
 
-use super::StreamValue;
 use super::group::{ConsumerId, Group, Pending};
+use super::{Idempotence, StreamValue};
 
 /// A stream that is being read.
 #[derive(Debug, Default)]
@@ -67,6 +67,32 @@ impl StreamBuilder {
             ids.push(group.add_consumer(name, seen_ms));
         }
         is_new
+    }
+
+    /// The active time of the last consumer.
+    pub(crate) fn set_active(&mut self, active_ms: i64) {
+        if let Some((_, group, ids)) = &mut self.group
+            && let Some(&id) = ids.last()
+        {
+            group.note_active(id, active_ms);
+        }
+    }
+
+    /// The released entries of the group.
+    pub(crate) fn add_released(&mut self, entries: &[ReleasedEntry]) {
+        if let Some((_, group, _)) = &mut self.group {
+            for entry in entries {
+                group.release(entry.id, entry.deliveries);
+            }
+        }
+    }
+
+    /// What the stream remembers of its producers; whether that is valid.
+    pub(crate) fn set_producers(&mut self, bytes: &[u8]) -> bool {
+        let parsed = Idempotence::parse(bytes);
+        parsed
+            .map(|state| *self.stream.idempotence_mut() = state)
+            .is_some()
     }
 
     /// The next pending entry of the group, and which of its consumers has it.

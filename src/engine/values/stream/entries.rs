@@ -179,6 +179,38 @@ impl Entries {
         removed
     }
 
+    /// The entries that a trim takes if it decides on each by itself, as Redis does with DELREF and
+    /// ACKED: even an approximate one goes into the last node. None after `last` may go.
+    pub(super) fn to_trim(
+        &self,
+        trim: &Trim,
+        last: StreamId,
+        may_go: impl Fn(StreamId) -> bool,
+    ) -> Vec<StreamId> {
+        let (excess, end) = match trim.bound {
+            Bound::Length(max) => (self.length.saturating_sub(max), None),
+            Bound::Id(min) => (u64::MAX, Some(min)),
+        };
+        let is_within = |id: StreamId| end.is_none_or(|end| id < end);
+        let mut chosen = Vec::new();
+        for (master, node) in self.nodes.range(StreamId::MIN, last) {
+            let (count, living) = (chosen.len() as u64, node.living());
+            if count == excess || trim.removed_max.is_some_and(|max| count + living > max) {
+                break;
+            }
+            let entries = node.range(master, StreamId::MIN, last, Direction::Forward);
+            let ids = entries
+                .map(|entry| entry.id)
+                .take_while(|&id| is_within(id));
+            let room = usize::try_from(excess - count).unwrap_or(usize::MAX);
+            chosen.extend(ids.filter(|&id| may_go(id)).take(room));
+            if living > excess - count || !is_within(node.last_id(master)) {
+                break;
+            }
+        }
+        chosen
+    }
+
     fn trim_first_node(&mut self, master: StreamId, excess: u64, trim: &Trim) -> u64 {
         let end = match trim.bound {
             Bound::Length(_) => StreamId::MAX,

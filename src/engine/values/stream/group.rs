@@ -1,7 +1,8 @@
 //! `Group`: a consumer group, its consumers, and the entries that they have not acknowledged.
 //!
 //! Called by `StreamValue` and the commands on groups. Always holds: each pending entry belongs to
-//! one consumer of the group, and that consumer's own list has it; consumers are listed by name.
+//! one consumer of the group, or to nobody after XNACK, and that owner's list has it; consumers are
+//! listed by name.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -15,6 +16,14 @@ pub(crate) const COUNTER_MAX: u64 = i64::MAX.unsigned_abs();
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerId(u32);
 
+impl ConsumerId {
+    /// The owner of released entries. It has the empty name, and is not listed among the consumers.
+    const NOBODY: Self = Self(u32::MAX);
+}
+
+/// The active time of a consumer that has never been given an entry.
+pub(crate) const NEVER_ACTIVE: i64 = -1;
+
 /// A consumer.
 #[derive(Clone, Debug)]
 pub struct Consumer {
@@ -23,10 +32,32 @@ pub struct Consumer {
     /// When it was last heard of, in milliseconds since 1970. This node's own knowledge: neither
     /// effects nor digests know of it.
     pub seen_ms: i64,
+    /// When it was last given an entry. Effects and snapshots carry it from format level 3 on, and
+    /// before that it is not recorded. Like `seen_ms`, it is not in digests.
+    active_ms: Option<i64>,
     pending: IdMap<()>,
 }
 
 impl Consumer {
+    fn new(name: &[u8], seen_ms: i64) -> Self {
+        Self {
+            name: name.into(),
+            seen_ms,
+            active_ms: None,
+            pending: IdMap::new(),
+        }
+    }
+
+    /// Its active time, if that was recorded.
+    pub(crate) const fn recorded_active_ms(&self) -> Option<i64> {
+        self.active_ms
+    }
+
+    /// Its active time. Without a record it is the time when it was last seen, as in Redis.
+    pub(crate) fn active_ms(&self) -> i64 {
+        self.active_ms.unwrap_or(self.seen_ms)
+    }
+
     /// The entries that it has not acknowledged, from an id on.
     pub fn pending_from(&self, from: StreamId) -> impl Iterator<Item = StreamId> + '_ {
         let pending = self.pending.range(from, StreamId::MAX);
@@ -51,6 +82,31 @@ pub struct Pending {
     pub consumer: ConsumerId,
 }
 
+impl Pending {
+    /// Whether XNACK has taken it from its consumer.
+    pub(crate) fn is_released(&self) -> bool {
+        self.consumer == ConsumerId::NOBODY
+    }
+}
+
+/// A pending entry with the number of its assignment, which orders those of the same time.
+#[derive(Clone, Copy, Debug)]
+struct Assigned {
+    pending: Pending,
+    number: u64,
+}
+
+impl Assigned {
+    /// Its key in the claim order: released entries first, then the longest idle.
+    fn rank(&self) -> StreamId {
+        let ms = self.pending.delivered_ms.max(0).unsigned_abs();
+        StreamId {
+            ms: ms + u64::from(!self.pending.is_released()),
+            sequence: self.number,
+        }
+    }
+}
+
 /// A consumer group.
 #[derive(Clone, Debug)]
 pub struct Group {
@@ -58,7 +114,12 @@ pub struct Group {
     pub last_id: StreamId,
     /// How many entries of the stream it has read, where that is known.
     pub entries_read: Option<u64>,
-    pending: IdMap<Pending>,
+    pending: IdMap<Assigned>,
+    assignments_count: u64,
+    /// The pending ids by rank. Only groups that XREADGROUP CLAIM has read on this node pay for it.
+    claim_order: Option<IdMap<StreamId>>,
+    /// Exists from the first release on.
+    nobody: Option<Box<Consumer>>,
     /// By their ids; a place without a consumer may be used again.
     consumers: Vec<Option<Consumer>>,
     by_name: Vec<ConsumerId>,
@@ -72,6 +133,9 @@ impl Group {
             last_id,
             entries_read,
             pending: IdMap::new(),
+            assignments_count: 0,
+            claim_order: None,
+            nobody: None,
             consumers: Vec::new(),
             by_name: Vec::new(),
         }
@@ -93,11 +157,19 @@ impl Group {
     /// A consumer of this group.
     #[must_use]
     pub fn consumer(&self, id: ConsumerId) -> &Consumer {
-        let found = self.consumers.get(id.0 as usize).and_then(Option::as_ref);
+        let found = match id {
+            ConsumerId::NOBODY => self.nobody.as_deref(),
+            _ => self.consumers.get(id.0 as usize).and_then(Option::as_ref),
+        };
         found.expect("ids of consumers are those of this group")
     }
 
     fn consumer_mut(&mut self, id: ConsumerId) -> &mut Consumer {
+        if id == ConsumerId::NOBODY {
+            return self
+                .nobody
+                .get_or_insert_with(|| Box::new(Consumer::new(b"", 0)));
+        }
         let found = self.consumers.get_mut(id.0 as usize);
         let found = found.and_then(Option::as_mut);
         found.expect("ids of consumers are those of this group")
@@ -112,11 +184,7 @@ impl Group {
 
     /// Adds a consumer of a name that none has.
     pub fn add_consumer(&mut self, name: &[u8], seen_ms: i64) -> ConsumerId {
-        let consumer = Consumer {
-            name: name.into(),
-            seen_ms,
-            pending: IdMap::new(),
-        };
+        let consumer = Consumer::new(name, seen_ms);
         let free = self.consumers.iter().position(Option::is_none);
         let at = free.unwrap_or(self.consumers.len());
         if free.is_none() {
@@ -135,13 +203,26 @@ impl Group {
         self.consumer_mut(id).seen_ms = seen_ms;
     }
 
+    /// Records a consumer's active time, which never falls.
+    pub(crate) fn note_active(&mut self, id: ConsumerId, active_ms: i64) {
+        let consumer = self.consumer_mut(id);
+        consumer.active_ms = consumer.active_ms.max(Some(active_ms.max(NEVER_ACTIVE)));
+    }
+
+    /// Drops the active times.
+    pub(super) fn forget_active_times(&mut self) {
+        for consumer in self.consumers.iter_mut().flatten() {
+            consumer.active_ms = None;
+        }
+    }
+
     /// Removes a consumer with its pending entries; says how many those were.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let place = self.place_of(name).ok()?;
         let id = self.by_name.remove(place);
         let consumer = self.consumers.get_mut(id.0 as usize)?.take()?;
         for (entry, ()) in consumer.pending.range(StreamId::MIN, StreamId::MAX) {
-            self.pending.remove(entry);
+            self.remove_pending(entry);
         }
         Some(consumer.pending.len())
     }
@@ -159,7 +240,7 @@ impl Group {
         from: StreamId,
     ) -> impl DoubleEndedIterator<Item = (StreamId, Pending)> {
         let pending = self.pending.range(from, StreamId::MAX);
-        pending.map(|(id, entry)| (id, *entry))
+        pending.map(|(id, entry)| (id, entry.pending))
     }
 
     /// How many entries are pending.
@@ -171,13 +252,22 @@ impl Group {
     /// What is known of a pending entry.
     #[must_use]
     pub fn pending(&self, id: StreamId) -> Option<Pending> {
-        self.pending.get(id).copied()
+        self.pending.get(id).map(|entry| entry.pending)
     }
 
     /// Makes an entry pending, or gives it to another consumer.
     pub fn assign(&mut self, id: StreamId, pending: Pending) {
-        let before = self.pending.insert(id, pending);
-        if let Some(before) = before
+        let number = self.assignments_count;
+        self.assignments_count += 1;
+        let assigned = Assigned { pending, number };
+        let before = self.pending.insert(id, assigned);
+        if let Some(order) = &mut self.claim_order {
+            if let Some(before) = before {
+                order.remove(before.rank());
+            }
+            order.insert(assigned.rank(), id);
+        }
+        if let Some(before) = before.map(|before| before.pending)
             && before.consumer != pending.consumer
         {
             self.consumer_mut(before.consumer).pending.remove(id);
@@ -187,20 +277,96 @@ impl Group {
 
     /// An entry is pending no more; whether it was.
     pub fn acknowledge(&mut self, id: StreamId) -> bool {
-        let Some(pending) = self.pending.remove(id) else {
+        let Some(pending) = self.remove_pending(id) else {
             return false;
         };
         self.consumer_mut(pending.consumer).pending.remove(id);
         true
     }
 
+    /// Takes an entry out of all lists but its owner's.
+    fn remove_pending(&mut self, id: StreamId) -> Option<Pending> {
+        let removed = self.pending.remove(id)?;
+        if let Some(order) = &mut self.claim_order {
+            order.remove(removed.rank());
+        }
+        Some(removed.pending)
+    }
+
+    /// Makes an entry pending without a consumer, after those that were released before.
+    pub(crate) fn release(&mut self, id: StreamId, deliveries: u64) {
+        let pending = Pending {
+            delivered_ms: 0,
+            deliveries,
+            consumer: ConsumerId::NOBODY,
+        };
+        self.assign(id, pending);
+    }
+
+    /// How many pending entries are released.
+    pub(crate) fn released_count(&self) -> usize {
+        self.nobody.as_deref().map_or(0, Consumer::pending_count)
+    }
+
+    /// The released entries, in the order of their release.
+    pub(crate) fn released(&self) -> Vec<StreamId> {
+        let nobody = self.nobody.iter();
+        let mut ids: Vec<_> = nobody
+            .flat_map(|it| it.pending_from(StreamId::MIN))
+            .collect();
+        ids.sort_by_cached_key(|&id| self.pending.get(id).map(|entry| entry.number));
+        ids
+    }
+
+    /// Gives the released entries to the consumer with the empty name, which is the closest that
+    /// servers without XNACK can hold. They can still be claimed at once.
+    pub(crate) fn adopt_released(&mut self) {
+        for id in self.released() {
+            let found = self.find_consumer(b"");
+            let consumer = found.unwrap_or_else(|| self.add_consumer(b"", 0));
+            if let Some(pending) = self.pending(id) {
+                self.assign(
+                    id,
+                    Pending {
+                        consumer,
+                        ..pending
+                    },
+                );
+            }
+        }
+    }
+
+    /// Starts to keep the order that [`Self::in_claim_order`] needs.
+    pub(crate) fn keep_claim_order(&mut self) {
+        if self.claim_order.is_none() {
+            let mut order = IdMap::new();
+            for (id, entry) in self.pending.range(StreamId::MIN, StreamId::MAX) {
+                order.insert(entry.rank(), id);
+            }
+            self.claim_order = Some(order);
+        }
+    }
+
+    /// Whether XREADGROUP CLAIM has read the group, so that one may be blocked on it.
+    pub(crate) const fn has_claim_order(&self) -> bool {
+        self.claim_order.is_some()
+    }
+
+    /// The pending entries as XREADGROUP CLAIM takes them, once [`Self::keep_claim_order`] was called.
+    pub(crate) fn in_claim_order(&self) -> impl Iterator<Item = (StreamId, Pending)> {
+        let order = self.claim_order.iter();
+        let ids = order.flat_map(|order| order.range(StreamId::MIN, StreamId::MAX));
+        ids.filter_map(|(_, &id)| Some((id, self.pending(id)?)))
+    }
+
     /// Bytes of its allocations, roughly.
     pub(super) fn allocated_bytes(&self) -> usize {
         let of_consumer = size_of::<Option<Consumer>>() + size_of::<ConsumerId>();
-        let consumers = self.consumers();
+        let consumers = self.consumers().chain(self.nobody.as_deref());
+        let order = self.claim_order.as_ref().map_or(0, IdMap::allocated_bytes);
         let inside: usize = consumers
             .map(|consumer| consumer.name.len() + consumer.pending.allocated_bytes())
             .sum();
-        self.pending.allocated_bytes() + self.consumers.len() * of_consumer + inside
+        self.pending.allocated_bytes() + self.consumers.len() * of_consumer + inside + order
     }
 }

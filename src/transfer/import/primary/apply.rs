@@ -366,8 +366,7 @@ fn execute_block(
             Some(Some(Omitted::Data(_))) if policy == ModulePolicy::Refused => {
                 translated(keyspace, session.database, arguments, policy, omissions)?;
             }
-            // The stream of XNACK may be created earlier in the transaction.
-            None if !arguments[0].eq_ignore_ascii_case(b"xnack") => {
+            None => {
                 find(&registry, arguments)?;
             }
             _ => {}

@@ -7,8 +7,8 @@ use holdfast_engine::digest;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
-use holdfast_engine::newer::Omitted;
-use holdfast_engine::saved::{self, ArrivingDeadlines, FIELD_DEADLINES, ValueBuilder};
+use holdfast_engine::newer::{Omitted, reduce_stream};
+use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
@@ -43,7 +43,7 @@ impl Reader<'_> {
         mut now_ms: i64,
     ) -> Result<(), SourceError> {
         let mut database = 0;
-        let mut deadlines = ArrivingDeadlines::default();
+        let mut prefix = KeyPrefix::default();
         let mut last: Option<LastKey> = None;
         // In a shard's snapshot, other databases hold only the copies of an unfinished slot move.
         let mut is_of_shard = false;
@@ -72,8 +72,9 @@ impl Reader<'_> {
                 Some(Record::SelectDb(number)) => database = number,
                 Some(Record::Key(record)) => {
                     if let Some(mut value) = self.read_value(path, rdb, &record)? {
-                        let given = deadlines.give(&mut value, self.settings.encodings.seed);
+                        let given = prefix.give(&mut value, self.settings.encodings.seed);
                         given.map_err(|refused| unsupported(refused.0))?;
+                        self.reduce_to_level(path, &record.key, &mut value)?;
                         let database = self.database(path, database)?;
                         last = Some(LastKey {
                             database,
@@ -84,7 +85,7 @@ impl Reader<'_> {
                     }
                 }
                 Some(Record::Aux { name, value }) => match &name[..] {
-                    name if name == FIELD_DEADLINES => deadlines.take(value),
+                    name if KeyPrefix::has_field(name) => prefix.take(name, value),
                     // Later commands may extend a TTL, so no key counts as expired yet.
                     b"aof-base" | b"aof-preamble" if value != b"0" => now_ms = 0,
                     name if name == USER_FIELD => {
@@ -124,7 +125,6 @@ impl Reader<'_> {
         let settings = self.settings;
         let mut sink = ModuleFilter {
             builder: ValueBuilder::new(&settings.encodings),
-            now_ms: settings.wall_ms,
             omitted: Vec::new(),
             is_absent: false,
         };
@@ -145,6 +145,24 @@ impl Reader<'_> {
             at,
             what: "a value",
         })
+    }
+
+    /// Takes from a stream what the cluster's format level cannot hold.
+    fn reduce_to_level(
+        &mut self,
+        path: &Path,
+        key: &[u8],
+        value: &mut Value,
+    ) -> Result<(), SourceError> {
+        let settings = self.settings;
+        if let Value::Stream(stream) = value
+            && settings.format_level < FormatLevel::THREE
+        {
+            for omitted in reduce_stream(stream, settings.wall_ms) {
+                self.omit(path, settings.modules, key, omitted)?;
+            }
+        }
+        Ok(())
     }
 
     fn omit(

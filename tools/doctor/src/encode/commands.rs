@@ -33,8 +33,8 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
             let words = |one: &'_ (Vec<u8>, &[u8])| vec![one.0.clone(), one.1.to_vec()];
             owned_in_groups(b"ZADD", name, &scored, &words, sink)?;
         }
-        Value::Stream(stream) => stream_commands(name, stream, sink)?,
-        Value::Module { .. } => {
+        Value::Stream(stream) if !stream.has_newest_state() => stream_commands(name, stream, sink)?,
+        Value::Stream(_) | Value::Module { .. } => {
             let mut payload = DumpWriter::new(Compression::Lzf);
             rdb_value::native(&key.value, payload.value());
             sink(&[b"RESTORE", name, b"0", &payload.finish()])?;
@@ -114,7 +114,7 @@ fn id_text(id: StreamId) -> String {
 
 /// Whether a stream has pending entries that no command can make.
 pub(crate) fn has_pending_beyond_end(value: &Value) -> bool {
-    matches!(value, Value::Stream(stream) if pending_ids(stream).any(|id| id > stream.meta.last_id))
+    matches!(value, Value::Stream(stream) if !stream.has_newest_state() && pending_ids(stream).any(|id| id > stream.meta.last_id))
 }
 
 fn pending_ids(stream: &Stream) -> impl Iterator<Item = StreamId> {

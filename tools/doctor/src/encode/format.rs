@@ -35,7 +35,7 @@ pub enum Form {
     Rdb11,
     /// An RDB file for Redis 7.4 and newer, with hash field TTLs (vector sets need Redis 8)
     Rdb12,
-    /// An RDB file for Redis 8.8 and newer, with arrays
+    /// An RDB file for Redis 8.8 and newer, with arrays and the XNACK and IDMP state of streams
     Rdb14,
     /// An RDB file for Valkey 9, with hash field TTLs
     Valkey80,
@@ -96,7 +96,8 @@ impl Form {
 
     /// This RDB version, or the oldest later one that holds a value.
     pub(crate) fn or_newer_for(self, value: &Value) -> Self {
-        if self == Self::Rdb14 || Self::Rdb12.refuses(value).is_some() {
+        let is_newest = matches!(value, Value::Stream(stream) if stream.has_newest_state());
+        if self == Self::Rdb14 || is_newest || Self::Rdb12.refuses(value).is_some() {
             Self::Rdb14
         } else if self.refuses(value).is_some() || has_field_ttls(value) {
             Self::Rdb12
@@ -243,6 +244,9 @@ impl<W: Write> FormWriter<W> {
             }
             Stream::Text(stream) => self.formulas_count += csv::lines(key, self.text, stream)?,
         }
+        if let (Value::Stream(stream), Form::Csv) = (&key.value, self.form) {
+            lost.extend(rdb_value::newest_losses(stream));
+        }
         for loss in lost {
             self.lose(loss.name(), Some(&key.name));
         }
@@ -258,7 +262,7 @@ impl<W: Write> FormWriter<W> {
                 Some(&key.name),
             );
         }
-        for what in key.only_of_newest() {
+        if let Some(what) = key.lost_in_any_form() {
             self.lose(what, Some(&key.name));
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! so `model::json_lines` reads them back without loss.
 
 use holdfast_formats::DecimalBuffer;
-use holdfast_formats::rdb::StreamId;
+use holdfast_formats::rdb::{ProducerState, StreamId};
 use serde_json::{Value as Json, json};
 
 use super::commands::score_text;
@@ -159,10 +159,34 @@ fn stream_state(stream: &Stream, out: &mut Vec<u8>) {
     }
     let groups: Json = stream.groups.iter().map(group).collect();
     out.extend_from_slice(format!(",\"groups\":{groups}").as_bytes());
+    if let Some(state) = stream.producers.as_deref().and_then(ProducerState::parse) {
+        out.extend_from_slice(format!(",\"idmp\":{}", producers(&state)).as_bytes());
+    }
     id(b",\"last_id\":", stream.meta.last_id, out);
 }
 
+fn producers(state: &ProducerState) -> Json {
+    let producers = state.producers.iter().map(|(name, ids)| {
+        let ids = ids
+            .iter()
+            .map(|(id, entry)| json!([characters(id), entry.to_string()]));
+        json!({"name": characters(name), "ids": ids.collect::<Json>()})
+    });
+    json!({"duration_seconds": state.duration_seconds, "ids_max": state.ids_max,
+        "added": state.added_count, "duplicates": state.duplicates_count,
+        "producers": producers.collect::<Json>()})
+}
+
+/// Released entries are pending with the consumer with the empty name, and also listed by themselves.
 fn group(group: &Group) -> Json {
+    let mut json = stock_group(&group.as_stock());
+    if group.nobody().is_some() {
+        json["released"] = group.released().iter().map(StreamId::to_string).collect();
+    }
+    json
+}
+
+fn stock_group(group: &Group) -> Json {
     let consumers: Json = group
         .consumers
         .iter()

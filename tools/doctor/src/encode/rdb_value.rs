@@ -4,14 +4,17 @@
 //! It uses the plain encodings, which every server from that version on loads and compacts by its
 //! own settings.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
-use holdfast_formats::rdb::{FileVersion, StreamCounters, StreamId, StreamLayout, ValueWriter};
+use holdfast_formats::rdb::{
+    FileVersion, RELEASED_ENTRIES, StreamCounters, StreamId, StreamLayout, ValueWriter,
+};
 
 use crate::model::{Field, Stream, Value, entries};
 
 /// The version that the engine reads all of.
-const NATIVE: FileVersion = FileVersion::Redis(12);
+const NATIVE: FileVersion = FileVersion::Redis(14);
 
 /// Something of a value that a version cannot hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +25,10 @@ pub enum Loss {
     StreamCounters,
     /// When consumers last read something.
     ConsumerActivity,
+    /// The idempotent ids of a stream, and its settings for them.
+    Producers,
+    /// That pending entries have no consumer.
+    ReleasedEntries,
 }
 
 impl Loss {
@@ -32,6 +39,8 @@ impl Loss {
             Self::FieldDeadlines => "when fields of hashes expire",
             Self::StreamCounters => "counters of streams and their groups, which servers estimate",
             Self::ConsumerActivity => "when consumers of streams last read something",
+            Self::Producers => "what streams remember of their producers (IDMP)",
+            Self::ReleasedEntries => RELEASED_ENTRIES,
         }
     }
 }
@@ -124,6 +133,7 @@ fn write_stream<W: Write>(
     let layout = match version {
         FileVersion::Redis(..10) => StreamLayout::One,
         FileVersion::Redis(10) => StreamLayout::Two,
+        FileVersion::Redis(14..) if stream.has_newest_state() => StreamLayout::Four,
         _ => StreamLayout::Three,
     };
     let mut writer = writer.stream_as(layout, stream.nodes.len())?;
@@ -137,13 +147,20 @@ fn write_stream<W: Write>(
     let groups = stream.groups.len();
     writer.meta(stream.meta.length, stream.meta.last_id, counters, groups)?;
     for group in &stream.groups {
-        let pending = group.pending.len();
+        let group = match layout {
+            StreamLayout::Four => Cow::Borrowed(group),
+            _ => group.as_stock(),
+        };
+        let (pending, nobody) = (group.pending.len(), group.nobody());
         writer.group(&group.name, group.last_id, group.entries_read, pending)?;
         for one in &group.pending {
-            writer.pending(one.id, one.delivered_ms, one.deliveries)?;
+            let is_released = Some(one.consumer) == nobody;
+            let delivered_ms = if is_released { 0 } else { one.delivered_ms };
+            writer.pending(one.id, delivered_ms, one.deliveries)?;
         }
-        writer.consumers(group.consumers.len())?;
-        for (number, consumer) in group.consumers.iter().enumerate() {
+        let consumers_count = nobody.unwrap_or(group.consumers.len());
+        writer.consumers(consumers_count)?;
+        for (number, consumer) in group.consumers.iter().enumerate().take(consumers_count) {
             let owned = group.pending.iter().filter(|one| one.consumer == number);
             let active_ms = consumer.active_ms.unwrap_or(consumer.seen_ms);
             let count = owned.clone().count();
@@ -152,7 +169,9 @@ fn write_stream<W: Write>(
                 .map(|one| one.id)
                 .try_for_each(|id| writer.owned(id))?;
         }
+        writer.released(&group.released())?;
     }
+    writer.producers(stream.producers.as_deref())?;
     writer.finish();
     Ok(losses_of(stream, layout))
 }
@@ -165,10 +184,20 @@ fn losses_of(stream: &Stream, layout: StreamLayout) -> Vec<Loss> {
     if layout == StreamLayout::One && stream.meta.counters.is_some() {
         losses.push(Loss::StreamCounters);
     }
-    if layout != StreamLayout::Three && has_activity {
+    if layout < StreamLayout::Three && has_activity {
         losses.push(Loss::ConsumerActivity);
     }
+    if layout < StreamLayout::Four {
+        losses.extend(newest_losses(stream));
+    }
     losses
+}
+
+/// What a stream loses in a form that lacks the state of Redis 8.8.
+pub(super) fn newest_losses(stream: &Stream) -> impl Iterator<Item = Loss> {
+    let producers = stream.producers.is_some().then_some(Loss::Producers);
+    let released = stream.has_released().then_some(Loss::ReleasedEntries);
+    producers.into_iter().chain(released)
 }
 
 /// What servers take for the counters of a stream that comes without.

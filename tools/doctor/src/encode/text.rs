@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use holdfast_engine::values::time_series::TimeSeries;
+use holdfast_formats::rdb::ProducerState;
 
 use super::commands::score_text;
 use super::time_series::series_of;
@@ -74,6 +75,19 @@ fn write_stream(stream: &Stream, out: &mut dyn Write) -> io::Result<()> {
     }
     let last = stream.meta.last_id;
     writeln!(out, "  last id {}-{}", last.ms, last.sequence)?;
+    if let Some(state) = stream.producers.as_deref().and_then(ProducerState::parse) {
+        let (count, seconds) = (state.ids_max, state.duration_seconds);
+        writeln!(
+            out,
+            "  remembers {count} idempotent ids per producer for {seconds} s"
+        )?;
+        for (name, ids) in &state.producers {
+            writeln!(out, "    producer {}", printable(name))?;
+            for (id, entry) in ids {
+                writeln!(out, "      {} added {entry}", printable(id))?;
+            }
+        }
+    }
     stream
         .groups
         .iter()
@@ -90,6 +104,17 @@ fn write_group(group: &Group, out: &mut dyn Write) -> io::Result<()> {
     )?;
     for (index, consumer) in group.consumers.iter().enumerate() {
         let (name, seen_ms) = (printable(&consumer.name), consumer.seen_ms);
+        if Some(index) == group.nobody() {
+            writeln!(out, "    released by XNACK")?;
+            for one in group.pending.iter().filter(|one| one.consumer == index) {
+                writeln!(
+                    out,
+                    "      pending {}, delivered {} times",
+                    one.id, one.deliveries
+                )?;
+            }
+            continue;
+        }
         writeln!(out, "    consumer {name}, seen at {seen_ms} ms")?;
         for one in group.pending.iter().filter(|one| one.consumer == index) {
             let (id, count, at) = (one.id, one.deliveries, one.delivered_ms);

@@ -1,5 +1,5 @@
 //! Data that RDB files keep in auxiliary fields: cached scripts (Holdfast, and Redis before 7.0),
-//! and Holdfast's ACL users and hash field TTLs.
+//! and Holdfast's ACL users, hash field TTLs and stream state.
 //!
 //! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
 //! its log position and digest, because those do not hold for another file.
@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::saved::field_deadlines;
+use holdfast_engine::saved::{StreamState, field_deadlines};
 
 use super::value::Value;
 
@@ -113,6 +113,23 @@ impl PendingFieldTtls {
         }
         Ok(())
     }
+}
+
+/// Gives a stream the state that came before it, if any did; what is wrong if that is not its own.
+pub(super) fn give_stream_state(
+    bytes: &[u8],
+    value: Option<&mut Value>,
+) -> Result<(), &'static str> {
+    if bytes.is_empty() {
+        return Ok(());
+    }
+    let Some(Value::Stream(stream)) = value else {
+        return Err("stream state before a value that is not a stream");
+    };
+    let state = StreamState::parse(bytes).ok_or("truncated stream state")?;
+    stream
+        .complete(state)
+        .ok_or("state that does not fit its stream")
 }
 
 #[cfg(test)]

@@ -84,8 +84,12 @@ impl Hash {
             let mut consumers: Vec<_> = group.consumers.iter().map(|one| &one.name).collect();
             consumers.sort_unstable();
             consumers.iter().for_each(|name| self.bytes(name));
+            let nobody = group.nobody();
             for pending in &group.pending {
                 self.id(pending.id);
+                if Some(pending.consumer) == nobody {
+                    self.bytes(b"released");
+                }
                 self.0.write_u64(pending.deliveries);
                 let consumer = group.consumers.get(pending.consumer);
                 self.bytes(consumer.map_or(&[], |consumer| &consumer.name));

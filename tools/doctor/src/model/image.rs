@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
-use holdfast_engine::saved::FIELD_DEADLINES;
+use holdfast_engine::saved::{FIELD_DEADLINES, STREAM_STATE};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Content, RdbReader, Record};
 
-use super::aux_fields::{AuxField, PendingFieldTtls};
+use super::aux_fields::{AuxField, PendingFieldTtls, give_stream_state};
 use super::item::{Item, Sink};
 use super::value::{Key, ValueBuilder};
 use crate::base::error::DoctorError;
@@ -64,6 +64,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
 ) -> Result<(), ImageError> {
     let mut database = 0;
     let mut deadlines = PendingFieldTtls::default();
+    let mut stream_state = Vec::new();
     loop {
         step(reader.position()).map_err(ImageError::Doctor)?;
         let item = match reader.next_record().map_err(ImageError::Format)? {
@@ -81,6 +82,10 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                 let at = reader.position();
                 deadlines
                     .give(value.as_mut())
+                    .and(give_stream_state(
+                        &std::mem::take(&mut stream_state),
+                        value.as_mut(),
+                    ))
                     .map_err(|what| ImageError::Format(FormatError::Corrupt { at, what }))?;
                 match (content, value) {
                     (Content::Some, Some(value)) => Item::Key(Key {
@@ -100,6 +105,10 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
             Some(Record::NotKept(what)) => Item::Note(what.to_owned()),
             Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
                 deadlines.take(value);
+                continue;
+            }
+            Some(Record::Aux { name, value }) if name == STREAM_STATE => {
+                stream_state.extend(value);
                 continue;
             }
             Some(Record::Aux { name, value }) if AuxField::is_one(&name) => {

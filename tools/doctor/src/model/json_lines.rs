@@ -9,7 +9,9 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use holdfast_formats::LISTPACK_BYTES_MAX;
-use holdfast_formats::rdb::{Part, Refused, StreamCounters, StreamId, StreamMeta, ValueSink as _};
+use holdfast_formats::rdb::{
+    Part, ProducerState, Refused, StreamCounters, StreamId, StreamMeta, ValueSink as _,
+};
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -100,6 +102,23 @@ struct Line<'l> {
     max_deleted_id: Option<Id>,
     #[serde(default)]
     groups: Vec<Group>,
+    idmp: Option<Producers>,
+}
+
+/// A stream's idempotent producers.
+#[derive(Debug, Deserialize)]
+struct Producers {
+    duration_seconds: u64,
+    ids_max: u64,
+    added: u64,
+    duplicates: u64,
+    producers: Vec<Producer>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Producer {
+    name: Bytes,
+    ids: Vec<(Bytes, Id)>,
 }
 
 /// A consumer group.
@@ -110,6 +129,8 @@ struct Group {
     entries_read: Option<u64>,
     consumers: Vec<Consumer>,
     pending: Vec<Pending>,
+    #[serde(default)]
+    released: Vec<Id>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -256,8 +277,43 @@ fn put_stream(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String>
         last_id,
         counters,
     }))?;
-    let mut groups = line.groups.iter();
-    groups.try_for_each(|group| put_group(group, &mut part))
+    if let Some(producers) = &line.idmp {
+        part(Part::StreamProducers(&producer_state(producers)?))?;
+    }
+    for group in &line.groups {
+        put_group(group, &mut |part| builder.part(part).map_err(refused))?;
+        let ids: Vec<StreamId> = group.released.iter().map(|id| id.0).collect();
+        let mut consumers = group.consumers.iter();
+        let has_placeholder = consumers.any(|it| it.name.0.is_empty() && it.seen_ms == 0);
+        let released = builder
+            .group()
+            .map_err(refused)?
+            .release(&ids, has_placeholder);
+        released.ok_or("released entries that do not fit the pending ones")?;
+    }
+    Ok(())
+}
+
+fn producer_state(given: &Producers) -> Result<Vec<u8>, String> {
+    let producers = given.producers.iter().map(|producer| {
+        let ids = producer
+            .ids
+            .iter()
+            .map(|(id, entry)| (id.0.clone(), entry.0));
+        (producer.name.0.clone(), ids.collect())
+    });
+    let state = ProducerState {
+        duration_seconds: given.duration_seconds,
+        ids_max: given.ids_max,
+        producers: producers.collect(),
+        added_count: given.added,
+        duplicates_count: given.duplicates,
+    };
+    let bytes = state.to_bytes();
+    match holdfast_engine::saved::is_producer_state(&bytes) {
+        true => Ok(bytes),
+        false => Err("`idmp` with a setting out of range, or an id twice".to_owned()),
+    }
 }
 
 fn put_group(

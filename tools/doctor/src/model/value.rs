@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, Part, RELEASED_ENTRIES, Refused, StreamId, StreamMeta, ValueSink, array_len,
+    ARRAY_ID, Part, Refused, ReleasedEntry, StreamId, StreamMeta, ValueSink, array_len,
 };
 use holdfast_formats::{Element, Listpack};
 
@@ -31,20 +31,9 @@ pub struct Key {
 }
 
 impl Key {
-    /// What it has that no other form than an RDB file of Redis 8.6 or newer can hold, in words.
-    pub(crate) fn only_of_newest(&self) -> impl Iterator<Item = &'static str> {
-        let has_metadata = !self.metadata.is_empty();
-        let has_producers =
-            matches!(&self.value, Value::Stream(stream) if stream.producers.is_some());
-        let metadata = has_metadata.then_some("what modules keep beside keys (KEY_META)");
-        let producers = has_producers.then_some("what streams remember of their producers (IDMP)");
-        // The reader gives entries without an owner to a consumer that has no name and was never seen.
-        let is_stand_in = |one: &Consumer| one.name.is_empty() && one.seen_ms == 0;
-        let has_released = |group: &Group| group.consumers.iter().any(is_stand_in);
-        let released =
-            matches!(&self.value, Value::Stream(stream) if stream.groups.iter().any(has_released));
-        let released = released.then_some(RELEASED_ENTRIES);
-        metadata.into_iter().chain(producers).chain(released)
+    /// What it has that no form holds, in words.
+    pub(crate) fn lost_in_any_form(&self) -> Option<&'static str> {
+        (!self.metadata.is_empty()).then_some("what modules keep beside keys (KEY_META)")
     }
 }
 
@@ -105,7 +94,8 @@ pub struct Group {
     pub last_id: StreamId,
     /// How many entries it has read, where that is known.
     pub entries_read: Option<u64>,
-    /// Its consumers.
+    /// Its consumers. If XNACK has released entries, the last one has the empty name, was seen at
+    /// `i64::MIN`, and owns them.
     pub consumers: Vec<Consumer>,
     /// What was delivered and not acknowledged, ids rising.
     pub pending: Vec<Pending>,
@@ -217,7 +207,12 @@ const TWICE: Refused = Refused("a duplicate element");
 impl ValueBuilder {
     /// The value, if one came.
     #[must_use]
-    pub fn finish(self) -> Option<Value> {
+    pub fn finish(mut self) -> Option<Value> {
+        if let Some(Value::Stream(stream)) = &mut self.value {
+            for group in stream.groups.iter_mut().filter(|it| it.nobody().is_some()) {
+                group.pending.sort_by_key(|one| one.id);
+            }
+        }
         self.value
     }
 
@@ -259,7 +254,7 @@ impl ValueBuilder {
         }
     }
 
-    fn group(&mut self) -> Result<&mut Group, Refused> {
+    pub(super) fn group(&mut self) -> Result<&mut Group, Refused> {
         self.stream()?.groups.last_mut().ok_or(MIXED)
     }
 
@@ -391,6 +386,12 @@ impl ValueSink for ValueBuilder {
             // Nothing of the value itself is lost.
             Part::NotKept(_) => Ok(()),
         }
+    }
+
+    fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
+        self.group()
+            .map(|group| group.add_released(entries))
+            .is_ok()
     }
 }
 

@@ -355,11 +355,11 @@ fn execute_file(
             progress.at(at)
         };
         let mut put = |item| {
-            if let Item::Key(key) = &item {
-                for what in key.only_of_newest() {
-                    let entry = not_built.entry(what);
-                    entry.or_insert_with(|| (key.name.clone(), 0)).1 += 1;
-                }
+            if let Item::Key(key) = &item
+                && let Some(what) = key.lost_in_any_form()
+            {
+                let entry = not_built.entry(what);
+                entry.or_insert_with(|| (key.name.clone(), 0)).1 += 1;
             }
             match item {
                 Item::Note(_) => sink(item),

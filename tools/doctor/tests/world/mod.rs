@@ -388,7 +388,7 @@ impl Node {
             }
             writer.select_db(number.into()).expect("written");
             for entry in self.keyspace.iter(database) {
-                saved::write_field_deadlines(entry.value(), writer).expect("written");
+                saved::write_key_prefix(entry.value(), writer).expect("written");
                 let attributes = KeyAttributes {
                     expires_at_ms: entry.expires_at_ms(),
                     ..KeyAttributes::default()

@@ -483,6 +483,11 @@ impl Replay {
                 let mut builder = ValueBuilder::default();
                 restore(&commands::payload_of(entry), &mut builder)
                     .expect("what was written is read");
+                let mut value = builder.finish().unwrap_or(Value::String(Vec::new()));
+                if let Value::Stream(stream) = &mut value {
+                    // Commands do not carry them; the replay has made them up.
+                    stream.forget_active_times();
+                }
                 each(Key {
                     database: index.0.into(),
                     name: entry.key().to_vec(),
@@ -490,7 +495,7 @@ impl Replay {
                     idle_seconds: None,
                     frequency: None,
                     metadata: Vec::new(),
-                    value: builder.finish().unwrap_or(Value::String(Vec::new())),
+                    value,
                 })?;
             }
         }

@@ -144,6 +144,7 @@ impl Digest {
                 deliveries,
                 consumer,
             } => self.next(b'x', &(id, delivered_ms, deliveries, consumer)),
+            Part::StreamProducers(producers) => self.next(b'x', producers),
             Part::Module { id, payload } => self.next(b'm', &(id, payload)),
             _ => {}
         }

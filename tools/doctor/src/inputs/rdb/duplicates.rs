@@ -3,11 +3,9 @@
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
 
-use holdfast_engine::saved::absent_stream_state;
 use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
-use crate::base::clock::now_ms;
 
 /// Members so far, and what is to be known of a value beside them.
 #[derive(Debug, Default)]
@@ -15,8 +13,6 @@ pub(crate) struct DuplicateCheck {
     members: Hashes,
     /// The id of the module that the last module's value was of.
     pub(crate) module: Option<u64>,
-    /// What a stream had that Holdfast cannot hold.
-    pub(crate) stream_state: Option<&'static str>,
     /// What a value had that stops servers and not this reader.
     pub(crate) stops_servers: Option<&'static str>,
 }
@@ -43,9 +39,6 @@ impl ValueSink for DuplicateCheck {
             | Part::ZsetMember { member, .. } => self.member(member)?,
             Part::Module { id, .. } if id != ARRAY_ID => self.module = Some(id),
             Part::NotKept(what) if what == ZIPMAP_COUNT_255 => self.stops_servers = Some(what),
-            Part::StreamProducers(_) if self.stream_state.is_none() => {
-                self.stream_state = absent_stream_state(&part, now_ms());
-            }
             _ => {}
         }
         Ok(())

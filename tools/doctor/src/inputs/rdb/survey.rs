@@ -263,7 +263,6 @@ fn read(
     }
     survey.end = reader.position();
     survey.stops_servers = distinct.stops_servers;
-    survey.foreign = survey.foreign.or(distinct.stream_state);
     survey.end_database(database);
     if names.any_twice() {
         return broken(key_twice(survey.end), None);

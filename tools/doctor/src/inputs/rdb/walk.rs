@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::io::{Read, Seek};
 use std::ops::Range;
 
-use holdfast_engine::saved::FIELD_DEADLINES;
+use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{BlockMark, Content, KeyRecord, RdbReader, Record};
 
@@ -48,8 +48,8 @@ pub(super) const KEY_TWICE: &str = "a duplicate key";
 struct Pending {
     piece: Piece,
     key: Option<KeyRecord>,
-    /// Where the deadlines of its fields begin, which stand before it and go with it.
-    deadlines_at: Option<u64>,
+    /// Where the deadlines of its fields or its stream state begin, which stand before it and go with it.
+    prefix_at: Option<u64>,
     hash: u64,
     /// The database before it, if it selected another one.
     database_before: u64,
@@ -167,7 +167,7 @@ pub(crate) struct Walk<'a, R> {
     database: u64,
     pending: Option<Pending>,
     /// Where the deadlines begin that belong to the next key.
-    deadlines_at: Option<u64>,
+    prefix_at: Option<u64>,
     /// The next record stands behind damage that may have been part of it.
     doubts_next: bool,
     /// How many more unfamiliar keys are suspect. Damage sets it, and a familiar key clears it.
@@ -209,7 +209,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             },
             database: stretch.database,
             pending: None,
-            deadlines_at: None,
+            prefix_at: None,
             doubts_next: false,
             doubted_keys: 0,
             selected: stretch.others.databases.clone(),
@@ -309,9 +309,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         };
         let mut pending = self.pending_at(at);
         let is_copied = is_copied(&record);
-        let deadlines_at = self.deadlines_at.take();
-        if is_deadlines(&record) {
-            self.deadlines_at = deadlines_at.or(Some(at));
+        let prefix_at = self.prefix_at.take();
+        if is_key_prefix(&record) {
+            self.prefix_at = prefix_at.or(Some(at));
         }
         let taken = match record {
             Record::Key(key) => self.take_key(at, key, &mut pending)?,
@@ -321,7 +321,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             return Ok(Err(failure));
         }
         pending.piece.end = self.reader.position();
-        pending.deadlines_at = deadlines_at.filter(|_| pending.key.is_some());
+        pending.prefix_at = prefix_at.filter(|_| pending.key.is_some());
         if !is_copied {
             pending.piece.start = pending.piece.end;
         }
@@ -348,7 +348,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
                 replacement: None,
             },
             key: None,
-            deadlines_at: None,
+            prefix_at: None,
             hash: 0,
             database_before: self.database,
             oddity: None,
@@ -539,7 +539,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         let Some(Pending {
             mut piece,
             key,
-            deadlines_at,
+            prefix_at,
             hash,
             oddity,
             ..
@@ -561,7 +561,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.findings.found += piece.keys;
         self.sized.found += piece.keys;
         piece.trust = trust;
-        piece.start = deadlines_at.unwrap_or(piece.start);
+        piece.start = prefix_at.unwrap_or(piece.start);
         if let Some(oddity) = oddity.filter(|_| self.findings.odd.len() < ODD_VALUES_MAX) {
             self.findings.odd.push((piece.clone(), oddity));
         }
@@ -593,13 +593,13 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
 fn is_copied(record: &Record) -> bool {
     match record {
         Record::SelectDb(_) | Record::ResizeDb { .. } => false,
-        Record::Aux { name, .. } => name != BlockMark::NAME && !is_deadlines(record),
+        Record::Aux { name, .. } => name != BlockMark::NAME && !is_key_prefix(record),
         _ => true,
     }
 }
 
-fn is_deadlines(record: &Record) -> bool {
-    matches!(record, Record::Aux { name, .. } if name == FIELD_DEADLINES)
+fn is_key_prefix(record: &Record) -> bool {
+    matches!(record, Record::Aux { name, .. } if KeyPrefix::has_field(name))
 }
 
 fn failed<T>(

@@ -34,7 +34,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             )(source));
         }
         // Without their key, deadlines would be taken for those of the next one.
-        self.deadlines_at = None;
+        self.prefix_at = None;
         if self.is_cut {
             self.end_at_cut(at, failure)?;
             return Ok(None);

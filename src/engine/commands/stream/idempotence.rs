@@ -1,0 +1,368 @@
+//! Idempotent producers: IDMP and IDMPAUTO of XADD, XCFGSET and XIDMPRECORD.
+//!
+//! XADD logs its idempotent id as XIDMPRECORD. Three options of XCFGSET are Holdfast's own, and are
+//! there to be logged: `IDMP-EXPIRE time` removes expired ids, `IDMP-FORGET producer id` removes one,
+//! and `IDMP-DUPLICATES count` sets the number of repetitions.
+
+use std::ops::RangeInclusive;
+
+use holdfast_formats::rdb::StreamId;
+use holdfast_resp::Reply;
+use twox_hash::XxHash3_128;
+
+use super::ids;
+use crate::args::Args;
+use crate::command::Arity::{AtLeast, Exactly};
+use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::context::WriteContext;
+use crate::error::{CommandError, StreamError};
+use crate::execute::Handler;
+use crate::keyspace::{Key, Keyspace, Mode};
+use crate::level::FormatLevel;
+use crate::values::stream::{COUNTER_MAX, Idempotence, StreamValue, Window};
+
+/// Expired ids are removed once the oldest is overdue by this much, so that few effects do it.
+const EXPIRY_DELAY_MS: i64 = 1000;
+
+/// How the option of XADD is documented.
+pub(super) const ARGUMENT: Argument = Argument::one_of(
+    "idmp",
+    &[
+        Argument::string("pid").token("IDMPAUTO"),
+        Argument::block("idmp", &[Argument::string("pid"), Argument::string("iid")]).token("IDMP"),
+    ],
+)
+.optional();
+
+pub(super) const XCFGSET: Command<Handler> = Command::write("xcfgset", Group::Stream, xcfgset)
+    .arity(AtLeast(2))
+    .keys(&[KeySpec::CHANGE])
+    .fast()
+    .doc(
+        "8.6.0",
+        "O(1)",
+        "Sets for how long and in what number a stream remembers idempotent ids.",
+        &[
+            Argument::key("key"),
+            Argument::integer("idmp-duration")
+                .token("IDMP-DURATION")
+                .optional(),
+            Argument::integer("idmp-maxsize")
+                .token("IDMP-MAXSIZE")
+                .optional(),
+        ],
+    );
+
+pub(super) const XIDMPRECORD: Command<Handler> =
+    Command::write("xidmprecord", Group::Stream, xidmprecord)
+        .arity(Exactly(5))
+        .flags(Flags::DENY_OOM)
+        .keys(&[KeySpec::CHANGE])
+        .fast()
+        .doc(
+            "8.6.2",
+            "O(1)",
+            "Records a producer's idempotent id for an entry of a stream.",
+            &[
+                Argument::key("key"),
+                Argument::string("pid"),
+                Argument::string("iid"),
+                Argument::string("stream-id"),
+            ],
+        );
+
+/// IDMP or IDMPAUTO.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Producer<'a> {
+    pub(super) name: &'a [u8],
+    /// `None` if the entry's content gives the id.
+    pub(super) id: Option<&'a [u8]>,
+}
+
+impl<'a> Producer<'a> {
+    /// Reads the option; whether the next argument was it.
+    pub(super) fn read(
+        place: &mut Option<Self>,
+        args: &mut Args<'a>,
+    ) -> Result<bool, CommandError> {
+        let (option, name, id) = if args.remaining() > 1 && args.accept("IDMPAUTO") {
+            ("IDMPAUTO", args.next()?, None)
+        } else if args.remaining() > 2 && args.accept("IDMP") {
+            ("IDMP", args.next()?, Some(args.next()?))
+        } else {
+            return Ok(false);
+        };
+        let error = match (place.replace(Self { name, id }), name, id) {
+            (Some(_), ..) => StreamError::ProducerTwice,
+            (_, [], _) => StreamError::EmptyOption(option, "producer"),
+            (.., Some([])) => StreamError::EmptyOption(option, "idempotent"),
+            _ => return Ok(true),
+        };
+        Err(error.into())
+    }
+}
+
+/// The idempotent id of IDMPAUTO. It does not depend on the order of the fields. It is computed as in
+/// Redis, so that the ids of an imported stream still match.
+pub(crate) fn content_id(fields: &[&[u8]]) -> [u8; 16] {
+    let (mut sums, mut xors, mut text) = ([0u64; 2], [0u64; 2], Vec::new());
+    for [field, value] in fields.as_chunks().0 {
+        text.clear();
+        text.extend_from_slice(field);
+        text.extend_from_slice(&(field.len() as u64).to_le_bytes());
+        text.extend_from_slice(value);
+        let hash = XxHash3_128::oneshot(&text).to_le_bytes();
+        for ((half, sum), xor) in hash.as_chunks().0.iter().zip(&mut sums).zip(&mut xors) {
+            *sum = sum.wrapping_add(u64::from_le_bytes(*half));
+            *xor ^= u64::from_le_bytes(*half);
+        }
+    }
+    let (low, high) = (
+        sums[0] ^ xors[1].rotate_left(1),
+        sums[1] ^ xors[0].rotate_left(1),
+    );
+    (u128::from(high) << 64 | u128::from(low)).to_le_bytes()
+}
+
+/// The window of a stream that has none of its own yet. Replay does not depend on the options.
+fn default_window(keyspace: &Keyspace) -> Window {
+    match keyspace.mode() {
+        Mode::Execute => keyspace.options.idempotence,
+        Mode::Replay => Window::default(),
+    }
+}
+
+/// The window that applies to a stream.
+pub(super) fn window_of(keyspace: &Keyspace, stream: &StreamValue) -> Window {
+    let own = stream.idempotence().map(Idempotence::window);
+    own.unwrap_or_else(|| default_window(keyspace))
+}
+
+/// The stream that the command has found or made.
+fn stream<'c>(context: &'c mut WriteContext<'_>, key: Key<'_>) -> &'c mut StreamValue {
+    let found = context.get_mut::<StreamValue>(key).ok().flatten();
+    found.expect("the caller has looked the stream up")
+}
+
+/// Gives a stream without a window the one of the options, unless that goes without saying.
+pub(super) fn adopt_options(context: &mut WriteContext<'_>, key: Key<'_>) {
+    let window = default_window(context.keyspace);
+    if window != Window::default()
+        && context.keyspace.format_level() >= FormatLevel::THREE
+        && stream(context, key).idempotence().is_none()
+    {
+        set_window(context, key, window);
+    }
+}
+
+fn set_window(context: &mut WriteContext<'_>, key: Key<'_>, window: Window) {
+    stream(context, key).idempotence_mut().set_window(window);
+    let (duration, size) = (
+        window.duration_seconds.to_string(),
+        window.ids_max.to_string(),
+    );
+    let (duration, size) = (duration.as_bytes(), size.as_bytes());
+    log_setting(
+        context,
+        key,
+        &[b"IDMP-DURATION", duration, b"IDMP-MAXSIZE", size],
+    );
+}
+
+fn log_setting(context: &mut WriteContext<'_>, key: Key<'_>, options: &[&[u8]]) {
+    context.changed_beside(key);
+    context.log(&[&[b"XCFGSET", key.bytes], options].concat());
+}
+
+/// The time with which a stream's expired ids are to be removed, if that is due.
+pub(crate) fn due_expiry(stream: &StreamValue, now_ms: i64) -> Option<u64> {
+    let state = stream.idempotence()?;
+    state.expired_through_ms(now_ms.saturating_sub(EXPIRY_DELAY_MS))?;
+    state.expired_through_ms(now_ms)
+}
+
+pub(super) fn expire(context: &mut WriteContext<'_>, key: Key<'_>, through_ms: u64) {
+    stream(context, key).idempotence_mut().expire(through_ms);
+    log_setting(
+        context,
+        key,
+        &[b"IDMP-EXPIRE", through_ms.to_string().as_bytes()],
+    );
+}
+
+/// Counts a repeated XADD.
+pub(super) fn count_duplicate(context: &mut WriteContext<'_>, key: Key<'_>) {
+    let count = stream(context, key).idempotence_mut().duplicates_count;
+    set_duplicates(context, key, count.saturating_add(1).min(COUNTER_MAX));
+}
+
+fn set_duplicates(context: &mut WriteContext<'_>, key: Key<'_>, count: u64) {
+    stream(context, key).idempotence_mut().duplicates_count = count;
+    log_setting(
+        context,
+        key,
+        &[b"IDMP-DUPLICATES", count.to_string().as_bytes()],
+    );
+}
+
+/// Records the idempotent id of an entry, in place of an expired one.
+pub(super) fn record(
+    context: &mut WriteContext<'_>,
+    key: Key<'_>,
+    (producer, id): (&[u8], &[u8]),
+    entry: StreamId,
+) {
+    adopt_options(context, key);
+    stream(context, key)
+        .idempotence_mut()
+        .record(producer, id, entry);
+    context.changed_beside(key);
+    context.log(&[b"XIDMPRECORD", key.bytes, producer, id, &ids::text(entry)]);
+}
+
+fn xidmprecord(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (key, producer, id) = (context.key(args.next()?), args.next()?, args.next()?);
+    let entry = ids::parse(args.next()?, 0)?;
+    if producer.is_empty() || id.is_empty() {
+        let which = if producer.is_empty() {
+            "producer"
+        } else {
+            "idempotent"
+        };
+        return Err(StreamError::EmptyArgument(which).into());
+    }
+    let (now_ms, is_replay) = (context.now_ms(), context.keyspace.mode() == Mode::Replay);
+    let stream = context.get::<StreamValue>(key)?;
+    let stream = stream.ok_or(CommandError::NoSuchKey)?;
+    stream.get(entry).ok_or(StreamError::NoSuchEntry)?;
+    // The leader has decided by its clock what had expired.
+    let state = stream.idempotence().filter(|_| !is_replay);
+    let is_known = state.and_then(|state| state.stored(producer, id)) == Some(entry);
+    if !is_known {
+        if state.is_some_and(|state| state.find(producer, id, now_ms).is_some()) {
+            return Err(StreamError::RecordedOtherwise.into());
+        }
+        let level = context.keyspace.format_level();
+        level.require(FormatLevel::THREE)?;
+        record(context, key, (producer, id), entry);
+    }
+    reply.ok();
+    Ok(())
+}
+
+/// The options of XCFGSET.
+#[derive(Default)]
+struct Settings<'a> {
+    duration_seconds: Option<u64>,
+    ids_max: Option<u64>,
+    expired_through_ms: Option<u64>,
+    duplicates_count: Option<u64>,
+    forgotten: Option<(&'a [u8], &'a [u8])>,
+}
+
+impl<'a> Settings<'a> {
+    fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
+        if args.is_done() {
+            return Err(StreamError::NoSetting.into());
+        }
+        let mut settings = Self::default();
+        while !args.is_done() {
+            if args.remaining() > 2 && settings.forgotten.is_none() && args.accept("IDMP-FORGET") {
+                settings.forgotten = Some((args.next()?, args.next()?));
+                continue;
+            }
+            let any = 0..=COUNTER_MAX;
+            let numbers = [
+                (
+                    "IDMP-DURATION",
+                    &mut settings.duration_seconds,
+                    Window::DURATIONS,
+                    "seconds",
+                ),
+                (
+                    "IDMP-MAXSIZE",
+                    &mut settings.ids_max,
+                    Window::SIZES,
+                    "entries",
+                ),
+                (
+                    "IDMP-EXPIRE",
+                    &mut settings.expired_through_ms,
+                    any.clone(),
+                    "milliseconds",
+                ),
+                (
+                    "IDMP-DUPLICATES",
+                    &mut settings.duplicates_count,
+                    any,
+                    "entries",
+                ),
+            ];
+            let mut numbers = numbers.into_iter();
+            let found = numbers.find(|(name, ..)| args.remaining() > 1 && args.accept(name));
+            let (name, place, range, unit) = found.ok_or(CommandError::Syntax)?;
+            if place.is_some() {
+                return Err(StreamError::SettingTwice(name).into());
+            }
+            *place = Some(read_within(args, name, &range, unit)?);
+        }
+        Ok(settings)
+    }
+}
+
+fn read_within(
+    args: &mut Args<'_>,
+    name: &'static str,
+    range: &RangeInclusive<u64>,
+    unit: &'static str,
+) -> Result<u64, CommandError> {
+    let number = u64::try_from(args.next_i64()?).ok();
+    let (min, max) = (*range.start(), *range.end());
+    let error = StreamError::SettingRange {
+        name,
+        min,
+        max,
+        unit,
+    };
+    Ok(number
+        .filter(|number| range.contains(number))
+        .ok_or(error)?)
+}
+
+fn xcfgset(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let key = context.key(args.next()?);
+    let found = context.get::<StreamValue>(key)?;
+    let own = found.ok_or(CommandError::NoSuchKey)?.idempotence();
+    let own = own.map(Idempotence::window);
+    let settings = Settings::read(args)?;
+    let level = context.keyspace.format_level();
+    level.require(FormatLevel::THREE)?;
+    let before = own.unwrap_or_else(|| default_window(context.keyspace));
+    let window = Window {
+        duration_seconds: settings.duration_seconds.unwrap_or(before.duration_seconds),
+        ids_max: settings.ids_max.unwrap_or(before.ids_max),
+    };
+    if own != Some(window) {
+        set_window(context, key, window);
+    }
+    if let Some(through_ms) = settings.expired_through_ms {
+        expire(context, key, through_ms);
+    }
+    if let Some(count) = settings.duplicates_count {
+        set_duplicates(context, key, count);
+    }
+    if let Some((producer, id)) = settings.forgotten {
+        stream(context, key).idempotence_mut().forget(producer, id);
+        log_setting(context, key, &[b"IDMP-FORGET", producer, id]);
+    }
+    reply.ok();
+    Ok(())
+}

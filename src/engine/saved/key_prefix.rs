@@ -1,0 +1,65 @@
+//! The auxiliary fields that precede a key in a snapshot, and hold what Redis 7.0 lacks of its value:
+//! the TTLs of hash fields, or the newer state of a stream.
+
+use std::io::{self, Write};
+
+use holdfast_formats::rdb::{RdbWriter, Refused};
+
+use super::field_deadlines::{ArrivingDeadlines, FIELD_DEADLINES, write_field_deadlines};
+use super::streams::{self, STREAM_STATE, StreamState};
+use crate::hashing::HashSeed;
+use crate::value::{Value, ValueRef};
+
+/// Writes the fields that a value needs before its key.
+///
+/// # Errors
+/// The stream under the writer fails.
+pub fn write_key_prefix<W: Write>(
+    value: ValueRef<'_>,
+    writer: &mut RdbWriter<W>,
+) -> io::Result<()> {
+    match value {
+        ValueRef::Stream(stream) => streams::write_state(stream, writer),
+        _ => write_field_deadlines(value, writer),
+    }
+}
+
+/// The fields that were read since the last key.
+#[derive(Debug, Default)]
+pub struct KeyPrefix {
+    deadlines: ArrivingDeadlines,
+    stream_state: Vec<u8>,
+}
+
+impl KeyPrefix {
+    /// Whether a field of this name belongs to the next key.
+    #[must_use]
+    pub fn has_field(name: &[u8]) -> bool {
+        name == FIELD_DEADLINES || name == STREAM_STATE
+    }
+
+    /// Takes such a field.
+    pub fn take(&mut self, name: &[u8], value: Vec<u8>) {
+        match name {
+            STREAM_STATE => self.stream_state.extend(value),
+            _ => self.deadlines.take(value),
+        }
+    }
+
+    /// Completes the value of the key that followed them.
+    ///
+    /// # Errors
+    /// They are not of this value.
+    pub fn give(&mut self, value: &mut Value, seed: HashSeed) -> Result<(), Refused> {
+        self.deadlines.give(value, seed)?;
+        if self.stream_state.is_empty() {
+            return Ok(());
+        }
+        let state = StreamState::parse(&std::mem::take(&mut self.stream_state));
+        match (state, value) {
+            (Some(state), Value::Stream(stream)) => state.give(stream),
+            (None, _) => Err(Refused("a stream's state that is cut short")),
+            _ => Err(Refused("a stream's state before something else")),
+        }
+    }
+}
