@@ -15,7 +15,7 @@ mod keys;
 mod streams;
 mod strings;
 
-pub use keys::omitted_stream_state;
+pub use keys::{omitted_module, omitted_stream_state};
 pub use streams::{claim_by_nobody, reduce_stream};
 
 use crate::keyspace::{DatabaseIndex, Keyspace};
@@ -75,7 +75,7 @@ pub fn translate(
         b"restore" | b"restore-asking" => keys::restore,
         b"function" => keys::function_restore,
         name => {
-            return keys::absent_type(name).map(|what| Translation {
+            return keys::absent_type(name, keyspace.format_level()).map(|what| Translation {
                 commands: Vec::new(),
                 omitted: Some(Omitted::Data(what)),
             });

@@ -11,8 +11,8 @@ mod streams;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, JSON_ID, JSON_TYPE, Part, Refused, ReleasedEntry, StreamLayout, ValueSink,
-    ValueWriter, json_payload, json_text, module_version, producers_expire_at_ms,
+    ARRAY_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, Part, Refused, ReleasedEntry, StreamLayout,
+    ValueSink, ValueWriter, json_payload, json_text, module_version, producers_expire_at_ms,
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
@@ -465,6 +465,9 @@ fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
 pub fn absent_module(id: u64) -> Option<&'static str> {
     if id == ARRAY_ID {
         return Some("an array of Redis 8.8");
+    }
+    if module_version(id, JSON_TYPE).is_some_and(|version| !JSON_VERSIONS.contains(&version)) {
+        return Some("a JSON document in an unknown encoding version");
     }
     let is_type = |name: &[u8; 9]| module_version(id, *name).is_some();
     if HERE.into_iter().any(is_type) {

@@ -51,7 +51,7 @@ pub use dump::{
     DumpWriter, RestoreError, dump_functions, payload_version, restore, restore_functions,
 };
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
-pub use json::{JSON_ID, JSON_TYPE, json_payload, json_text};
+pub use json::{JSON_ID, JSON_TYPE, JSON_VERSIONS, json_payload, json_text};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::Compression;
 pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};

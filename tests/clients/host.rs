@@ -3,6 +3,7 @@
 mod banner;
 mod descriptors;
 mod directory;
+mod documents;
 mod environment;
 mod failover;
 mod format_level;

@@ -297,17 +297,17 @@ def restored(flavour, dice):
 
 def skipped(flavour, _):
     """What belongs to a module that is not here ends an import, or is left out where that is wished."""
-    json_id = 0
-    for letter in "ReJSON-RL":
-        json_id = json_id << 6 | "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".index(letter)
-    document = b"\x07\x03doc\x81" + (json_id << 10 | 3).to_bytes(8, "big") + b"\x05\x02{}\x00"
+    module_id = 0
+    for letter in "MBbloomCF":
+        module_id = module_id << 6 | "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".index(letter)
+    document = b"\x07\x03doc\x81" + (module_id << 10 | 3).to_bytes(8, "big") + b"\x05\x02{}\x00"
     with started(flavour, *FILES) as server:
         link, files = client(server), server.directory / "files"
         files.mkdir(exist_ok=True)
         (files / "stack.rdb").write_bytes(b"REDIS0010" + document + b"\x00\x05plain\x01v" + b"\xff" + bytes(8))
         link.execute_command("HOLDFAST", "IMPORT", "stack.rdb")
         facts = wait(link)
-        expect("a JSON document" in str(facts.get("import_last_error")), True, str(facts))
+        expect("a cuckoo filter" in str(facts.get("import_last_error")), True, str(facts))
         link.flushall()
         link.config_set("holdfast-import-skips-modules", "yes")
         link.execute_command("HOLDFAST", "IMPORT", "stack.rdb")

@@ -90,6 +90,7 @@ impl<'a> Translator<'a> {
             b"HPERSIST" => keeps(self.target, Beyond::FieldDeadlines),
             [b'B', b'F', b'.', ..] => self.keeps(Beyond::Bloom, key),
             [b'T', b'S', b'.', ..] => self.keeps(Beyond::TimeSeries, key),
+            [b'J', b'S', b'O', b'N', b'.', ..] => self.keeps(Beyond::Json, key),
             b"RENAME" | b"COPY" => {
                 self.note_destination(rest);
                 true

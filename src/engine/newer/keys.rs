@@ -5,11 +5,12 @@ use holdfast_formats::rdb::{self, Compression, DumpWriter, Part, ValueSink};
 
 use super::{Omitted, Output, counted, is, is_any};
 use crate::keyspace::{DatabaseIndex, SLOTS};
+use crate::level::FormatLevel;
 use crate::number::parse_i64;
 use crate::saved::{self, ValueBuilder};
 
 /// The write commands of each type that the engine lacks: names, and prefixes that end with a dot.
-const ABSENT: [(&[&str], &str); 7] = [
+const ABSENT: [(&[&str], &str); 6] = [
     (
         &[
             "arset",
@@ -23,15 +24,26 @@ const ABSENT: [(&[&str], &str); 7] = [
         "an array of Redis 8.8",
     ),
     (&["vadd", "vrem", "vsetattr"], "a vector set of Redis 8"),
-    (&["json."], "a JSON document of the module RedisJSON"),
     (&["cf."], "a cuckoo filter of the module RedisBloom"),
     (&["cms."], "a count-min sketch of the module RedisBloom"),
     (&["topk."], "a top-k list of the module RedisBloom"),
     (&["tdigest."], "a t-digest of the module RedisBloom"),
 ];
 
-/// The type that the command with this lower-case name writes, if the engine lacks it.
-pub(super) fn absent_type(name: &[u8]) -> Option<&'static str> {
+const JSON_BELOW_ITS_LEVEL: &str = "a JSON document at a format level below 3 (see RAFT UPGRADE)";
+
+/// What a module's value is, by the id of its type, if a cluster at `level` cannot hold it.
+#[must_use]
+pub fn omitted_module(id: u64, level: FormatLevel) -> Option<&'static str> {
+    let is_early = level < FormatLevel::THREE && rdb::module_version(id, rdb::JSON_TYPE).is_some();
+    saved::absent_module(id).or(is_early.then_some(JSON_BELOW_ITS_LEVEL))
+}
+
+/// The type that the command with this lower-case name writes, if a cluster at `level` lacks it.
+pub(super) fn absent_type(name: &[u8], level: FormatLevel) -> Option<&'static str> {
+    if level < FormatLevel::THREE && name.starts_with(b"json.") {
+        return Some(JSON_BELOW_ITS_LEVEL);
+    }
     let matches = |known: &&str| {
         name == known.as_bytes() || known.ends_with('.') && name.starts_with(known.as_bytes())
     };
@@ -94,7 +106,7 @@ pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let (now_ms, mut omitted) = (out.keyspace.now_ms(), None);
     let mut sink = |part: Part<'_>| {
         if let Part::Module { id, .. } = part
-            && let Some(what) = saved::absent_module(id)
+            && let Some(what) = omitted_module(id, out.keyspace.format_level())
         {
             omitted = Some(Omitted::Data(what));
             return Ok(());

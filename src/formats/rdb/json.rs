@@ -24,6 +24,9 @@ pub const JSON_TYPE: [u8; 9] = *b"ReJSON-RL";
 /// The module id that goes with [`json_payload`].
 pub const JSON_ID: u64 = module_id(JSON_TYPE, 3);
 
+/// The encoding versions that [`json_text`] reads.
+pub const JSON_VERSIONS: [u16; 4] = [0, 2, 3, 4];
+
 const MALFORMED: Refused = Refused("a truncated or malformed JSON document");
 const UNKNOWN_VERSION: Refused = Refused("a JSON document in an unknown encoding version");
 

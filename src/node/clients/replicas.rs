@@ -125,7 +125,8 @@ fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> 
         ReplicaFormat::For(target) if beyond_stock.count() > 0 => target,
         _ => return File::open(path),
     };
-    let has_modules = beyond_stock.has(Beyond::Bloom) || beyond_stock.has(Beyond::TimeSeries);
+    let modules = [Beyond::Bloom, Beyond::TimeSeries, Beyond::Json];
+    let has_modules = modules.into_iter().any(|it| beyond_stock.has(it));
     let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules {
         // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
         (File::open(path)?, beyond_stock)

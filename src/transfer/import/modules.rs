@@ -2,8 +2,9 @@
 //! It fails the import, or is skipped and logged on request.
 
 use holdfast_config::Config;
-use holdfast_engine::newer::Omitted;
-use holdfast_engine::saved::{ValueBuilder, absent_module};
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::newer::{Omitted, omitted_module};
+use holdfast_engine::saved::ValueBuilder;
 use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, ValueSink};
 use tracing::warn;
 
@@ -34,6 +35,7 @@ impl ModulePolicy {
 /// Builds a value, and notes what it leaves out.
 pub(super) struct ModuleFilter<'e> {
     pub(super) builder: ValueBuilder<'e>,
+    pub(super) format_level: FormatLevel,
     pub(super) omitted: Vec<Omitted>,
     /// Whether the whole value is left out.
     pub(super) is_absent: bool,
@@ -42,7 +44,7 @@ pub(super) struct ModuleFilter<'e> {
 impl ValueSink for ModuleFilter<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         if let Part::Module { id, .. } = part
-            && let Some(what) = absent_module(id)
+            && let Some(what) = omitted_module(id, self.format_level)
         {
             self.omitted.push(Omitted::Data(what));
             self.is_absent = true;

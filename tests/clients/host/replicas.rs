@@ -124,6 +124,26 @@ fn a_replica_gets_newer_stream_commands_as_old_ones() {
 }
 
 #[test]
+fn only_a_replica_with_the_module_is_sent_documents() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    let (set, rename) = ("JSON.SET new $ [1]", "RENAME new plain");
+    for (format, snapshot, writes) in [
+        ("7.0", "REDIS0010 plain", [rename, "DEL plain"]),
+        ("valkey9", "VALKEY080 plain", [rename, "DEL plain"]),
+        ("8", "REDIS0012 old plain", [set, rename]),
+    ] {
+        let choose = format!("CONFIG SET holdfast-replica-format {format}");
+        let before = ["FLUSHALL", "JSON.SET old $ {}", "SET plain 1", &choose];
+        run(&mut client, &before);
+        let mut replica = Replica::attach(&host, &[]);
+        assert_eq!(replica.snapshot(), snapshot);
+        run(&mut client, &[set, rename, "SET end 1"]);
+        assert_eq!(replica.writes(), writes, "{format}");
+    }
+}
+
+#[test]
 fn each_replica_is_sent_what_its_format_can_load() {
     let mut host = Host::new("true");
     let mut client = host.start(&["--logfile", "server.log"]);

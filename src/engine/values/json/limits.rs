@@ -23,7 +23,7 @@ pub struct Limits {
 
 impl Limits {
     /// Accepts whatever any setting could have accepted.
-    pub(crate) const WIDEST: Self = Self {
+    pub const WIDEST: Self = Self {
         bytes_max: usize::MAX,
         depth_max: DEPTH_MAX,
         path_steps_max: usize::MAX,

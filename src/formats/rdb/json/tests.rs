@@ -116,7 +116,7 @@ fn what_json_cannot_express_is_refused() {
     for item in items {
         assert_eq!(text_of_cbor(item), Err(MALFORMED), "{item:?}");
     }
-    for version in [1, 5] {
+    for version in (0..10).filter(|version| !JSON_VERSIONS.contains(version)) {
         assert_eq!(text_of(version, &json_payload(b"1")), Err(UNKNOWN_VERSION));
     }
 }

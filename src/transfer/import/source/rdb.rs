@@ -125,6 +125,7 @@ impl Reader<'_> {
         let settings = self.settings;
         let mut sink = ModuleFilter {
             builder: ValueBuilder::new(&settings.encodings),
+            format_level: settings.format_level,
             omitted: Vec::new(),
             is_absent: false,
         };
