@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `item` | what every reader yields |
 //! | `value`, `kind`, `stream` | a decoded value, its type, and the entries of a stream |
+//! | `document` | the text of a JSON document |
 //! | `stream_state` | a stream's released entries and idempotent producers |
 //! | `aux_fields` | scripts, users, hash field TTLs and stream state, which RDB files keep in auxiliary fields |
 //! | `image`, `json_lines` | decode items from an intact RDB image, and keys from JSON |
@@ -13,6 +14,7 @@
 
 mod aux_fields;
 mod digest;
+pub(crate) mod document;
 mod image;
 mod item;
 pub(crate) mod json_lines;

@@ -64,7 +64,8 @@ fn write_file(path: &Path) {
                 }
             }
             7 => add(format!("COPY key:{number} copy:{number} DB 3")),
-            8 => add(format!("JSON.SET j:{number} $ 1")),
+            8 => add(format!("CF.ADD f:{number} x")),
+            10 => add(format!("JSON.SET j:{number} $ 1")),
             9 => add(format!("PEXPIREAT key:{number} 4102444800000")),
             _ => {}
         }

@@ -123,9 +123,9 @@ fn keys_of_types_that_holdfast_lacks_are_counted_and_survive_a_repair() {
     let whole = commands(&[
         "ARSET array 0 x",
         "VADD vectors VALUES 1 1 one",
-        "JSON.SET document $ 1",
-        "JSON.SET gone $ 1",
-        "JSON.DEL gone",
+        "CF.ADD filter x",
+        "CF.ADD gone x",
+        "DEL gone",
         "RENAME array renamed",
         "DEL vectors",
     ]);

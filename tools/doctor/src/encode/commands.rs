@@ -6,7 +6,7 @@ use std::io;
 use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 
 use super::rdb_value;
-use crate::model::{Field, Group, Key, Stream, Value, entries};
+use crate::model::{Field, Group, Key, Stream, Value, document, entries};
 
 /// So many elements go into one command.
 const ELEMENTS_MAX: usize = 64;
@@ -34,6 +34,9 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
             owned_in_groups(b"ZADD", name, &scored, &words, sink)?;
         }
         Value::Stream(stream) if !stream.has_newest_state() => stream_commands(name, stream, sink)?,
+        Value::Module { .. } if let Some(text) = document::text_of(&key.value) => {
+            sink(&[b"JSON.SET", name, b"$", &text])?;
+        }
         Value::Stream(_) | Value::Module { .. } => {
             let mut payload = DumpWriter::new(Compression::Lzf);
             rdb_value::native(&key.value, payload.value());

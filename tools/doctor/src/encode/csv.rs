@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use super::commands::score_text;
 use super::time_series::series_of;
 use crate::base::text_options::TextOptions;
-use crate::model::{Key, Value, entries};
+use crate::model::{Key, Value, document, entries};
 
 /// The names of the columns.
 pub(crate) const HEAD: &[u8] = b"db,key,type,expires_at_ms,element,value\n";
@@ -64,7 +64,10 @@ pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -
                 let (ms, value) = (sample.ms.to_string(), score_text(sample.value));
                 line(ms.as_bytes(), value.as_bytes())
             }),
-            None => line(b"", payload),
+            None => line(
+                b"",
+                document::text_of(&key.value).as_ref().unwrap_or(payload),
+            ),
         },
     }?;
     Ok(formulas_count)

@@ -19,7 +19,7 @@ use super::{csv, json, rdb_value};
 use crate::base::report::printable;
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
-use crate::model::{AuxField, Item, Key, Value, json_text};
+use crate::model::{AuxField, Item, Key, Value, document, json_text};
 
 /// So many keys of one loss are named.
 const NAMED_KEYS_MAX: usize = 10;
@@ -226,7 +226,10 @@ impl<W: Write> FormWriter<W> {
                     frequency: key.frequency,
                 };
                 let value = writer.key(&key.name, attributes)?;
-                lost = rdb_value::write(&key.value, *version, value)?;
+                // Only the module of Redis 8.8 loads every encoding of a document.
+                let is_older = self.form != Form::Rdb14;
+                let portable = is_older.then(|| document::portable(&key.value)).flatten();
+                lost = rdb_value::write(portable.as_ref().unwrap_or(&key.value), *version, value)?;
             }
             Stream::Commands(writer) => {
                 if is_new {
@@ -236,7 +239,7 @@ impl<W: Write> FormWriter<W> {
             }
             Stream::Text(stream) if self.form == Form::Json => {
                 self.line.clear();
-                json::line(key, &mut self.line);
+                json::line(key, self.text.json, &mut self.line);
                 match self.text.json.utf8 {
                     true => stream.write_all(&json_text::as_text(&self.line))?,
                     false => stream.write_all(&self.line)?,

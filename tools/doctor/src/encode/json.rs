@@ -7,15 +7,21 @@ use serde_json::{Value as Json, json};
 
 use super::commands::score_text;
 use crate::base::report::characters;
-use crate::model::{Field, Group, Key, Stream, Value, entries};
+use crate::base::text_options::JsonOptions;
+use crate::model::{Field, Group, Key, Stream, Value, document, entries};
 
 /// Appends a key and a line end. All is written as it stands but consumer groups, which few keys have: they go by way of a tree.
-pub(crate) fn line(key: &Key, out: &mut Vec<u8>) {
+pub(crate) fn line(key: &Key, options: JsonOptions, out: &mut Vec<u8>) {
     number(
         b"{\"db\":",
         i64::try_from(key.database).unwrap_or(i64::MAX),
         out,
     );
+    let document = document::text_of(&key.value);
+    if let Some(text) = &document {
+        out.extend_from_slice(b",\"document\":");
+        out.extend_from_slice(characters(text).as_bytes());
+    }
     if let Some(at) = key.expires_at_ms {
         number(b",\"expires_at_ms\":", at, out);
     }
@@ -40,8 +46,12 @@ pub(crate) fn line(key: &Key, out: &mut Vec<u8>) {
     }
     out.extend_from_slice(b",\"type\":\"");
     out.extend_from_slice(key.value.type_name().as_bytes());
-    out.extend_from_slice(b"\",\"value\":");
-    value(&key.value, out);
+    out.push(b'"');
+    // A document's payload is binary, and would keep its line from being UTF-8 text.
+    if document.is_none() || !options.utf8 {
+        out.extend_from_slice(b",\"value\":");
+        value(&key.value, out);
+    }
     out.extend_from_slice(b"}\n");
 }
 
@@ -252,7 +262,7 @@ mod tests {
             ),
         ] {
             let mut out = Vec::new();
-            line(&key(value), &mut out);
+            line(&key(value), JsonOptions::default(), &mut out);
             let found: Json = serde_json::from_slice(&out).expect("JSON");
             let name: Vec<u8> = (0..=255).collect();
             assert_eq!(found["key"], characters(&name));

@@ -8,7 +8,7 @@ use holdfast_formats::rdb::ProducerState;
 use super::commands::score_text;
 use super::time_series::series_of;
 use crate::base::report::printable;
-use crate::model::{Group, Key, Stream, Value, entries};
+use crate::model::{Group, Key, Stream, Value, document, entries};
 
 /// Writes a key.
 ///
@@ -45,7 +45,10 @@ pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
         Value::Stream(stream) => write_stream(stream, out),
         Value::Module { payload, .. } => match series_of(&key.value) {
             Some(series) => write_series(&series, out),
-            None => writeln!(out, "  {}", printable(payload)),
+            None => {
+                let text = document::text_of(&key.value);
+                writeln!(out, "  {}", printable(text.as_ref().unwrap_or(payload)))
+            }
         },
     }
 }

@@ -7,6 +7,7 @@ use std::hash::Hasher;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use super::document;
 use super::stream::entries;
 use super::value::{Key, Stream, Value};
 
@@ -40,7 +41,9 @@ pub fn digest(key: &Key) -> u128 {
             }
         }
         Value::Stream(stream) => hash.stream(&stream),
-        Value::Module { payload, .. } => hash.bytes(&payload),
+        Value::Module { payload, .. } => {
+            hash.bytes(&document::text_of(&key.value).unwrap_or(payload));
+        }
     }
     hash.0.finish128().as_u128()
 }

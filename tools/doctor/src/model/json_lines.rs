@@ -10,7 +10,8 @@ use std::marker::PhantomData;
 
 use holdfast_formats::LISTPACK_BYTES_MAX;
 use holdfast_formats::rdb::{
-    Part, ProducerState, Refused, StreamCounters, StreamId, StreamMeta, ValueSink as _,
+    JSON_ID, JSON_TYPE, Part, ProducerState, Refused, StreamCounters, StreamId, StreamMeta,
+    ValueSink as _,
 };
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -18,6 +19,7 @@ use serde_json::value::RawValue;
 
 use super::stream::{Entry, NodePacker};
 use super::value::{Key, ValueBuilder};
+use super::{document, json_text};
 
 /// Bytes as characters.
 #[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,8 +91,11 @@ struct Line<'l> {
     key: Bytes,
     #[serde(rename = "type")]
     type_name: String,
-    #[serde(borrow)]
-    value: &'l RawValue,
+    #[serde(borrow, default, deserialize_with = "present")]
+    value: Option<&'l RawValue>,
+    /// A JSON document. It takes precedence over `value`, so that it can be edited.
+    #[serde(borrow, default, deserialize_with = "present")]
+    document: Option<&'l RawValue>,
     expires_at_ms: Option<i64>,
     idle_seconds: Option<u64>,
     frequency: Option<u8>,
@@ -119,6 +124,11 @@ struct Producers {
 struct Producer {
     name: Bytes,
     ids: Vec<(Bytes, Id)>,
+}
+
+/// Reads a member whose value may be `null`.
+fn present<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawValue>, D::Error> {
+    <&RawValue>::deserialize(deserializer).map(Some)
 }
 
 /// A consumer group.
@@ -180,8 +190,14 @@ pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
 }
 
 fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
-    let value = line.value;
     let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
+    if let Some(raw) = line.document
+        && line.type_name.as_bytes() == JSON_TYPE
+    {
+        let (id, payload) = (JSON_ID, &document::payload_of(&document_text(raw)?)?);
+        return part(Part::Module { id, payload });
+    }
+    let value = line.value.ok_or("missing field `value`")?;
     match line.type_name.as_str() {
         "string" => part(Part::String(&read::<Bytes>(value)?.0)),
         "list" => {
@@ -216,7 +232,7 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
                 part(Part::ZsetMember { member, score })
             })
         }
-        "stream" => put_stream(line, builder),
+        "stream" => put_stream(line, value, builder),
         other => {
             let id = line.module_id;
             let id = id.ok_or_else(|| format!("unknown type `{other}` without a module_id"))?;
@@ -224,6 +240,20 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
             part(Part::Module { id, payload })
         }
     }
+}
+
+/// The text of a document whose strings have one character per byte, like all others of a line.
+fn document_text(raw: &RawValue) -> Result<Vec<u8>, &'static str> {
+    let (line, mut text, mut copied) = (raw.get().as_bytes(), Vec::new(), 0);
+    for (range, string) in json_text::strings(line) {
+        let string = String::from_utf8(Bytes::try_from(string)?.0)
+            .map_err(|_| "a document whose bytes are not UTF-8 (give --utf8 for UTF-8 text)")?;
+        text.extend_from_slice(&line[copied..range.start]);
+        serde_json::to_writer(&mut text, &string).expect("memory takes every write");
+        copied = range.end;
+    }
+    text.extend_from_slice(&line[copied..]);
+    Ok(text)
 }
 
 fn read<T: DeserializeOwned>(value: &RawValue) -> Result<T, String> {
@@ -242,8 +272,8 @@ fn refused(reason: Refused) -> String {
     reason.0.to_owned()
 }
 
-fn put_stream(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
-    let entries: Vec<(Id, Vec<Bytes>)> = read(line.value)?;
+fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Result<(), String> {
+    let entries: Vec<(Id, Vec<Bytes>)> = read(value)?;
     let (mut packer, mut ids) = (NodePacker::default(), Vec::new());
     let length = u64::try_from(entries.len()).unwrap_or(u64::MAX);
     for (id, words) in entries {

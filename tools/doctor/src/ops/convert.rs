@@ -16,7 +16,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::text_options::TextOptions;
+use crate::base::text_options::{JsonOptions, TextOptions};
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
@@ -30,7 +30,7 @@ pub use split::{Division, split};
 #[must_use]
 pub fn json_of(key: &Key) -> Vec<u8> {
     let mut line = Vec::new();
-    json::line(key, &mut line);
+    json::line(key, JsonOptions::default(), &mut line);
     line
 }
 

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
 use holdfast_formats::parse_i64;
+use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
 use crate::base::target::Target;
 
@@ -63,6 +64,8 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
 /// How payloads with the value of a module begin.
 const MODULE: u8 = 6;
 const MODULE_2: u8 = 7;
+/// What precedes the eight bytes of the module's id.
+const LENGTH_64: u8 = 0x81;
 
 static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
 
@@ -307,7 +310,12 @@ pub(super) fn is_of_series(words: &[&[u8]]) -> bool {
     let is_command = name
         .get(..3)
         .is_some_and(|start| start.eq_ignore_ascii_case(b"ts."));
-    let is_module = |payload: &&[u8]| matches!(payload.first(), Some(&(MODULE | MODULE_2)));
+    let is_module = |payload: &&[u8]| match payload {
+        [MODULE_2, LENGTH_64, rest @ ..] if let Some(id) = rest.first_chunk() => {
+            module_version(u64::from_be_bytes(*id), JSON_TYPE).is_none()
+        }
+        _ => matches!(payload.first(), Some(&(MODULE | MODULE_2))),
+    };
     is_command || name.eq_ignore_ascii_case(b"restore") && words.get(3).is_some_and(is_module)
 }
 

@@ -20,6 +20,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_engine::values::json;
 use holdfast_engine::{Caller, Engine, Keyspace, control};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::restore;
@@ -511,6 +512,7 @@ fn keyspace(seed: HashSeed, databases_count: u32) -> Keyspace {
     let mut keyspace = Keyspace::new(databases_count, encodings, 1);
     // No older node reads this keyspace, so it may hold every kind of data.
     control::log_level(&mut keyspace, &mut Effects::default(), FormatLevel::NEWEST);
+    keyspace.options.json = json::Limits::WIDEST;
     keyspace
 }
 

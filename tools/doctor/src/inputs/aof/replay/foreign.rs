@@ -55,16 +55,13 @@ impl Replay {
         Some(Ran::Done)
     }
 
-    /// Notes the key that a command made or deleted although it was not executed.
+    /// Notes the key that a command made although it was not executed.
     pub(super) fn note_opaque(&mut self, words: &[&[u8]]) {
-        let [name, key, rest @ ..] = words else {
+        let [name, key, ..] = words else {
             return;
         };
         let place = (self.database.into(), key.to_vec());
-        let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
-        if (is(b"json.del") || is(b"json.forget")) && matches!(rest, [] | [b"$" | b"."]) {
-            self.forget(&place);
-        } else if command_names::makes_foreign_key(name) && !self.has_value(place.0, key) {
+        if command_names::makes_foreign_key(name) && !self.has_value(place.0, key) {
             self.opaque.insert(place);
         }
     }

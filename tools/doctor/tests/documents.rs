@@ -1,0 +1,121 @@
+//! JSON documents in RDB files, append-only files and every output format.
+
+mod inputs;
+mod program;
+
+use std::fs;
+
+use holdfast_formats::rdb::{JSON_TYPE, json_payload, module_id};
+use inputs::{commands, folder_of, image, run};
+
+const TEXT: &str = r#"{"z":[1,2.0,null],"a":"é\""}"#;
+const CBOR: &[u8] = b"\xa2\x61z\x83\x01\xf9\x40\x00\xf6\x61a\x63\xc3\xa9\"";
+
+/// The record of the key `doc` in this encoding version.
+fn record(version: u16, stored: &[u8]) -> Vec<u8> {
+    let id = module_id(JSON_TYPE, version).to_be_bytes();
+    [&b"\x07\x03doc\x81"[..], &id, &json_payload(stored)].concat()
+}
+
+fn rdb(version: u16, stored: &[u8]) -> Vec<u8> {
+    image("REDIS0014", &record(version, stored))
+}
+
+#[test]
+fn a_document_is_shown_as_its_text() {
+    let folder = folder_of(&[("in", &rdb(4, CBOR))]);
+    for (line, part) in [
+        ("check in", "Holdfast: loads 1 keys"),
+        ("memory in", "ReJSON-RL"),
+        ("inspect in --key doc", r#"{"z":[1,2.0,null],"a":"é\\""}"#),
+        (
+            "convert in --to csv --output -",
+            r#"0,doc,ReJSON-RL,,,"{""z"":[1,2.0,null],""a"":""é\""""}""#,
+        ),
+        (
+            "convert in --to json --utf8 --output -",
+            &format!(r#"{{"db":0,"document":{TEXT},"key":"doc","#),
+        ),
+        (
+            "convert in --to resp --output -",
+            &format!("JSON.SET\r\n$3\r\ndoc\r\n$1\r\n$\r\n$29\r\n{TEXT}\r\n"),
+        ),
+    ] {
+        let (status, said) = run(folder.path(), line);
+        assert!(status == 0 && said.contains(part), "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_document_survives_every_format_that_is_an_input_too() {
+    let spaced = TEXT.replace(',', " , ").replace("2.0", "20e-1");
+    let (cbor, text) = (rdb(4, CBOR), rdb(3, spaced.as_bytes()));
+    let folder = folder_of(&[("cbor", &cbor), ("text", &text)]);
+    let forms = ["rdb9", "rdb14", "valkey80", "aof", "json", "json --utf8"];
+    for (number, form) in forms.into_iter().enumerate() {
+        for line in [
+            format!("convert cbor --to {form} --output out{number}"),
+            format!("diff text out{number}"),
+        ] {
+            let (status, said) = run(folder.path(), &line);
+            assert_eq!(status, 0, "{line}: {said}");
+        }
+    }
+    for (name, version) in [("out0", 3), ("out1", 4), ("out2", 3)] {
+        let written = fs::read(folder.path().join(name)).expect("it was written");
+        let id = module_id(JSON_TYPE, version).to_be_bytes();
+        assert!(written.windows(8).any(|bytes| bytes == id), "{name}");
+    }
+}
+
+#[test]
+fn member_order_and_number_types_are_differences() {
+    for other in [r#"{"b":2,"a":1}"#, r#"{"a":1.0,"b":2}"#] {
+        let (one, other) = (rdb(3, br#"{"a":1,"b":2}"#), rdb(3, other.as_bytes()));
+        let folder = folder_of(&[("one", &one), ("other", &other)]);
+        assert_eq!(run(folder.path(), "diff one other").0, 1);
+    }
+}
+
+#[test]
+fn json_commands_are_replayed_on_the_documents_of_a_base() {
+    let tail = commands(&[
+        "JSON.ARRAPPEND doc $.z true",
+        "JSON.NUMINCRBY doc $.z[0] 4",
+        "JSON.DEL doc .a",
+        r#"JSON.MERGE doc $ {"m":{}}"#,
+        "JSON.MSET gone $ 1 doc $.m.n []",
+        "JSON.FORGET gone",
+    ]);
+    let replayed = [rdb(4, CBOR), tail].concat();
+    let torn = [&replayed, &b"*3\r\n$8\r\nJSON"[..]].concat();
+    let expected = rdb(3, br#"{"z":[5,2.0,null,true],"m":{"n":[]}}"#);
+    let folder = folder_of(&[("in", &replayed), ("torn", &torn), ("expected", &expected)]);
+    run(folder.path(), "repair torn --output repaired");
+    for line in [
+        "check in",
+        "diff in expected",
+        "diff repaired expected",
+        "merge in --output merged",
+        "diff merged expected",
+    ] {
+        let (status, said) = run(folder.path(), line);
+        assert_eq!(status, 0, "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_typed_document_is_checked() {
+    let line = |document: &str| {
+        format!(r#"{{"db":0,"key":"doc","type":"ReJSON-RL","document":{document}}}"#) + "\n"
+    };
+    let (null, latin) = (line("null"), line(r#""\u00e9""#));
+    let folder = folder_of(&[
+        ("null", null.as_bytes()),
+        ("latin", latin.as_bytes()),
+        ("expected", &rdb(3, b"null")),
+    ]);
+    assert_eq!(run(folder.path(), "diff null expected").0, 0);
+    let (status, said) = run(folder.path(), "convert latin --output out");
+    assert!(status != 0 && said.contains("--utf8"), "{said}");
+}
