@@ -129,7 +129,7 @@ fn history(
 
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
-        "EXPORT <path> [TARGET <7.0|7.4|8|stack|valkey9>]",
+        "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>]",
         "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
         "    otherwise an append-only directory. INFO persistence shows the status.",
         "IMPORT <path> [FLUSH|REPLACE]",

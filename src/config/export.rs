@@ -19,8 +19,10 @@ pub enum ExportTarget {
     Redis7_0,
     /// Redis 7.4, which adds hash field TTLs.
     Redis7_4,
-    /// Redis 8, which adds Bloom filters and time series.
+    /// Redis 8, which adds JSON, Bloom filters and time series.
     Redis8,
+    /// Redis 8.8, which adds the XNACK and IDMP state of streams.
+    Redis8_8,
     /// Redis Stack 7.4.
     Stack,
     /// Valkey 9, which has hash field TTLs in a file format of its own.
@@ -38,7 +40,7 @@ pub enum ReplicaFormat {
 
 impl ReplicaFormat {
     /// The values of `holdfast-replica-format`.
-    pub(crate) const NAMES: &[&str] = &["7.0", "7.4", "8", "stack", "valkey9", "holdfast"];
+    pub(crate) const NAMES: &[&str] = &["7.0", "7.4", "8", "8.8", "stack", "valkey9", "holdfast"];
 
     /// Parses one of [`Self::NAMES`].
     pub(crate) fn of_name(name: &[u8]) -> Self {
@@ -54,6 +56,7 @@ impl ExportTarget {
             b"7.0" => Some(Self::Redis7_0),
             b"7.4" => Some(Self::Redis7_4),
             b"8" => Some(Self::Redis8),
+            b"8.8" => Some(Self::Redis8_8),
             b"stack" => Some(Self::Stack),
             b"valkey9" => Some(Self::Valkey9),
             _ => None,
@@ -67,6 +70,7 @@ impl ExportTarget {
             Self::Redis7_0 => "7.0",
             Self::Redis7_4 => "7.4",
             Self::Redis8 => "8",
+            Self::Redis8_8 => "8.8",
             Self::Stack => "stack",
             Self::Valkey9 => "valkey9",
         }

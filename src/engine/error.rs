@@ -710,7 +710,7 @@ pub enum CommandError {
     NoFilesDir,
     #[error("ERR the path must be relative to holdfast-files-dir and stay inside it")]
     PathOutside,
-    #[error("ERR TARGET must be 7.0, 7.4, 8, stack or valkey9")]
+    #[error("ERR TARGET must be 7.0, 7.4, 8, 8.8, stack or valkey9")]
     ExportTarget,
     #[error("ERR an export or import is already in progress")]
     TransferUnderway,

@@ -74,13 +74,19 @@ impl<'a> Translator<'a> {
         let [name, key, rest @ ..] = command else {
             return self.push(command);
         };
-        let has_hsetex = matches!(self.target, ExportTarget::Redis8 | ExportTarget::Valkey9);
+        let has_stream_state = keeps(self.target, Beyond::StreamState);
+        let has_hsetex = matches!(
+            self.target,
+            ExportTarget::Redis8 | ExportTarget::Redis8_8 | ExportTarget::Valkey9
+        );
         let is_kept = match name.to_ascii_uppercase().as_slice() {
             b"HSETEX" if !has_hsetex => return self.hsetex(key, rest),
-            b"XNACK" => return self.xnack(key, rest),
+            b"XNACK" if !has_stream_state => return self.xnack(key, rest),
             b"XDELEX" => {
                 return self.push(&[&[b"XDEL", *key], rest.get(3..).unwrap_or_default()].concat());
             }
+            // The other logged options are Holdfast's own. Redis expires idempotent ids by itself.
+            b"XCFGSET" if has_stream_state => matches!(rest, [b"IDMP-DURATION", ..]),
             b"XCFGSET" | b"XIDMPRECORD" => self.keeps(Beyond::StreamState, key),
             b"RESTORE" => return self.restore(command),
             b"FUNCTION" if key.eq_ignore_ascii_case(b"RESTORE") => {

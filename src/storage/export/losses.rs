@@ -21,15 +21,16 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
         ExportTarget::Redis7_4 | ExportTarget::Redis8 | ExportTarget::Stack => {
             FileVersion::Redis(12)
         }
+        ExportTarget::Redis8_8 => FileVersion::Redis(14),
         ExportTarget::Valkey9 => FileVersion::Valkey80,
     }
 }
 
 /// Whether the target can store this kind of data.
 pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
-    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Stack, Valkey9};
+    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Redis8_8, Stack, Valkey9};
     match (target, beyond) {
-        // No target is as new as Redis 8.8.
+        (Redis8_8, _) => true,
         (_, Beyond::StreamState) => false,
         (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries | Beyond::Json) => {
             false

@@ -124,6 +124,23 @@ fn a_replica_gets_newer_stream_commands_as_old_ones() {
 }
 
 #[test]
+fn a_replica_of_redis_8_8_gets_the_stream_state() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--holdfast-replica-format", "8.8"]);
+    super::streams::fill(&mut client, "s");
+    let mut replica = Replica::attach(&host, &[]);
+    assert_eq!(replica.snapshot(), "REDIS0014 s");
+    let kept = [
+        "XNACK s g FAIL IDS 1 2-0 RETRYCOUNT 3 FORCE",
+        "XCFGSET s IDMP-DURATION 7 IDMP-MAXSIZE 8",
+        "XIDMPRECORD s p j 1-0",
+    ];
+    run(&mut client, &kept);
+    run(&mut client, &["XCFGSET s IDMP-DUPLICATES 5", "SET end 1"]);
+    assert_eq!(replica.writes(), kept);
+}
+
+#[test]
 fn only_a_replica_with_the_module_is_sent_documents() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);
