@@ -36,6 +36,8 @@ EVERY_TYPE = [
     "XREADGROUP GROUP group worker COUNT 1 STREAMS stream >",
     "PFADD visitors a b",
     "BF.ADD filter a",
+    "JSON.SET document $ [1,2.0]",
+    "JSON.ARRAPPEND document $ null",
     "TS.CREATE series",
     "TS.CREATE hourly",
     "TS.CREATERULE series hourly AGGREGATION sum 3600000",
